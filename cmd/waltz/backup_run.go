@@ -12,7 +12,6 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/backup"
-	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/internal/backup/writerlock"
 	"github.com/waltz-log/waltz/internal/text/bytesize"
 	"github.com/waltz-log/waltz/waltz"
@@ -179,8 +178,8 @@ func backupProgress(s backup.Status) string {
 func unrepairedRemedy(d *backup.DamageError, packs bool) string {
 	switch {
 	case d.Range != nil:
-		return "It was not repaired. If the log has these transactions, run this command again with --repair. Otherwise put back a copy or an earlier version of the object. " +
-			"If there is none, and this is the log's archive, " + retention.LossRemedy
+		return "It was not repaired. With --repair, this command repairs what the log still has. Otherwise put back a copy or an earlier version of the object. " +
+			"If there is none, and this is the log's archive, give waltz cluster retention or waltz dev --accept-archive-loss 1 --allow-holes, which shows what is lost"
 	case packs:
 		return "Run this command again with --repair. If that fails, put back a copy of the object, or back the log up to a new, empty destination and keep this one"
 	}

@@ -61,7 +61,13 @@ func withVerdict(ctx context.Context, cmd *invocation, s statusSubject, show fun
 // finishDetails prints the findings unless the output is JSON, and applies --check.
 func finishDetails(cmd *invocation, v health.Verdict) error {
 	if !cmd.wantsJSON() {
-		if _, err := io.WriteString(cmd.stdout, findingsText(v.Findings())); err != nil {
+		all := v.Findings()
+		for i, f := range all {
+			if strings.HasPrefix(f.Command, cmd.path+" ") { // the reader has just run it
+				all[i].Command = ""
+			}
+		}
+		if _, err := io.WriteString(cmd.stdout, findingsText(all)); err != nil {
 			return err
 		}
 	}

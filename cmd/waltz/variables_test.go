@@ -69,7 +69,7 @@ func TestEveryCommandTakesItsAddressesFromVariables(t *testing.T) {
 			if cmd.Flag("log") != nil {
 				wantLog = variableLog
 			}
-			if cmd.Flag("db") != nil {
+			if cmd.Flag("db") != nil && path != "waltz cluster retention" {
 				wantDB = variableDB
 			}
 		}

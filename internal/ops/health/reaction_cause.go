@@ -53,7 +53,7 @@ func (t *tally) causeOf(r *Reaction) string {
 		return "The running release lacks the reaction, as after a rollback. Deploy one that declares it." + drop
 	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held }):
 		return "The running instances hold their reactions. Restart one without --hold-reactions, WALTZ_HOLD_REACTIONS and Options.HoldReactions."
-	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held && b.Waiting == "" }):
+	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held && b.Waiting == "" && b.BehindMS == 0 }):
 		return "The instances that have the reaction are not ready: waltz service status says why."
 	case slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return len(b.Failures) > 0 }):
 		return "An instance has the reaction, but its work keeps failing: waltz service status has the error."

@@ -29,7 +29,9 @@ func TestCatalog(t *testing.T) {
 			}
 			require.NoError(t, viewdb.With(newDatabase(t, system), func(db viewdb.DB) error {
 				testCatalog(t, db)
-				return nil
+				waits, err := db.Catalog().AwaitsStandby(t.Context())
+				require.False(t, waits)
+				return err
 			}))
 		})
 	}

@@ -18,6 +18,18 @@ func (c Catalog) ReadOnly(ctx context.Context) (bool, error) {
 	return found != "", err
 }
 
+// AwaitsStandby reports whether commits wait for a synchronous standby that is missing or stands still.
+func (c Catalog) AwaitsStandby(ctx context.Context) (bool, error) {
+	found, err := c.value(ctx, byDialect{
+		sqldialect.SQLite: `SELECT ''`,
+		sqldialect.PostgreSQL: `SELECT 'x' WHERE NOT pg_is_in_recovery() AND current_setting('synchronous_standby_names') <> '' AND (
+			current_setting('synchronous_commit') NOT IN ('off', 'local') AND NOT EXISTS (SELECT FROM pg_stat_replication)
+			OR EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '3 s'))`,
+		sqldialect.MySQL: `SELECT id FROM information_schema.processlist WHERE state LIKE 'Waiting for semi-sync ACK%' AND time >= 3 LIMIT 1`,
+	}[c.dialect])
+	return found != "", err
+}
+
 // Blocked returns the ID of a session whose statement mentions a name, has run for some time, and waits for
 // a lock. It is "" if the user sees none.
 func (c Catalog) Blocked(ctx context.Context, name string, age time.Duration) (string, error) {

@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -100,14 +101,16 @@ func (v *values) create(c *changed) {
 	}
 }
 
-// sample returns a random entity whose value is in memory, and those that were read from the tables last.
+// sample returns two random entities whose values are in memory, and those that were read from the tables last.
 // So a developer who tries a new decision hears of a mistake at once.
 func (v *values) sample(random *rand.Rand) []entity {
 	if v.slots.len() == 0 {
 		return nil
 	}
 	all := []entity{v.slots.at(random.IntN(v.slots.len())).entity}
-	for _, e := range v.latest {
+	// An old dump lacks the rows that were added last. The last 10 are as likely as the 90 before them, and so on.
+	age := int(math.Pow(float64(v.slots.len()), random.Float64()))
+	for _, e := range append(v.latest[:], v.slots.at(v.slots.len()-age).entity) {
 		if e.kind != nil && v.slots.find(e) != nil && !slices.Contains(all, e) {
 			all = append(all, e)
 		}

@@ -102,6 +102,11 @@ func (s *Service) describe(ctx context.Context, state *heartbeat.State) {
 		state.Admit = s.takeover.Fences.AdmitFlags()
 	}
 	s.decider.counters.streak.Describe(state)
+	if s.decider.memory != nil {
+		for _, p := range s.decider.memory.Stats() {
+			state.Wrong += p.Wrong
+		}
+	}
 }
 
 // redacted returns what a heartbeat may store of an error, whose text may quote a request or a row.

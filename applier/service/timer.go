@@ -83,6 +83,7 @@ func (c *timerColumn) fire(d *Decision, j *job, row rowtype.Row, decide func() e
 	if !c.Of(j.due.Row, row).Equal(j.due.At) {
 		if j.due.Repeat >= repeatsMax && !j.requested {
 			return Invalid(errors.New("the timer keeps being found, although the row does not have it: " +
+				"run the program's verify before a retry, because the table may have been changed or restored; " +
 				"versions of the service that compute different rows need Options.Fence"))
 		}
 		return Unchanged()

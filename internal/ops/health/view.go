@@ -183,8 +183,24 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 // judgeEvidence looks for evidence that a view does its job.
 func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) error {
 	err := in.judgeProcesses(ctx, v, db)
+	in.judgeRows(v)
 	in.judgeLag(ctx, v)
 	return cmp.Or(err, v.judgeUpkeep(ctx, db), in.judgeServer(ctx, v, db), in.judgeReadable(ctx, v, db))
+}
+
+// judgeRows adds what the processes of a service or a captured sink have found in their samples of its rows.
+func (in *inspector) judgeRows(v *View) {
+	if damaged := v.process.Damaged; len(damaged) > 0 && v.Role == Active {
+		const text = "Somebody else has removed rows from its mirrors %q, so its views may be wrong. " +
+			"Stop what writes to them. waltz sink verify lists the rows. This copies the tables again:"
+		v.addWith(runbook.ViewMisfit, Bad, fmt.Sprintf(text, damaged), in.source.Command("rebuild"))
+	}
+	found := func(b heartbeat.Beat) bool { return b.Name == v.Name && b.Version == v.Version && b.Wrong > 0 }
+	if slices.ContainsFunc(in.fleets, func(f fleet) bool { return slices.ContainsFunc(f.alive(), found) }) {
+		const text = "Rows of its tables differ from what the log says, as after a change by hand or the restore of one table. " +
+			"Before you retry any task, list them with the service's own program. Then deploy a higher Version, which builds new tables."
+		v.addWith(runbook.ViewMisfit, Bad, text, "PROGRAM verify")
+	}
 }
 
 // judgeServer names a read-only server. A replica is no problem while changes and heartbeats reach it.

@@ -62,6 +62,7 @@ type State struct {
 	// Only sinks set these.
 	Filling bool     `json:"filling,omitempty"` // the first fill of its materialized views holds up its batches
 	Backlog *Backlog `json:"backlog,omitempty"`
+	Damaged []string `json:"damaged,omitempty"` // the mirrors from which somebody else has removed rows
 
 	// Only services set these.
 	Log      string   `json:"log,omitempty"` // its identity
@@ -71,6 +72,7 @@ type State struct {
 	BehindMS int64    `json:"behind_ms,omitempty"` // for how long it has failed its readiness check only by its lag
 	Held     bool     `json:"held,omitempty"`      // its options hold the reactions
 	Starting bool     `json:"starting,omitempty"`  // it has not been ready yet
+	Wrong    int64    `json:"wrong,omitempty"`     // the number of values in memory that differed from the tables
 
 	Reactions []string `json:"reactions,omitempty"` // that its program declares
 }

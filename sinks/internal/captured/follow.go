@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
@@ -25,6 +26,7 @@ type follower struct {
 	bound   *Bound
 	applier tables.Applier
 	gate    *gate
+	writer  *writer
 
 	cancel  atomic.Pointer[context.CancelFunc] // ends the applier's present run
 	batches chan struct{}                      // gets a token after each batch
@@ -78,8 +80,8 @@ func (f *follower) open(ctx context.Context) error {
 	}
 	f.gate = &gate{Log: f.Log, parser: parserOf(f.Capture), obstacle: f.obstacles()}
 	f.gate.applied = func(ctx context.Context, id waltz.ID) error { return f.applier.WaitFor(ctx, capture.Partition, id) }
-	w := &writer{store: f.store, reader: f.reader, version: v, mirrors: mirrors, refused: func() { (*f.cancel.Load())() }}
-	f.applier, err = f.openApplier(ctx, w)
+	f.writer = &writer{store: f.store, reader: f.reader, version: v, mirrors: mirrors, refused: func() { (*f.cancel.Load())() }}
+	f.applier, err = f.openApplier(ctx, f.writer)
 	if err != nil || v.Seeded {
 		return err
 	}
@@ -120,6 +122,8 @@ func (f *follower) obstacles() func(*capture.Manifest) string {
 
 // follow runs the applier again and again. Between two runs, it promotes the version.
 func (f *follower) follow(ctx context.Context) error {
+	stopAudit := parallel.Start(ctx, f.audit)
+	defer stopAudit()
 	for ctx.Err() == nil {
 		st, err := f.read(ctx)
 		if err != nil {

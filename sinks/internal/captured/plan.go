@@ -31,6 +31,9 @@ func planVersion(b *Bound, head *capture.Head, parent *version) plan {
 		m, table := &v.Mirrors[i], &b.Mirrors[i].Table
 		if parent != nil && m.inherit(parent, manifest) {
 			v.Parent = parent.Version
+			if slices.Contains(parent.Damaged, m.Name) {
+				v.Damaged = append(v.Damaged, m.Name)
+			}
 			continue
 		}
 		m.FilledBy = table.Copy.Number

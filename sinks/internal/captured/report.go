@@ -40,6 +40,11 @@ func (r *Runner) Describe(ctx context.Context, state *heartbeat.State) {
 	if latest := r.Monitor.lastReport(); latest.State != Following {
 		state.Waiting = cmp.Or(latest.Problem, latest.Detail, string(latest.State), "it is starting")
 	}
+	if shown := r.Monitor.Status().Version; shown != 0 {
+		if v, err := r.store.load(ctx, &position{Version: shown}); err == nil {
+			state.Damaged = v.Damaged
+		}
+	}
 	partitions := r.Monitor.Partitions()
 	state.Starting = len(partitions) == 0
 	for _, p := range partitions {

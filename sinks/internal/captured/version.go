@@ -29,7 +29,7 @@ type Source struct {
 	Columns []int // their numbers, in the order of the mirror's columns
 }
 
-// definition says how a version is made. It never changes. It is stored as JSON.
+// definition says how a version is made. Only Damaged changes. It is stored as JSON.
 type definition struct {
 	Format  int      `json:"format"`
 	Reason  string   `json:"reason"`
@@ -39,6 +39,8 @@ type definition struct {
 	Manifest waltz.ID `json:"manifest"`
 	// Goal is the position that the log had then.
 	Goal capture.LSN `json:"goal"`
+	// Damaged names the mirrors in which an [auditor] has missed rows.
+	Damaged []string `json:"damaged,omitempty"`
 }
 
 // format is the version of a stored definition.

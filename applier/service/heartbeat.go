@@ -109,10 +109,17 @@ func (s *Service) describe(ctx context.Context, state *heartbeat.State) {
 	}
 }
 
+var errSeeOutput = errors.New("see its log output")
+
 // redacted returns what a heartbeat may store of an error, whose text may quote a request or a row.
 func redacted(err error) error {
 	if err == nil {
 		return nil
+	}
+	if stopped, is := errors.AsType[*applier.TransactionError](err); is {
+		safe := *stopped
+		safe.Err = errSeeOutput
+		return &safe
 	}
 	if network, is := errors.AsType[*net.OpError](err); is {
 		return network
@@ -122,7 +129,7 @@ func redacted(err error) error {
 			return fmt.Errorf("%w; see its log output", cause)
 		}
 	}
-	return errors.New("see its log output")
+	return errSeeOutput
 }
 
 // countStreak records what the end of a decision says about the instance.
@@ -138,6 +145,8 @@ func (c *counters) countStreak(code Code, res txcontext.Result, err error) {
 	case blocked, errors.Is(err, ErrFenced), errors.Is(err, context.Canceled): // known otherwise, or the caller has left
 	case code == CodeUnavailable, code == CodeUnknown, errors.Is(err, waltz.ErrDenied):
 		c.streak.Failed(redacted(err))
+	case errors.Is(err, waltz.ErrTooManyLocks), errors.Is(err, waltz.ErrTooLarge):
+		c.streak.Failed(vitals.ErrLimit)
 	case code == CodeInternal:
 		c.streak.Failed(vitals.ErrInternal)
 	}

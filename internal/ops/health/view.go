@@ -203,15 +203,22 @@ func (in *inspector) judgeRows(v *View) {
 	}
 }
 
-// judgeServer names a read-only server. A replica is no problem while changes and heartbeats reach it.
+// judgeServer names a server that takes no writes. A replica is no problem while changes and heartbeats reach it.
 func (in *inspector) judgeServer(ctx context.Context, v *View, db viewdb.DB) error {
 	readOnly, err := db.Catalog().ReadOnly(ctx)
 	silent := func(f fleet) bool {
 		return f.name == v.Name && len(f.Beats) > 0 && len(f.alive()) == 0 && !f.mayServeUnseen()
 	}
+	stands := v.Still || v.stale == notRunning || slices.ContainsFunc(in.fleets, silent)
+	awaitsStandby := false
+	if stands && err == nil {
+		awaitsStandby, err = db.Catalog().AwaitsStandby(ctx)
+	}
 	switch {
+	case awaitsStandby:
+		v.addWith(runbook.Database, Bad, "Commits in its database wait for a synchronous standby. Attach one, or stop requiring one. A restart does not help.", "")
 	case !readOnly:
-	case v.Still || v.stale == notRunning || slices.ContainsFunc(in.fleets, silent):
+	case stands:
 		v.stale = "its database is read-only"
 		v.addWith(runbook.Database, Bad, "Its database is read-only, like a standby or a former primary. Let the address lead to the primary.", "")
 	default:

@@ -19,8 +19,11 @@ const (
 	endsAfter = 30 * time.Second
 )
 
-// ErrInternal stands for an error that may be a mistake in only one sort of request.
-var ErrInternal = errors.New("an internal error, see its log output")
+// Errors that may concern only one sort of request.
+var (
+	ErrInternal = errors.New("an internal error, see its log output")
+	ErrLimit    = errors.New("the transaction has too many locks, or is too large, for the limits of the log's servers")
+)
 
 // Streak counts the decisions that have failed in a row. The zero value is ready to use, and its methods
 // may be called concurrently.
@@ -64,7 +67,7 @@ func (s *Streak) Describe(state *heartbeat.State) {
 	case state.Waiting != "":
 		s.End() // these failures end with their cause
 	case n == 0 || time.Since(s.last) >= endsAfter:
-	case lasts && errors.Is(s.reason, ErrInternal):
+	case lasts && (errors.Is(s.reason, ErrInternal) || errors.Is(s.reason, ErrLimit)):
 		state.Failures = append(state.Failures, retry.Failure{Job: "decide some requests", Error: s.reason.Error(), Attempts: n, Since: s.first})
 	case lasts || errors.Is(s.reason, waltz.ErrDenied):
 		state.Waiting = "its decisions fail, and none commits: " + s.reason.Error()

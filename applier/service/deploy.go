@@ -139,6 +139,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	if err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
+	e.reporter.deployed()
 	return t, nil
 }
 

@@ -67,6 +67,7 @@ func (r *reporter) start(ctx context.Context, c candidate, t *tables, a applier.
 	r.writer = heartbeat.Start(heartbeat.Options{
 		Subject:  heartbeat.Subject{Kind: heartbeat.Service, Name: o.Name, Version: o.Version},
 		Instance: a.Instance, DB: db, Dialect: t.Dialect, Board: &r.board, Logger: c.logger.Logger, State: state,
+		Delay: 2 * heartbeat.Interval, // a refused deploy writes nothing, but a stuck one must show
 	})
 	r.writer.TakeTurns(t.Driver)
 	return nil
@@ -81,6 +82,13 @@ func createHeartbeats(ctx context.Context, db *sql.DB, d sqldialect.Dialect) err
 		_, err = m.Up(ctx)
 	}
 	return err
+}
+
+// deployed records that the tables are open.
+func (r *reporter) deployed() {
+	if r.writer != nil {
+		r.writer.Wake()
+	}
 }
 
 func (r *reporter) stop(reason error) {

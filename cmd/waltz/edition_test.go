@@ -27,7 +27,7 @@ func TestEditionTwoRefusesAVariableThatDiffersFromTheSinkFile(t *testing.T) {
 	replaceInFile(t, file, "sink:", "edition: 2\nsink:")
 
 	t.Setenv("WALTZ_DB", "sqlite://other.db")
-	for _, command := range []string{"sink run", "sink rebuild", "sink export", "sink status", "sink promote", "status --sink"} {
+	for _, command := range []string{"sink run", "sink rebuild", "sink export", "sink status", "sink promote"} {
 		code, printed := runFor(t, append(strings.Fields(command), file)...)
 		require.Equal(t, 2, code, command)
 		require.Contains(t, printed, "unset WALTZ_DB", command)

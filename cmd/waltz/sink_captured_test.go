@@ -103,7 +103,7 @@ func TestCommandsOnACapturedSink(t *testing.T) {
 	s.says(1, "--all", "drop", "--version", "1")
 
 	s.says(0, "paused", "pause")
-	s.willSay("is paused", "status")
+	s.willSay("sink commands is paused", "status")
 	s.exec("INSERT INTO orders VALUES (3, 'fr', 5)")
 	s.says(1, "waltz sink resume", "rebuild")
 	s.says(1, "waltz sink resume", "rebuild", "--dry-run")

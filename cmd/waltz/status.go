@@ -75,6 +75,7 @@ func (flags *statusFlags) runStatus(ctx context.Context, cmd *invocation, _ []st
 	if err != nil {
 		return err
 	}
+	extendDefaultTimeout(cmd)
 	address := statusLog(cmd, o.Sources())
 	if address == "" && len(o.Sources()) == 0 {
 		return usagef("waltz status needs --log, --db or --sink, or the variable WALTZ_LOG; see waltz status --help")
@@ -100,14 +101,19 @@ func (flags *statusFlags) runStatus(ctx context.Context, cmd *invocation, _ []st
 	return err
 }
 
-// statusTimeoutFlag adds or adapts --timeout. The default leaves time to see whether a view moves.
+// statusTimeoutFlag adds or adapts --timeout.
 func statusTimeoutFlag(cmd *command) {
 	if cmd.Flag("timeout") == nil {
-		cmd.Flags().DurationVar(&cmd.timeout, "timeout", 0, "")
+		cmd.Flags().DurationVar(&cmd.timeout, "timeout", 10*time.Second, "")
 	}
-	cmd.timeout = max(cmd.timeout, 20*time.Second)
-	cmd.Flag("timeout").DefValue = cmd.timeout.String()
-	cmd.Flag("timeout").Usage = "how long the command may take"
+	cmd.Flag("timeout").Usage = "how long the command may take; without this flag, each check may take the default, and the command twice that"
+}
+
+// extendDefaultTimeout gives each check the default of --timeout, since a check gets half of the command's time.
+func extendDefaultTimeout(cmd *invocation) {
+	if !cmd.given("timeout") {
+		cmd.timeout *= 2
+	}
 }
 
 // closeMax is how long a status command waits for its connections to close. A driver may wait much

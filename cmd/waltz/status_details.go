@@ -35,6 +35,7 @@ type statusSubject struct {
 func withVerdict(ctx context.Context, cmd *invocation, s statusSubject, show func(ctx context.Context, verdict func() health.Verdict) error) error {
 	var judging sync.WaitGroup
 	defer judging.Wait()
+	extendDefaultTimeout(cmd)
 	ctx, cancel := cmd.withTimeout(ctx)
 	defer cancel()
 	verdict := sync.OnceValue(func() health.Verdict {

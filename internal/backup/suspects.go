@@ -111,7 +111,7 @@ func (c *checker) examine(ctx context.Context, p txn.Partition, id txn.ID) (txn.
 		if !listed && id < c.chainEnd().ownFirst()[p] { // an earlier backup has it
 			break
 		}
-		return d.Range.Last, c.found(ctx, d) //nolint:staticcheck // only the first pack counts
+		return d.Range.Last, c.found(ctx, d) // only the first pack counts
 	}
 	return txn.None, nil
 }

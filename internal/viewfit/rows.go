@@ -14,7 +14,7 @@ func Row(m *viewstate.StampedMark) driver.Row {
 	row.Identity = driver.Identity{Name: m.Name, Version: m.Version, LogID: m.LogID}
 	row.Number = int64(m.Number)
 	row.Partition = m.Partition
-	row.HolesAhead = int(m.Open) // at most: a mark does not tell its letters apart
+	row.HolesAhead = m.Open // at most: a mark does not tell its letters apart
 	return row
 }
 

@@ -160,6 +160,9 @@ func (l *Log) addWarnings(all []admin.Finding) {
 		switch {
 		case warning.Risk:
 			l.add(Risk, warning)
+			if l.Sight == WholeCluster { // programs read these among the findings
+				l.add(Note, warning)
+			}
 		case warning.Runbook != "":
 			l.add(Warn, warning)
 		default:

@@ -19,7 +19,7 @@ import (
 )
 
 func TestWrongRowsConcernOneVersion(t *testing.T) {
-	var in inspector
+	in := inspector{o: &Options{}}
 	in.fleets = make([]fleet, 1)
 	in.fleets[0].Beats = []heartbeat.Beat{{Subject: heartbeat.Subject{Name: "shop", Version: 1}, State: heartbeat.State{Wrong: 1}}}
 	sink := heartbeat.Beat{State: heartbeat.State{Damaged: []string{"orders"}}}
@@ -28,7 +28,7 @@ func TestWrongRowsConcernOneVersion(t *testing.T) {
 		require.Len(t, v.Findings, 1)
 		require.Equal(t, runbook.ViewMisfit, v.Findings[0].Runbook)
 	}
-	for _, v := range []*View{{Name: "shop", Version: 2}, {Role: Building, process: sink}} {
+	for _, v := range []*View{{Name: "shop", Version: 2}, {Role: Building, process: sink}, {Role: Active, Version: 2, process: sink}} {
 		in.judgeRows(v)
 		require.Empty(t, v.Findings)
 	}

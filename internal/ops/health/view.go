@@ -178,6 +178,8 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 			f.Command = v.details
 		}
 	}
+	notes := slices.DeleteFunc(slices.Clone(v.Findings), func(f Finding) bool { return f.Level.Problem() })
+	v.Findings = append(problems(v.Findings), notes...)
 }
 
 // judgeEvidence looks for evidence that a view does its job.
@@ -190,7 +192,7 @@ func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) e
 
 // judgeRows adds what the processes of a service or a captured sink have found in their samples of its rows.
 func (in *inspector) judgeRows(v *View) {
-	if damaged := v.process.Damaged; len(damaged) > 0 && v.Role == Active {
+	if damaged := v.process.Damaged; len(damaged) > 0 && v.Role == Active && v.Version == v.process.DamagedVersion {
 		const text = "Somebody else has removed rows from its mirrors %q, so its views may be wrong. " +
 			"Stop what writes to them. waltz sink verify lists the rows. This copies the tables again:"
 		v.addWith(runbook.ViewMisfit, Bad, fmt.Sprintf(text, damaged), in.source.Command("rebuild"))
@@ -198,8 +200,8 @@ func (in *inspector) judgeRows(v *View) {
 	found := func(b heartbeat.Beat) bool { return b.Name == v.Name && b.Version == v.Version && b.Wrong > 0 }
 	if slices.ContainsFunc(in.fleets, func(f fleet) bool { return slices.ContainsFunc(f.alive(), found) }) {
 		const text = "Rows of its tables differ from what the log says, as after a change by hand or the restore of one table. " +
-			"Before you retry any task, list them with the service's own program. Then deploy a higher Version, which builds new tables."
-		v.addWith(runbook.ViewMisfit, Bad, text, "PROGRAM verify")
+			"Before you retry any task, list them with the service's own program. Then build new tables: deploy a higher Version, or start it on an empty database."
+		v.addWith(runbook.ViewMisfit, Bad, text, "PROGRAM verify "+dbFlag(viewdb.Place{Address: in.source.DB})+" "+in.o.LogFlags)
 	}
 }
 

@@ -114,7 +114,7 @@ func (p *Publisher) attempt(ctx context.Context, fenced bool) error {
 	})
 	switch {
 	case err == nil || ctx.Err() != nil:
-		return nil
+		return nil //nolint:nilerr // the end of ctx is no failure
 	case errors.Is(err, ErrNotRenewed):
 		p.Logger.Warn("the fixed names for SQL readers belong to another database user, and fail if that user is dropped", "prefix", p.Prefix, "error", err)
 		return nil

@@ -63,6 +63,8 @@ type State struct {
 	Filling bool     `json:"filling,omitempty"` // the first fill of its materialized views holds up its batches
 	Backlog *Backlog `json:"backlog,omitempty"`
 	Damaged []string `json:"damaged,omitempty"` // the mirrors from which somebody else has removed rows
+	// DamagedVersion is the version that has those mirrors.
+	DamagedVersion int `json:"damaged_version,omitempty"`
 
 	// Only services set these.
 	Log      string   `json:"log,omitempty"` // its identity

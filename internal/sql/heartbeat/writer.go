@@ -35,7 +35,7 @@ const (
 
 var errNoTable = errors.New("the table " + Table + " is missing, or the user may not read it")
 
-// Options of a [Writer]. All but Instance are required.
+// Options of a [Writer]. All but Instance and Delay are required.
 type Options struct {
 	Subject
 	Instance string  // default: [NewInstance]
@@ -43,6 +43,8 @@ type Options struct {
 	Dialect  sqldialect.Dialect
 	Board    *retry.Board
 	Logger   *slog.Logger
+	// Delay postpones the first heartbeat, unless Wake is called. A process that stops earlier writes none.
+	Delay time.Duration
 	// State is called before each heartbeat, by one goroutine. It must return soon.
 	State func(context.Context) State
 }
@@ -110,6 +112,9 @@ func (w *Writer) Stop(reason error) {
 func (w *Writer) run(ctx context.Context) {
 	defer w.cancel()
 	defer w.o.DB.Close()
+	if w.o.Delay > 0 && !w.awaitStart() {
+		return
+	}
 	looks := retry.Backoff{Min: lookMin, Max: Interval}
 	for {
 		state := w.o.State(ctx)
@@ -149,6 +154,17 @@ func (w *Writer) yieldConnection(s State) {
 		idle = 0
 	}
 	w.o.DB.SetMaxIdleConns(idle)
+}
+
+// awaitStart waits for Wake or the end of the delay. It returns false if Stop comes first.
+func (w *Writer) awaitStart() bool {
+	select {
+	case <-time.After(w.o.Delay):
+	case <-w.wake:
+	case <-w.stop:
+		return false
+	}
+	return true
 }
 
 func shortened(text string) string { return fmt.Sprintf("%.*s", textMax, text) }

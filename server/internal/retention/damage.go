@@ -89,7 +89,7 @@ func (set *setting) examine(ctx context.Context, p txn.Partition, id, start txn.
 			if err == nil {
 				err = a.Verify(ctx, k)
 			}
-			return min(k.Last, cutOf(source, p)), err //nolint:staticcheck // only the first pack counts
+			return min(k.Last, cutOf(source, p)), err // only the first pack counts
 		}
 	}
 	if away != nil || id >= start {

@@ -39,7 +39,7 @@ func (s *Settings) Answer(ctx context.Context, q Question) (problem string, err 
 	ctx, cancel := context.WithTimeout(ctx, 2*reportMax)
 	defer cancel()
 	if err := set.sources[0].Probe(ctx); err != nil {
-		return err.Error(), nil //nolint:nilerr // this is the answer
+		return err.Error(), nil // this is the answer
 	}
 	if q.ID != txn.None && set.reach(ctx, q.Partition, q.ID, q.ID+1) <= q.ID {
 		return fmt.Sprintf("it finds no pack with transaction %d of partition %d in %s, which may be an older copy", q.ID, q.Partition, set.store), nil

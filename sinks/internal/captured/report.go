@@ -43,6 +43,7 @@ func (r *Runner) Describe(ctx context.Context, state *heartbeat.State) {
 	if shown := r.Monitor.Status().Version; shown != 0 {
 		if v, err := r.store.load(ctx, &position{Version: shown}); err == nil {
 			state.Damaged = v.Damaged
+			state.DamagedVersion = shown
 		}
 	}
 	partitions := r.Monitor.Partitions()

@@ -163,7 +163,7 @@ func (k *Keeper) repeat(ctx context.Context, work func(context.Context) error) e
 	for {
 		err := work(ctx)
 		if err == nil || ctx.Err() != nil {
-			return nil //nolint:nilerr // the end of ctx is no failure
+			return nil // the end of ctx is no failure
 		}
 		if _, stops := errors.AsType[*model.Stop](err); stops {
 			return err
@@ -182,7 +182,7 @@ func (k *Keeper) repeat(ctx context.Context, work func(context.Context) error) e
 			pause = job.Failed(ctx, err)
 		}
 		if retry.Sleep(ctx, pause) != nil {
-			return nil //nolint:nilerr // as above
+			return nil
 		}
 	}
 }

@@ -253,7 +253,12 @@ func TestBrokenMaterializedView(t *testing.T) {
 		require.EventuallyWithT(t, func(t *assert.CollectT) {
 			v, err := (&console{s.Options}).verdict(caller.NewContext(context.Background(), roles), nil)
 			require.NoError(t, err)
-			views := v.(health.Verdict).Parts[1]
+			sent, err := json.Marshal(v)
+			require.NoError(t, err)
+			require.Equal(t, roles.Roles == nil, strings.Contains(string(sent), "sizes"))
+			var verdict health.Verdict
+			require.NoError(t, json.Unmarshal(sent, &verdict))
+			views := verdict.Parts[1]
 			require.Equal(t, health.Bad, views.Level)
 			require.Equal(t, roles.Roles == nil, strings.Contains(views.Findings[0].About, "sizes"))
 		}, patience, often)

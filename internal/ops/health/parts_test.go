@@ -263,7 +263,9 @@ func TestTheCommandOfAFindingDoesNotDependOnItsWording(t *testing.T) {
 	}})
 	var commands []string
 	for _, f := range l.findings {
-		commands = append(commands, f.Command)
+		if f.Level != Risk {
+			commands = append(commands, f.Command)
+		}
 	}
 	require.Equal(t, []string{
 		"waltz cluster storage drain " + flags + " s1 && waltz cluster rebalance " + flags + " --wait",

@@ -83,7 +83,7 @@ func (a *archiveState) judgeHead(ctx context.Context, c *logCopy) {
 		return
 	}
 	if c.Heartbeat != nil && len(a.report.Failures) > 0 {
-		c.Heartbeat.Failures = nil // the server has told newer ones
+		c.Heartbeat.Failures = nil // the server's report has newer failures
 	}
 	if c.Complete() != 0 {
 		a.point = c.Complete().Time()

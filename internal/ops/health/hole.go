@@ -9,7 +9,7 @@ import (
 // addHolesAhead adds that a view needs transactions whose loss was accepted.
 func (v *View) addHolesAhead(logFlags string) {
 	text := fmt.Sprintf("It needs %s, which the log has lost. Only a copy of its database that has them is complete. ", v.fit.Holes)
-	if v.kind == "service" { // to cross would not let it decide again
+	if v.kind == "service" { // a service that has crossed a hole can't decide
 		v.addWith(runbook.ArchiveDamaged, Bad, text+"Put back one that passes this check:", "waltz view check --db COPY "+logFlags)
 		return
 	}

@@ -70,7 +70,7 @@ func (v *View) addRunning(beats []heartbeat.Beat) {
 
 // addEnded judges a sink of which no process reports. If that has a harmless reason, only the lag decides.
 func (v *View) addEnded(beats []heartbeat.Beat, writes []viewstate.Write) {
-	// The end of a refused start, or of a build, is not that of the sink.
+	// Skip the heartbeats of refused starts and of rebuilds: they don't tell how the sink has ended.
 	last := xslices.Find(beats, func(b heartbeat.Beat) bool { return !b.Starting || !b.Stopped && !b.Filling })
 	writtenSince := func(w viewstate.Write) bool { return w.Age+2*heartbeat.Interval < last.Age }
 	switch {

@@ -28,8 +28,9 @@ type RowVersion struct {
 type ColumnIdentity struct {
 	Number  int        `json:"number"`
 	Version RowVersion `json:"version"`
-	Type    uint32     `json:"type"`            // the OID, as logical replication sends it
-	Parts   string     `json:"parts,omitempty"` // a digest of the enums and composite types within the type
+	Default uint32     `json:"default,omitempty"` // the OID of its default
+	Type    uint32     `json:"type"`              // the OID, as logical replication sends it
+	Parts   string     `json:"parts,omitempty"`   // a digest of the enums and composite types within the type
 }
 
 // Relation is a table or one of its partitions.

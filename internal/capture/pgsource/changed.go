@@ -77,8 +77,6 @@ func relationsChanged(was, now *capture.Identity) string {
 			return "has a new partition that may have come with rows"
 		case a.Link != b.Link:
 			return "has a partition that was detached and attached"
-		case a.Leaf && a.ReplicaIdentity != b.ReplicaIdentity:
-			return "has another replica identity"
 		case i > 0 && rewritten(a, b):
 			// PostgreSQL keeps a published table from becoming unlogged, but not its partitions.
 			return "has a partition that was rewritten"
@@ -103,10 +101,8 @@ func columnChanged(was, now *capture.Table, number int) string {
 		return "has another type, or its type was changed"
 	case old.Refusal != current.Refusal:
 		return "was redefined"
-	case unexplained(a.Version, b.Version):
-		return "was altered"
-	case a.Version != b.Version && anyRewritten(&was.Identity, &now.Identity):
-		// A harmless change may hide an ALTER COLUMN … USING, but that rewrites the table.
+	case a.Version != b.Version && (a.Default == 0 || a.Default != b.Default) && anyRewritten(&was.Identity, &now.Identity):
+		// Only ALTER COLUMN … USING changes values. It rewrites the table, and stores the default again.
 		return "was altered, and the table was rewritten"
 	}
 	return ""

@@ -46,7 +46,8 @@ SELECT json_build_object(
 				'version', pg_collation_actual_version(l.oid),
 				'nondeterministic', NOT l.collisdeterministic)
 			FROM pg_collation l, to_jsonb(l) j WHERE l.oid = a.attcollation AND l.oid <> 100))),
-	'Identity', json_build_object('number', a.attnum, 'type', a.atttypid::int8, 'parts', parts.digest, 'version', json_build_object(
+	'Identity', json_build_object('number', a.attnum, 'type', a.atttypid::int8, 'parts', parts.digest,
+		'default', (SELECT oid::int8 FROM pg_attrdef WHERE adrelid = a.attrelid AND adnum = a.attnum), 'version', json_build_object(
 		'xmin', a.xmin::text::int8,
 		'harmless', to_hex(hashtextextended(ROW(
 			a.attnotnull, a.atthasmissing, a.attidentity, a.attstattarget, a.attstorage, a.attcompression, a.attacl, a.attoptions,

@@ -97,7 +97,8 @@ SELECT json_build_object(
 			'Deferrable', NOT i.indimmediate, 'Overlap', i.indisexclusion)
 			ORDER BY i.indisreplident DESC, i.indisprimary DESC, i.indexrelid)
 		FROM pg_index i, LATERAL (
-			SELECT array_agg(a.attname ORDER BY u.place), bool_or(NOT a.attnotnull)
+			SELECT array_agg(a.attname ORDER BY u.place), bool_or(NOT a.attnotnull OR EXISTS (
+				SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'n' AND conkey[1] = a.attnum AND NOT convalidated))
 			FROM unnest(i.indkey) WITH ORDINALITY u (number, place) JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = u.number
 			WHERE u.place <= i.indnkeyatts) k (names, nullable)
 		WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL))

@@ -67,6 +67,10 @@ type Column struct {
 	// Since is the number of the copy from which on the log has the column without a break, or 0 if it is
 	// not captured. Only a manifest has it.
 	Since int64 `json:"since,omitempty"`
+
+	// Mirrored is the type from which a sink has made its column, or nil if that is Type. Only the manifest
+	// that the sink stores in its target has it.
+	Mirrored *Type `json:"mirrored,omitempty"`
 }
 
 // Type is the type of a column. A domain is described by its base type.

@@ -1,5 +1,7 @@
 package capture
 
+import "slices"
+
 // Identity tells a table from what DDL can make of it. Package pgsource reads and compares it. Only OIDs, types
 // and relations have a meaning for others.
 type Identity struct {
@@ -31,6 +33,32 @@ type ColumnIdentity struct {
 	Default uint32     `json:"default,omitempty"` // the OID of its default
 	Type    uint32     `json:"type"`              // the OID, as logical replication sends it
 	Parts   string     `json:"parts,omitempty"`   // a digest of the enums and composite types within the type
+	// Former has the types that the column has had under its table's ID. The stream may still name them.
+	Former []uint32 `json:"former,omitempty"`
+	Enum   Enum     `json:"-"`
+}
+
+// Enum is what the source's catalog says about the history of an enum. It is not stored.
+type Enum struct {
+	Writers map[string]uint32 // the transaction that has added or renamed each label
+	Earlier []string          // what [ColumnIdentity.Parts] was after each label was added
+}
+
+// Had reports whether the column has or had the type with an OID.
+func (c *ColumnIdentity) Had(oid uint32) bool { return c.Type == oid || slices.Contains(c.Former, oid) }
+
+// KeepTypes makes the columns remember the types that they have had in an earlier identity.
+func (i *Identity) KeepTypes(was *Identity) {
+	i.Columns = slices.Clone(i.Columns)
+	for _, old := range was.Columns {
+		if j := slices.IndexFunc(i.Columns, func(c ColumnIdentity) bool { return c.Number == old.Number }); j >= 0 {
+			c := &i.Columns[j]
+			c.Former = old.Former
+			if !c.Had(old.Type) {
+				c.Former = append(slices.Clip(c.Former), old.Type)
+			}
+		}
+	}
 }
 
 // Relation is a table or one of its partitions.

@@ -183,6 +183,9 @@ func (d *decoder) rows(ctx context.Context, m *pgstream.Message) error {
 	if err := d.explain(ctx, m.Table); err != nil {
 		return err
 	}
+	if err := d.checkLabels(ctx, m); err != nil {
+		return err
+	}
 	for _, r := range d.routes.of(m.Table) {
 		if skips(r.table, d.at) {
 			continue

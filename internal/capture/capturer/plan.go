@@ -39,6 +39,7 @@ func plan(was *capture.Manifest, state *pgsource.State, wanted map[capture.Table
 		if keep {
 			t.ID = old.ID
 			t.Copy = old.Copy
+			t.Identity.KeepTypes(&old.Identity)
 		}
 		if reason != "" {
 			m.Counter++

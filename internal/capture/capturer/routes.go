@@ -121,6 +121,8 @@ type field struct {
 	place  int  // in the relation's rows
 	inOld  bool // an old row has it
 	isNew  bool // it begins with this copy
+
+	labels map[string]uint32 // see [capture.Enum.Writers]
 }
 
 func newRoute(t *capture.Table, described []pgstream.Column) *route {
@@ -129,8 +131,11 @@ func newRoute(t *capture.Table, described []pgstream.Column) *route {
 		f := field{column: c.Number, isNew: c.Since == t.Copy.Number}
 		identity := slices.IndexFunc(t.Identity.Columns, func(id capture.ColumnIdentity) bool { return id.Number == c.Number })
 		f.place = slices.IndexFunc(described, func(d pgstream.Column) bool {
-			return d.Name == c.Name && identity >= 0 && d.Type == t.Identity.Columns[identity].Type
+			return d.Name == c.Name && identity >= 0 && t.Identity.Columns[identity].Had(d.Type)
 		})
+		if identity >= 0 {
+			f.labels = t.Identity.Columns[identity].Enum.Writers
+		}
 		f.inOld = f.place >= 0 && described[f.place].Key
 		if f.place < 0 || i < r.reads.Keys && !f.inOld {
 			r.lacksNew = r.lacksNew || f.isNew

@@ -2,7 +2,6 @@ package pgsource
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/capture"
@@ -97,7 +96,7 @@ func columnChanged(was, now *capture.Table, number int) string {
 	switch {
 	case old.Name != current.Name:
 		return "was renamed"
-	case a.Type != b.Type || a.Parts != b.Parts || !sameType(old.Type, current.Type):
+	case !keepsValues(was, now, number):
 		return "has another type, or its type was changed"
 	case old.Refusal != current.Refusal:
 		return "was redefined"
@@ -142,12 +141,11 @@ func columnIdentity(t *capture.Table, number int) capture.ColumnIdentity {
 	return capture.ColumnIdentity{}
 }
 
-// sameType ignores the version of a collation, which changes no value.
-func sameType(a, b capture.Type) bool {
-	if a.Collation != nil && b.Collation != nil {
-		collation := *a.Collation
-		collation.Version = b.Collation.Version
-		a.Collation = &collation
-	}
-	return reflect.DeepEqual(a, b)
+// keepsValues reports whether a column's values have the same text in its present type, unless the table was
+// rewritten. A key must also keep its order, in which a copy reads.
+func keepsValues(was, now *capture.Table, number int) bool {
+	old, current := &was.Numbered(number).Type, &now.Numbered(number).Type
+	a, b := columnIdentity(was, number), columnIdentity(now, number)
+	return current.Holds(old) && (a.Parts == b.Parts || slices.Contains(b.Enum.Earlier, a.Parts)) &&
+		(current.ComparesLike(old) || !slices.Contains(was.Key, number))
 }

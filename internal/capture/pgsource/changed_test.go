@@ -20,6 +20,8 @@ const (
 	attachB = "ALTER TABLE t ATTACH PARTITION b FOR VALUES IN (2)"
 )
 
+func typed(v string) string { return "CREATE TABLE t (id int PRIMARY KEY, v " + v + ")" }
+
 func TestSchemaChanges(t *testing.T) {
 	d := newDatabase(t)
 	d.role()
@@ -65,7 +67,16 @@ func TestSchemaChanges(t *testing.T) {
 		{plain, "ALTER PUBLICATION @pub SET TABLE t WHERE (id > 1)", "not in the publication"},
 		{plain, "ALTER PUBLICATION @pub SET (publish = 'insert') | ALTER PUBLICATION @pub SET (publish = 'insert, update, delete, truncate')", "publication was changed"},
 		{plain, "DROP PUBLICATION @pub | CREATE PUBLICATION @pub FOR TABLE t", "publication was changed"},
-		{enum, "ALTER TYPE e ADD VALUE 'c' BEFORE 'a'", "type was changed"},
+		{enum, "ALTER TYPE e ADD VALUE 'c' BEFORE 'a' | ALTER TYPE e ADD VALUE 'd' | ALTER TYPE e RENAME TO f", ""},
+		{enum, "ALTER TYPE e RENAME VALUE 'b' TO 'x' | ALTER TYPE e ADD VALUE 'b'", "type was changed"},
+		{typed("varchar(5)"), "ALTER TABLE t ALTER v TYPE varchar(9)", ""},
+		{typed("varchar(5)"), `CREATE DOMAIN d AS text COLLATE "C"; ALTER TABLE t ALTER v TYPE d`, ""},
+		{typed("varchar(5)"), "ALTER TABLE t ALTER v TYPE text USING upper(v)", "rewritten"},
+		{typed("numeric(5,2)"), "ALTER TABLE t ALTER v TYPE numeric(9,2)", ""},
+		{typed("numeric(5,2)"), "ALTER TABLE t ALTER v TYPE numeric(9,3)", "another type"},
+		{typed("timestamp(0)"), "ALTER TABLE t ALTER v TYPE timestamp(3)", ""},
+		{typed("timestamp"), "SET LOCAL timezone = 'UTC'; ALTER TABLE t ALTER v TYPE timestamptz", "another type"},
+		{typed("cidr"), "ALTER TABLE t ALTER v TYPE inet", "another type"},
 		{enum, "ALTER TYPE e RENAME VALUE 'a' TO 'x' | ALTER TYPE e RENAME VALUE 'x' TO 'a'", "type was changed"},
 		{nested, "ALTER TYPE e RENAME VALUE 'a' TO 'x'", "type was changed"},
 		{nested, "ALTER TYPE c ADD ATTRIBUTE n int", "type was changed"},

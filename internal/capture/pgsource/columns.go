@@ -12,6 +12,7 @@ type column struct {
 	Table      uint32
 	Column     capture.Column
 	Identity   capture.ColumnIdentity
+	Enum       capture.Enum
 	Generated  bool
 	Nested     bool     // an array of a domain over an array
 	Types      []uint32 // all within its type that are not built in
@@ -52,6 +53,11 @@ SELECT json_build_object(
 		'harmless', to_hex(hashtextextended(ROW(
 			a.attnotnull, a.atthasmissing, a.attidentity, a.attstattarget, a.attstorage, a.attcompression, a.attacl, a.attoptions,
 			a.attislocal, a.attinhcount, (SELECT oid FROM pg_attrdef WHERE adrelid = a.attrelid AND adnum = a.attnum))::text, 0)))),
+	'Enum', (
+		SELECT json_build_object('Writers', json_object_agg(enumlabel, writer), 'Earlier', json_agg(digest))
+		FROM (
+			SELECT enumlabel, xmin::text::int8, to_hex(hashtextextended(string_agg(concat(oid, ':', xmin), ' ') OVER (ORDER BY oid), 0))
+			FROM pg_enum WHERE t.typtype = 'e' AND enumtypid = t.oid) e (enumlabel, writer, digest)),
 	'Generated', a.attgenerated <> '',
 	'Nested', base.arrays > 1,
 	'Types', parts.types, 'Composites', parts.composites, 'Collation', nullif(a.attcollation, 100)::int8)
@@ -90,6 +96,7 @@ func (c *Conn) readColumns(ctx context.Context, oids []uint32) (map[uint32][]col
 	all, err := collect[column](ctx, c, columnsSQL, oids)
 	columns := map[uint32][]column{}
 	for _, column := range all {
+		column.Identity.Enum = column.Enum
 		columns[column.Table] = append(columns[column.Table], column)
 	}
 	return columns, err

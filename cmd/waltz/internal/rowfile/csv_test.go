@@ -70,6 +70,24 @@ func TestQuotesMayBeData(t *testing.T) {
 	require.Equal(t, []string{`{"\"a":"\"x","b":"y"}`}, read(t, "\"a,b\n\"x,y\n", Options{Quotes: QuotesNone}).data)
 }
 
+func TestPunctuationIsNoSeparator(t *testing.T) {
+	const tabs = "name, first\tcity, land\nLee, Ana\tPorto, PT\n"
+	require.Equal(t, []string{`{"name, first":"Lee, Ana","city, land":"Porto, PT"}`}, read(t, tabs, Options{}).data)
+	h, err := findHeader([]byte(tabs+"one, short, row\n"), Options{tsv: true})
+	require.NoError(t, err)
+	require.Equal(t, '\t', h.separator)
+	require.ErrorContains(t, read(t, strings.ReplaceAll(tabs, "\t", ";"), Options{}).rows[0].Ambiguous, "--separator")
+
+	for _, text := range []string{"Note\nok\ncall back; urgent\nlate; refund\n", "tags\nred\nred|big\nblue|small\n"} {
+		require.ErrorContains(t, read(t, text, Options{}).rows[0].Ambiguous, "give --header-line 1 or --header-line 3")
+		require.Len(t, read(t, text, Options{HeaderLine: 1}).data, 3)
+		require.NoError(t, read(t, text, Options{HeaderLine: 3}).rows[0].Ambiguous)
+	}
+	for _, text := range []string{"Guests\nname;city\nAna;Porto\n", "sales\nid; city\n1; Porto\n", "guests\n\nname; city\nAna; Porto\n"} {
+		require.NoError(t, read(t, text, Options{}).rows[0].Ambiguous, text)
+	}
+}
+
 func TestTitlesUnitsAndTombstones(t *testing.T) {
 	for text, o := range map[string]Options{"Sales,March\nid,kg\n1,2\n": {HeaderLine: 2}, "id,kg\n,kilograms\n1,2\n": {SkipRows: 1}} {
 		require.Contains(t, read(t, text, Options{}).warnings[0], "--header-line 2. If it has units, give --skip-rows 1")

@@ -138,7 +138,7 @@ func (f *File) format(text *bufio.Reader) string {
 	// An error comes again when the rows are read.
 	head, _ := textfile.PeekUntil(text, func(head []byte) bool { return bytes.ContainsRune(afterTombstones(head), '\n') })
 	head = afterTombstones(head)
-	switch ext := filepath.Ext(strings.TrimSuffix(strings.ToLower(f.name), ".gz")); {
+	switch ext := f.extension(); {
 	case exportedRow.Match(head[:min(len(head), 200)]):
 		return Exported
 	case ext == ".csv" || ext == ".tsv":
@@ -147,6 +147,11 @@ func (f *File) format(text *bufio.Reader) string {
 		return JSONLines
 	}
 	return CSV
+}
+
+// extension returns that of the file's name, in small letters and without .gz.
+func (f *File) extension() string {
+	return filepath.Ext(strings.TrimSuffix(strings.ToLower(f.name), ".gz"))
 }
 
 // afterTombstones returns a text without the empty lines and tombstones at its beginning.

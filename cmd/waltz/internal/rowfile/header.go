@@ -24,6 +24,8 @@ type header struct {
 	rows      int  // rows of the sample that have as many cells, with itself
 	quoted    bool // all names have quotes, so its writer may put them around every cell
 
+	ambiguous error // the text can also be read in another way
+
 	below     [][]string // the first rows after it
 	belowLine int        // the line of the first one
 }
@@ -54,6 +56,9 @@ func findHeader(sample []byte, o Options) (header, error) {
 	if o.Separator != 0 {
 		candidates = string(o.Separator)
 	}
+	if o.tsv && candidates == separators && headerFor(sample, '\t', o, 2).rows > 1 {
+		candidates = "\t"
+	}
 	var found []header
 	for _, separator := range candidates {
 		if h := headerFor(sample, separator, o, 2); h.rows > 0 {
@@ -62,9 +67,12 @@ func findHeader(sample []byte, o Options) (header, error) {
 	}
 	slices.SortStableFunc(found, func(a, b header) int { return b.fit() - a.fit() })
 	single := headerFor(sample, []rune(candidates)[0], o, 1)
+	if len(found) > 0 && candidates == separators && o.Columns == nil {
+		found[0].ambiguous = otherReading(found, single, o)
+	}
 	switch {
 	case len(found) > 1 && found[0].fit() == found[1].fit():
-		return header{}, fmt.Errorf("the separator may be %q or %q: name it with --separator", found[0].separator, found[1].separator)
+		return header{}, errSeparators(found[0].separator, found[1].separator)
 	case len(found) > 0 && (found[0].titles == 0 || found[0].rows > 1 || single.endsWith(found[0].separator)):
 		return found[0], nil
 	case len(found) > 0 && o.Growing && found[0].titles == 1 && found[0].end >= len(wholeLines(sample)): // its rows are still to come
@@ -80,8 +88,14 @@ func (h header) endsWith(r rune) bool {
 	return len(h.names) > 0 && (strings.HasSuffix(h.names[len(h.names)-1], string(r)) || len(h.names) > 1 && h.separator == r)
 }
 
-// fit is higher for a header that explains more rows, and then for one that has more cells.
-func (h header) fit() int { return h.rows*textfile.BufferBytes + len(h.names) }
+// fit is higher for a header that explains more rows, then for tabs, which are no punctuation, and then for more cells.
+func (h header) fit() int {
+	weight := 2 * h.rows
+	if h.separator == '\t' && !strings.HasSuffix(h.names[0], ",") {
+		weight++
+	}
+	return weight*textfile.BufferBytes + len(h.names)
+}
 
 // headerFor returns the first row with the wanted columns and with some cells that are not empty. The
 // rows above it are titles. If there is no such row, the result is the zero value.

@@ -44,6 +44,8 @@ type Options struct {
 	// Growing says that a writer may be within the last row. If that has no line end, the rows end
 	// with an [*UnfinishedError].
 	Growing bool
+
+	tsv bool // the file's name says that it has tabs
 }
 
 func (o *Options) forCSV() bool {
@@ -157,6 +159,7 @@ func (f *File) reader(o Options, log Log, warn func(string)) (*reader, error) {
 	if o.Format == "" {
 		o.Format = f.format(text)
 	}
+	o.tsv = f.extension() == ".tsv"
 	o.Growing = o.Growing && !compressed // gzip marks its end
 	// A line may be in base64, or have quotes that the data has not.
 	from := lineReader{from: text, lineMax: 2*r.dataMax + 4096}

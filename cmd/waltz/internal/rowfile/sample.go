@@ -64,7 +64,6 @@ func (h header) doubt(o Options) string {
 	if len(h.below) < 2 || o.SkipRows > 0 {
 		return ""
 	}
-	isValue := func(cell string) bool { return looksLikeValue.MatchString(strings.TrimSpace(cell)) }
 	first := h.below[0]
 	if slices.ContainsFunc(first, isValue) {
 		return ""

@@ -39,7 +39,7 @@ func newTable(text lineReader, o Options, followed bool, warn func(string)) (*ta
 	if err := t.chooseColumns(); err != nil {
 		return nil, fmt.Errorf("line %d: %w", h.line, err)
 	}
-	if h.titles > 0 && o.HeaderLine == 0 {
+	if h.titles > 0 && o.HeaderLine == 0 && h.ambiguous == nil {
 		warn(fmt.Sprintf("line %d is taken for the header, and what is above it is left out", h.line))
 	}
 	if doubt := h.doubt(o); doubt != "" {
@@ -96,6 +96,7 @@ func (t *table) next(row *Row) (err error) {
 	if err != nil {
 		return &BadRowError{row.Line, err}
 	}
+	row.Ambiguous = t.header.ambiguous
 	t.checkQuotes(row)
 	return nil
 }

@@ -61,7 +61,8 @@ type scope struct {
 	*environment
 	fields       []field
 	aliases      *query // whose outputs count if no column has the name; may be nil
-	aliasesFirst bool
+	aliasesFirst bool   // MySQL's HAVING: an output counts unless GROUP BY has a column of that name
+	grouped      []*expr
 }
 
 func (s *scope) add(table string, names []string, exprs []*expr) {
@@ -124,7 +125,11 @@ func (c *compiler) output(q *query, e *sqltree.Expr) *expr {
 
 // resolve returns what a column means, or nil.
 func (c *compiler) resolve(e *sqltree.Expr, s *scope) *expr {
-	switch found, alias := s.named(e), c.output(s.aliases, e); {
+	found := s.named(e)
+	grouped := only(found, func(f field) bool { return slices.ContainsFunc(s.grouped, braced(f.expr).same) })
+	switch alias := c.output(s.aliases, e); {
+	case alias != nil && s.aliasesFirst && len(grouped) == 1:
+		return grouped[0].expr
 	case alias != nil && (s.aliasesFirst || len(found) == 0 && c.Dialect != sqldialect.PostgreSQL):
 		return alias
 	case len(found) > 1:

@@ -77,6 +77,7 @@ func (c *compiler) clauses(tree *sqltree.Select, env *environment, outer *correl
 		s.order = append(s.order, sortKey{c.listed(by.Expr, s.query, names, true), by.Direction})
 	}
 	names.aliasesFirst = c.Dialect == sqldialect.MySQL
+	names.grouped = s.groupBy
 	s.having = conjuncts(c.bind(tree.Having, names))
 	c.restoreSubtypes(s)
 	c.groupingSets(s)

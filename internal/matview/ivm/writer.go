@@ -115,6 +115,9 @@ func (w *writer) nameSteps() {
 		if t.form != stream && slices.ContainsFunc(t.columns, w.mayBeTime) { // under the name without this, MySQL has texts
 			definition = append(definition, "times")
 		}
+		if t.form != stream && slices.ContainsFunc(t.columns, func(c *column) bool { return w.keepsIntegers(t, c) }) {
+			definition = append(definition, "integers") // under the name without this, SQLite has reals
+		}
 		if w.Typed {
 			definition = append(definition, w.typesIn(w.definition(t)))
 		}

@@ -2,7 +2,6 @@ package sinks
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -20,18 +19,9 @@ type transaction struct {
 
 // handler returns the handler that applies a sink's rules. Transactions are decoded and
 // evaluated while the database is committing the batch before.
-func handler[Tx any](s *rules.Sink, meter *rules.Meter, in func(Tx, int32) tables.Batch) applier.Handler[Tx] {
-	evaluators := sync.Pool{New: func() any { return s.Evaluator() }}
+func handler[Tx any](s *rules.Sink, changesOf evaluate, in func(Tx, int32) tables.Batch) applier.Handler[Tx] {
 	decode := func(c waltz.Committed) (transaction, error) {
-		e := evaluators.Get().(*rules.Evaluator)
-		defer evaluators.Put(e)
-		var changes []rules.Change
-		var err error
-		if meter == nil {
-			changes, err = e.Changes(asTransaction(c))
-		} else {
-			changes, err = e.Measured(asTransaction(c), meter)
-		}
+		changes, err := changesOf(c)
 		return transaction{int32(c.Partition), changes}, err
 	}
 	write := func(ctx context.Context, tx Tx, all []transaction) error {

@@ -117,16 +117,17 @@ func (op opener) open(ctx context.Context, l tables.Layout, publish func() error
 // applierFor opens the applier of the tables. A new one begins at the marks in start.
 func (op opener) applierFor(ctx context.Context, o applier.Options, l tables.Layout, start []int64) (tables.Applier, error) {
 	names := op.kindNames(ctx)
+	changes := evaluators(ctx, op.rules, op.options.Meter, op.log)
 	op.rules.WarnTo(func(text string) { op.db.logger(o.Logger).Warn(text, "sink", op.rules.Name) })
 	switch l.Dialect {
 	case sqldialect.SQLite:
-		v, err := sqlite.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, op.options.Meter, l.InSQLite).NamedBy(names))
+		v, err := sqlite.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, changes, l.InSQLite).NamedBy(names))
 		return tables.Begin(ctx, v, err, start)
 	case sqldialect.PostgreSQL:
-		v, err := postgres.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, op.options.Meter, l.InPostgreSQL).NamedBy(names))
+		v, err := postgres.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, changes, l.InPostgreSQL).NamedBy(names))
 		return tables.Begin(ctx, v, err, start)
 	}
-	v, err := mysql.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, op.options.Meter, l.InMySQL).NamedBy(names))
+	v, err := mysql.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, changes, l.InMySQL).NamedBy(names))
 	return tables.Begin(ctx, v, err, start)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/sinks/internal/debezium"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 )
 
@@ -42,6 +43,8 @@ type Change struct {
 	Has   ColumnSet // the cells that have a value
 	// From has the key of the row from which the other columns get their values. It is usually nil.
 	From []Value
+	// Arrival is the row that has moved to the key, with this change or just before it. It is usually nil.
+	Arrival *debezium.Arrival
 	// Expect has the values that the row must have before the change.
 	Expect []Expected
 	// Err says why the change can't be made. Its key is known all the same, so that later
@@ -158,7 +161,7 @@ func (e *Evaluator) decode(tx Transaction) (d decoded, err error) {
 	}
 	d = decoded{changes: make([]Change, 0, min(e.changes, 4)), input: in}
 	if e.mirrors != nil {
-		if d.changes, err = e.mirrors.decode(d.changes, tx.Header, data); err != nil {
+		if d.changes, err = e.mirrors.decode(d.changes, tx.Partition, tx.Header, data); err != nil {
 			return d, err
 		}
 	}

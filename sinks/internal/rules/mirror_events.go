@@ -34,7 +34,7 @@ func (s *Sink) mirrorDecoder() *mirrorDecoder {
 }
 
 // decode appends the changes of each mirror that a transaction is for.
-func (d *mirrorDecoder) decode(to []Change, header int32, data []byte) ([]Change, error) {
+func (d *mirrorDecoder) decode(to []Change, partition, header int32, data []byte) ([]Change, error) {
 	reads := func(m *mirror) bool { return m.kinds == nil || slices.Contains(m.kinds, header) }
 	if !slices.ContainsFunc(d.sink.mirrors, reads) {
 		d.checkSkipped(header, data)
@@ -48,12 +48,16 @@ func (d *mirrorDecoder) decode(to []Change, header int32, data []byte) ([]Change
 		if !reads(r.mirror) || r.exact && r.table != string(table) {
 			continue
 		}
+		first := len(to)
 		if to, err = r.appendChanges(to); err != nil {
 			err = fmt.Errorf("table %s: %w", r.view, err)
 			if _, noChange := d.Operation(); noChange != nil && len(table) == 0 {
 				err = d.suggestKind(header, err)
 			}
 			return nil, err
+		}
+		if d.sink.FollowsMoves() {
+			to = append(to[:first], r.followMoves(to[first:], partition, data)...)
 		}
 	}
 	return to, nil
@@ -83,12 +87,14 @@ type rowReader struct {
 	schema        []byte   // of the last event
 	described     []*debezium.Field
 	origin        []byte // of the last event
+
+	moves map[int32]*debezium.Moves // for each partition
 }
 
 func newRowReader(in *mirrorDecoder, m *mirror) *rowReader {
 	n := len(m.fields)
 	return &rowReader{
-		mirror: m, in: in,
+		mirror: m, in: in, moves: map[int32]*debezium.Moves{},
 		before: make([][]byte, m.direct.View.Keys), after: make([][]byte, n), described: make([]*debezium.Field, n),
 	}
 }

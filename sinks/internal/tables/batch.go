@@ -165,8 +165,9 @@ func (b *Batch) applyInOrder(ctx context.Context, changes []rules.Change) error 
 }
 
 func (b *Batch) flush(ctx context.Context, changes []rules.Change) error {
-	if len(changes) == 0 {
-		return nil
+	changes, err := b.withoutSuperseded(ctx, changes)
+	if err != nil || len(changes) == 0 {
+		return err
 	}
 	if b.dryRun == nil {
 		return b.applyPiece(ctx, changes)

@@ -101,6 +101,16 @@ func (r *Replay) Add(from Origin, c *rules.Change) error {
 		}
 		c = new(c.Completed(old))
 	}
+	if c.Superseded() {
+		return nil
+	}
+	if c.Arrives() {
+		old, err := r.current(view, c.Cells)
+		if err != nil {
+			return err
+		}
+		c.Arrival.Shared.Store(old != nil)
+	}
 	rule := slices.Index(r.rules, c.Rule)
 	if rule < 0 {
 		rule = len(r.rules)

@@ -1,0 +1,102 @@
+package sinks
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/waltz/waltztest"
+)
+
+const movingFile = `
+sink: mirror
+source: { changes: debezium }
+views: [{ table: item, mirror: true, key: [id], columns: { id: int64, name: text } }]
+derived: [{ view: names, materialized: true, sql: "SELECT id, name FROM item" }]`
+
+// moveEvents expands words such as c1a, d1a and u1a2a: an operation, and the keys and names of its rows.
+// A | begins another transaction of the source.
+func moveEvents(words string) (events []string) {
+	for transaction, part := range strings.Split(words, "|") {
+		for word := range strings.FieldsSeq(part) {
+			row := func(at int) string { return fmt.Sprintf(`{"id":%c,"name":"%c"}`, word[at], word[at+1]) }
+			before, after := row(1), row(len(word)-2)
+			switch word[0] {
+			case 'c':
+				before = "null"
+			case 'd':
+				after = "null"
+			}
+			event := debeziumEvent(word[:1], before, after)
+			events = append(events, strings.Replace(event, `"table"`, fmt.Sprintf(`"txId":%d,"table"`, transaction), 1))
+		}
+	}
+	return events
+}
+
+func TestMirrorKeepsRowsThatShareAKeyForAMoment(t *testing.T) {
+	t.Parallel()
+	for words, want := range map[string]string{
+		"c1a c2b | d1a c2a d2b c3b":                 "2a 3b",
+		"c1a c2b | u1a2a u2b3b":                     "2a 3b",
+		"c1a c2b | d1a c2a d2b c1b":                 "1b 2a",
+		"c1a c2a | d1a c2a d2a c3a":                 "2a 3a", // only the key tells them apart
+		"c1a c2b | d1a c2a d2b c3b | d2a":           "3b",
+		"c1a c2b | d1a c2a d2b c3b d1a c2a d2b c3b": "2a 3b", // delivered twice
+		"c1a | d1a c2a d2a c3a":                     "3a",    // one row moves twice
+		"c1a | d1_ c2a d1_ c2a d2_ c3a":             "3a",    // and deletes have defaults instead of values
+		"c1a c2a | d1a c2a | d2b":                   "",      // a snapshot had the row already, and a migration has changed it
+	} {
+		w := newWorkbench(t, "sqlite://"+t.TempDir()+"/r.db")
+		s := w.sink(movingFile)
+		w.apply(s, moveEvents(words)...)
+		rows, err := s.Rows(t.Context(), "names")
+		require.NoError(t, err)
+		var applied, replayed []string
+		for _, r := range rows.Rows {
+			applied = append(applied, r[0].Text+r[1].Text)
+		}
+		require.ElementsMatch(t, strings.Fields(want), applied, words)
+
+		replay := tables.NewReplay(s.spec.layout(sqldialect.SQLite, 1), 1<<20, func(c tables.Compared) {
+			replayed = append(replayed, fmt.Sprint(c.Want[0].Int, c.Want[1].Text))
+		})
+		e := s.spec.rules.Evaluator()
+		for _, data := range moveEvents(words) {
+			changes, err := e.Changes(rules.Transaction{Data: []byte(data)})
+			require.NoError(t, err)
+			for c := range slices.Values(changes) {
+				require.NoError(t, replay.Add(tables.Origin{}, &c))
+			}
+		}
+		require.NoError(t, replay.Finish(t.Context().Err))
+		require.ElementsMatch(t, applied, replayed, words)
+	}
+}
+
+func TestMirrorRecallsMovesAfterARestart(t *testing.T) {
+	t.Parallel()
+	client := waltztest.New(t, 1).Client()
+	var last waltz.Committed
+	for _, event := range moveEvents("c1a c2b | d1a c2a d2b") {
+		last.Data = []byte(event)
+		var err error
+		last.ID, err = client.Append(t.Context(), 0, waltz.Transaction{Data: last.Data})
+		require.NoError(t, err)
+	}
+	s := mirrorOf(t, "changes: debezium", "mirror: true, columns: { id: int64 }")
+	changesOf := evaluators(t.Context(), s.spec.rules, nil, applier.FromClient(client))
+	for range 2 {
+		changes, err := changesOf(last)
+		require.NoError(t, err)
+		require.Empty(t, changes)
+	}
+}

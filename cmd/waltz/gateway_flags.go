@@ -19,7 +19,7 @@ type httpFlags struct {
 	healthFlags
 	ownTLS            waltz.TLS
 	runSinks          string // only waltz dev has it
-	httpTrustLoopback bool   // only waltz gateway has it
+	httpTrustLoopback bool   // waltz dev lacks it
 	httpKinds         []string
 	httpListen        string
 	httpRate          int
@@ -42,17 +42,23 @@ func (flags *httpFlags) addHTTPFlags(cmd *command, listen string) {
 	if listen == "" {
 		about += " (default: none)"
 	}
+	f.IntVar(&flags.httpFeeds, "http-feeds", gateway.FeedsDefault, "maximum number of feeds over HTTP at a time; beyond it, only a caller with less than an eighth of them gets more")
+	config.Check(f.Lookup("http-feeds"), between(1, 8_000))
+	flags.addConsoleFlags(cmd)
+	flags.addListenerFlags(cmd, listen, about)
+}
+
+// addListenerFlags adds --http-listen, and the flags for access and reports.
+func (flags *httpFlags) addListenerFlags(cmd *command, listen, about string) {
+	f := cmd.Flags()
 	f.StringVar(&flags.httpListen, "http-listen", listen, about)
 	f.StringVar(&flags.ownTLS.Cert, "http-tls-cert", "", "certificate that callers over HTTP see, a PEM file (default: --tls-cert)")
 	f.StringVar(&flags.ownTLS.Key, "http-tls-key", "", "private key of --http-tls-cert, a PEM file (default: --tls-key)")
 	f.StringVar(&flags.ownTLS.CA, "http-tls-ca", "", "authorities that the certificate of a caller over HTTP may come from, a PEM file (default: --tls-ca; without both, only tokens are accepted)")
 	f.IntVar(&flags.httpRate, "http-rate", access.RateDefault, "maximum HTTP requests per second for each caller; 0 for no limit")
-	f.IntVar(&flags.httpFeeds, "http-feeds", gateway.FeedsDefault, "maximum number of feeds over HTTP at a time; beyond it, only a caller with less than an eighth of them gets more")
 	config.Check(f.Lookup("http-listen"), orEmpty(checkListen))
 	config.Check(f.Lookup("http-rate"), between(0, 1_000_000))
-	config.Check(f.Lookup("http-feeds"), between(1, 8_000))
 	flags.addProxyFlags(cmd)
-	flags.addConsoleFlags(cmd)
 	flags.addReportFlags(cmd)
 	cmd.check = flags.checkHTTP
 }
@@ -122,7 +128,7 @@ func checkNoHTTP(cmd *invocation) error {
 		return usagef("--report needs --http-listen")
 	}
 	for _, name := range []string{"db", "sink"} {
-		if name == "db" && cmd.given("run-sinks") || cmd.given("accept-archive-loss") {
+		if name == "db" && (cmd.given("run-sinks") || !cmd.has("sink")) || cmd.given("accept-archive-loss") {
 			continue
 		}
 		if cmd.given(name) && os.Getenv(config.Variable(name)) == "" {

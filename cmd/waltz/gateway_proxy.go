@@ -11,7 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
-// addProxyFlags adds the flags for proxies and browsers, for waltz gateway and waltz dev.
+// addProxyFlags adds the flags for proxies and browsers.
 func (flags *httpFlags) addProxyFlags(cmd *command) {
 	f := cmd.Flags()
 	f.BoolVar(&flags.behindProxy, "behind-proxy", false, "a proxy ends TLS: take tokens over plain HTTP, unless --http-tls-cert is set; needs --policy")

@@ -11,7 +11,7 @@ import (
 	"github.com/waltz-log/waltz/sinks"
 )
 
-// addReportFlags adds the flags of the reports over HTTP, for waltz gateway and waltz dev.
+// addReportFlags adds the flags of the reports over HTTP.
 func (flags *httpFlags) addReportFlags(cmd *command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&flags.report, "report", nil, "report to serve at /v1/reports: NAME/VIEW or NAME/*, of a --sink or of a service in a --db; all for those of all sinks (default: none)")

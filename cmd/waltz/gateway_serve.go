@@ -38,8 +38,7 @@ type httpProcess struct {
 
 // listenHTTP takes the address of --http-listen. Call close at the end.
 func (flags *httpFlags) listenHTTP(ctx context.Context, cmd *invocation) (*httpProcess, error) {
-	o := access.Options{Listen: flags.httpListen, Policy: cmd.process.policy}
-	if o.Listen == "" {
+	if flags.httpListen == "" {
 		return nil, nil
 	}
 	pages, err := flags.healthOptions(cmd, checkConsoleSink)
@@ -50,26 +49,32 @@ func (flags *httpFlags) listenHTTP(ctx context.Context, cmd *invocation) (*httpP
 	if err != nil {
 		return nil, usagef("--http-kinds %w", err)
 	}
-	o.Logger = cmd.logger
-	served, err := flags.selectReports(ctx, pages.Sources(), o.Logger)
+	served, err := flags.selectReports(ctx, pages.Sources(), cmd.logger)
 	if err != nil {
 		return nil, err
 	}
+	p := &httpProcess{console: pages, kinds: kinds, flags: flags, selected: served}
+	return p, p.listen(ctx, cmd)
+}
+
+// listen takes the address, with the rules of the flags for access.
+func (p *httpProcess) listen(ctx context.Context, cmd *invocation) (err error) {
+	flags := p.flags
+	o := access.Options{Listen: flags.httpListen, Policy: cmd.process.policy, Logger: cmd.logger}
 	if o.Identity, err = secure.LoadHTTPS(flags.httpTLS(cmd), o.Logger); err != nil {
-		return nil, usagef("TLS for --http-listen: %w", err)
+		return usagef("TLS for --http-listen: %w", err)
 	}
 	o.Allow = cmd.process.tlsAllow // a gateway lacks the flag
 	o.Rate = flags.httpRate
 	if err := flags.proxyOptions(&o); err != nil {
-		return nil, err
+		return err
 	}
-	s, err := access.Listen(ctx, o)
+	p.id = o.Identity
+	p.server, err = access.Listen(ctx, o)
 	if errors.Is(err, access.ErrOpen) {
-		return nil, usagef("--http-listen %s: %w: use 127.0.0.1, or add --policy, with TLS or --behind-proxy; see waltz gateway --help", o.Listen, err)
-	} else if err != nil {
-		return nil, err
+		return usagef("--http-listen %s: %w: use 127.0.0.1, or add --policy, with TLS or --behind-proxy; see waltz gateway --help", o.Listen, err)
 	}
-	return &httpProcess{s, o.Identity, pages, kinds, flags, served, nil}, nil
+	return err
 }
 
 // serve serves a log until stop is called. stop waits for requests, up to --drain.
@@ -81,19 +86,23 @@ func (p *httpProcess) serve(ctx context.Context, cmd *invocation, log servedLog,
 	o := gateway.Options{Stop: p.server.Stopping(), FeedsMax: p.flags.httpFeeds, Timeout: cmd.timeout, Kinds: p.kinds, Logger: cmd.logger}
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", gateway.New(log.client, o))
-	p.reports = reports.New(log.client, p.selected, reports.Options{
-		Timeout: o.Timeout, Stop: o.Stop, Logger: o.Logger, FeedsMax: p.flags.reportFeeds, Connections: p.flags.reportConnections,
-	})
+	p.openReports(cmd, log.client)
 	mux.Handle(reports.Path, p.reports)
 	mux.Handle(reports.Path+"/", p.reports)
 	mux.Handle("/", console.New(console.Options{Client: log.client, Observer: p.console.Observer, Monitor: m}))
 	p.server.Serve(mux, func(ctx context.Context) error { return logAnswers(ctx, log.client) })
-	return func() error {
-		return drain(ctx, cmd, func(ctx context.Context) error {
-			p.server.Stop(ctx)
-			return p.reports.Close()
-		})
-	}
+	return func() error { return drain(ctx, cmd, p.stop) }
+}
+
+func (p *httpProcess) openReports(cmd *invocation, client *waltz.Client) {
+	p.reports = reports.New(client, p.selected, reports.Options{
+		Timeout: cmd.timeout, Stop: p.server.Stopping(), Logger: cmd.logger, FeedsMax: p.flags.reportFeeds, Connections: p.flags.reportConnections,
+	})
+}
+
+func (p *httpProcess) stop(ctx context.Context) error {
+	p.server.Stop(ctx)
+	return p.reports.Close()
 }
 
 // serveJudged is serve with a verdict on the log, which is also exported without --http-listen.

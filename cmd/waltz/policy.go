@@ -30,6 +30,9 @@ func checkPolicy(cmd *invocation) error {
 	if cmd.process.policy == "" {
 		return nil
 	}
+	if cmd.path == "waltz sink run" && !cmd.given("http-listen") { // WALTZ_POLICY may be meant for another command
+		return nil
+	}
 	if cmd.has("listen") && cmd.tls == (waltz.TLS{}) { // checkHTTP has the rule for a gateway
 		return usagef("--policy needs --tls-ca, --tls-cert and --tls-key: waltz certs makes them for a trial")
 	}

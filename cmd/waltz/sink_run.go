@@ -16,7 +16,8 @@ import (
 )
 
 func newSinkRun() *command {
-	cmd := newCommand(runSinkRun, &cobra.Command{
+	var flags httpFlags
+	cmd := newCommand(flags.runSinkRun, &cobra.Command{
 		Use:   "run FILE|FOLDER...",
 		Short: "Keep the tables of sinks up to date",
 		Long: `Keep the tables of sinks up to date, until the process is stopped. The tables are
@@ -36,15 +37,20 @@ the other sink commands prefer the file.
 For a file with source.postgres, it also copies the tables that the views read, and
 follows their changes. If the source is not set up for that, it prints the SQL for an
 administrator and exits. The source keeps a replication slot until you run waltz source
-remove.`,
+remove.
+
+With --http-listen, it serves the reports of these sinks at /v1/reports, as waltz gateway
+does, and nothing else. Without --policy, it listens only on a loopback address.`,
 		Example: `  waltz sink run balances.yaml
+  waltz sink run balances.yaml --http-listen 127.0.0.1:7180
   waltz sink run reports/ --metrics-listen 127.0.0.1:9090`,
 		Args: cobra.MinimumNArgs(1),
 	})
 	sinkFlags(cmd, true)
 	postgresFlag(cmd)
 	partitionSetFlag(cmd)
-	daemonFlags(cmd)
+	processFlags(cmd)
+	flags.addSinkHTTPFlags(cmd)
 	cmd.Flag("log").Usage = "address of the log (default: $WALTZ_LOG, or the one in the file)"
 	cmd.Flag("db").Usage = "address of the database: sqlite://file, postgres://... or mysql://... (default: $WALTZ_DB, or the one in the file)"
 	return cmd
@@ -76,7 +82,7 @@ func sinkFiles(args []string) ([]string, error) {
 	return files, nil
 }
 
-func runSinkRun(ctx context.Context, cmd *invocation, args []string) error {
+func (flags *httpFlags) runSinkRun(ctx context.Context, cmd *invocation, args []string) error {
 	files, err := sinkFiles(args)
 	if err != nil {
 		return err
@@ -85,21 +91,32 @@ func runSinkRun(ctx context.Context, cmd *invocation, args []string) error {
 	if err != nil {
 		return err
 	}
+	web, err := flags.listenForSinks(ctx, cmd, running.Sinks(), files)
+	if err != nil {
+		return err
+	}
+	defer web.close()
 	l, err := listenMetrics(ctx, cmd)
 	if err != nil {
 		return err
 	}
 	if l != nil {
-		mux := pages(running.Healthy, running.Collector())
+		mux := pages(running.Healthy, append(web.sinkCollectors(), running.Collector())...)
 		mux.Handle("/readyz", probe(running.Ready))
 		defer serveHTTP(l, mux)()
 	}
 	connect := func(ctx context.Context, all ...*sinks.Sink) (*waltz.Client, error) {
 		return dialToRun(ctx, cmd, all...)
 	}
-	err = running.Run(ctx, connect, cmd.logger)
-	if sinkrun.StoppedBy(ctx, err) {
-		return nil // it was stopped while it was still connecting
+	run := func(ctx context.Context) error {
+		err := running.Run(ctx, connect, cmd.logger)
+		if sinkrun.StoppedBy(ctx, err) {
+			return nil // it was stopped while it was still connecting
+		}
+		return err
 	}
-	return err
+	if web == nil {
+		return run(ctx)
+	}
+	return web.serveSinks(ctx, cmd, running, run)
 }

@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -29,9 +30,10 @@ type catalog struct {
 	searches sync.WaitGroup
 	loaded   atomic.Bool // setSinks has been called
 
-	changing  sync.Mutex // guards the next three; it is taken before mu
+	changing  sync.Mutex // guards the next four; it is taken before mu
 	moreSinks []Sink
 	services  map[string]string
+	logs      map[string]*waltz.Client // of the sinks that don't read client
 	closed    bool
 
 	mu      sync.Mutex
@@ -47,7 +49,7 @@ type entry struct {
 
 func newCatalog(client *waltz.Client, selected *Selection, o Options) *catalog {
 	ctx, stop := context.WithCancel(context.Background())
-	c := &catalog{o: o, client: client, selected: selected, stop: stop, services: maps.Clone(selected.services)}
+	c := &catalog{o: o, client: client, selected: selected, stop: stop, services: maps.Clone(selected.services), logs: map[string]*waltz.Client{}}
 	c.change(func() {})
 	for name, database := range selected.services {
 		if database == "" {
@@ -97,8 +99,9 @@ func (c *catalog) change(edit func()) {
 	entries := map[string]entry{}
 	add := func(from viewread.Source, file health.Captured, e entry) {
 		e.source = old[from.Name].source
-		if e.source == nil || !reflect.DeepEqual(e.from, from) {
-			e.source = openSource(from, file, c.client, c.o)
+		client := cmp.Or(c.logs[from.Name], c.client)
+		if e.source == nil || e.client != client || !reflect.DeepEqual(e.from, from) {
+			e.source = openSource(from, file, client, c.o)
 		}
 		entries[from.Name] = e
 	}

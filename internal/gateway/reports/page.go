@@ -57,7 +57,7 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q, err := parseQuery(view, query, s.client.Partitions())
+	q, err := parseQuery(view, query)
 	if err != nil {
 		return err
 	}
@@ -66,9 +66,15 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer release()
-	page, err := s.read(r, name, q)
+	ctx, cancel := s.waiting(r)
+	defer cancel()
+	from, err := s.catalog.find(ctx, name, view)
 	if err != nil {
-		return s.blameLog(r, q, problemOf(err))
+		return err
+	}
+	page, err := s.read(r, from, q)
+	if err != nil {
+		return from.blameLog(r, q, problemOf(err))
 	}
 	if err := who.Require(policy.Report(name, view)); err != nil { // it may have been revoked during the wait
 		return err
@@ -88,7 +94,7 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) error {
 }
 
 // blameLog keeps a caller from trying again forever if its read needs a log that was replaced.
-func (s *Server) blameLog(r *http.Request, q viewread.Query, p *problem.Problem) *problem.Problem {
+func (s *source) blameLog(r *http.Request, q viewread.Query, p *problem.Problem) *problem.Problem {
 	if (q.Decision || len(q.After) > 0) && (p.Code == "behind" || p.Code == "unavailable") {
 		return cmp.Or(replaced(r.Context(), s.client), p)
 	}
@@ -99,20 +105,19 @@ func pathOf(who caller.Caller, name, view string) string {
 	return who.Prefix + Path + "/" + url.PathEscape(name) + "/" + url.PathEscape(view)
 }
 
-func (s *Server) read(r *http.Request, name string, q viewread.Query) (*viewread.Page, error) {
-	ctx, cancel := s.waiting(r)
-	defer cancel()
-	from, err := s.catalog.find(ctx, name, q.View)
-	if err != nil {
-		return nil, err
+func (s *Server) read(r *http.Request, from *source, q viewread.Query) (*viewread.Page, error) {
+	for _, p := range q.After {
+		if n := from.client.Partitions(); int(p.Partition) >= n {
+			return nil, problem.Invalid("after %s: there is no partition %d: the log has 0 to %d", p, p.Partition, n-1)
+		}
 	}
 	if len(q.After) > 0 {
 		if err := s.await(r, from, q); err != nil {
 			return nil, err
 		}
-		ctx, cancel = s.waiting(r)
-		defer cancel()
 	}
+	ctx, cancel := s.waiting(r)
+	defer cancel()
 	page, err := from.read(ctx, caller.From(ctx).Key, q)
 	if err != nil {
 		return nil, from.explain(err, q.View)
@@ -144,7 +149,7 @@ func (s *Server) await(r *http.Request, from *source, q viewread.Query) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, viewread.ErrBehind) && len(reached.Marks) > 0:
-		return s.late(r, err, q.After, reached)
+		return from.late(r, err, q.After, reached)
 	case q.Decision && errors.Is(err, viewread.ErrStopped):
 		return notForDecisions(err)
 	}
@@ -152,7 +157,7 @@ func (s *Server) await(r *http.Request, from *source, q viewread.Query) error {
 }
 
 // late says how far a view is, and whether the log has the positions.
-func (s *Server) late(r *http.Request, cause error, after []viewread.Position, reached viewread.Status) *problem.Problem {
+func (s *source) late(r *http.Request, cause error, after []viewread.Position, reached viewread.Status) *problem.Problem {
 	ctx, cancel := context.WithTimeout(r.Context(), endOfLogWait)
 	defer cancel()
 	ends := s.client.ReportedHighWaterMarks(ctx)

@@ -57,9 +57,9 @@ func knownToPages(name string) error {
 }
 
 // parseQuery reads the parameters of a page. The reader checks columns and values.
-func parseQuery(view string, query url.Values, partitions int) (q viewread.Query, err error) {
+func parseQuery(view string, query url.Values) (q viewread.Query, err error) {
 	q.View = view
-	if q.After, err = parseAfter(query["after"], partitions); err != nil {
+	if q.After, err = parseAfter(query["after"]); err != nil {
 		return q, err
 	}
 	if q.Where, err = parseFilters(query); err != nil {
@@ -88,16 +88,13 @@ func parseQuery(view string, query url.Values, partitions int) (q viewread.Query
 	return q, nil
 }
 
-func parseAfter(texts []string, partitions int) (all []viewread.Position, _ error) {
+func parseAfter(texts []string) (all []viewread.Position, _ error) {
 	for _, text := range texts {
 		positions, err := viewread.ParsePositions(text)
 		if err != nil {
 			return nil, problem.Invalid("after: %v", err)
 		}
 		for _, p := range positions {
-			if int(p.Partition) >= partitions {
-				return nil, problem.Invalid("after %s: there is no partition %d: the log has 0 to %d", p, p.Partition, partitions-1)
-			}
 			if p.ID >= 1<<53 {
 				return nil, problem.Invalid("after %s: no log gets that long: give the position that an append has returned", p)
 			}

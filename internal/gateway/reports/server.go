@@ -75,7 +75,6 @@ func (o Options) filled() Options {
 // Server is the handler of [Path] and the paths below it. Use [New] to make one.
 type Server struct {
 	o       Options
-	client  *waltz.Client
 	catalog *catalog
 	mux     *http.ServeMux
 	feeds   *share.Limit
@@ -83,12 +82,12 @@ type Server struct {
 	sending *jointLimit[sentPage]
 }
 
-// New returns a server of the selected reports. Call [Server.Close] in the end.
+// New returns a server of the selected reports. Call [Server.Close] in the end. If client is nil, the
+// reports of a sink answer 503 until [Server.SetLog] gives it one.
 func New(client *waltz.Client, selected *Selection, o Options) *Server {
 	o = o.filled()
 	s := &Server{
 		o:       o,
-		client:  client,
 		catalog: newCatalog(client, selected, o),
 		mux:     http.NewServeMux(),
 		feeds:   share.New(int64(o.FeedsMax)),
@@ -130,6 +129,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.Serve
 // SetSinks replaces the sinks of its last call. Those of [Sources] stay. The feeds of a sink end if it is
 // gone, or if its database or the types of its columns have changed, and in edition 2 also if its rules have.
 func (s *Server) SetSinks(sinks []Sink) { s.catalog.setSinks(sinks) }
+
+// SetLog gives a sink its own log. nil takes that away again, and ends the sink's reads and feeds.
+func (s *Server) SetLog(sink string, client *waltz.Client) {
+	s.catalog.change(func() { s.catalog.logs[sink] = client })
+}
 
 // Close ends all reads and feeds, and closes the databases.
 func (s *Server) Close() error { return s.catalog.close() }

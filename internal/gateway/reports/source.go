@@ -28,6 +28,7 @@ const (
 // source is the database of one sink or service.
 type source struct {
 	from        viewread.Source
+	client      *waltz.Client
 	reader      *viewread.Reader
 	unusable    error               // why there is no reader
 	connections *jointLimit[string] // by query
@@ -50,12 +51,17 @@ type description struct {
 func openSource(from viewread.Source, file health.Captured, client *waltz.Client, o Options) *source {
 	s := &source{
 		from:        from,
+		client:      client,
 		connections: newJointLimit[string](o.Connections / 2), // the reserve is the other half
 		log:         o.Logger,
 		warnings:    rate.Sometimes{Interval: time.Minute},
 	}
 	if from.DB == "" {
 		s.unusable = viewread.ErrNoVersion
+		return s
+	}
+	if client == nil {
+		s.unusable = problem.Unavailable("the sink %s is waiting for its log, or has ended: try again; its log output has the cause", from.Name)
 		return s
 	}
 	s.reader, s.unusable = viewread.Open(from, viewread.Options{Log: applier.FromClient(client), Timeout: o.Timeout, Connections: o.Connections})

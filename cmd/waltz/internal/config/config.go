@@ -88,7 +88,7 @@ func LoadVariables(flags *pflag.FlagSet, names ...string) error {
 func (s *Settings) loadVariables(names []string) (wrong []error) {
 	for _, name := range names {
 		f, text := s.flags.Lookup(name), os.Getenv(Variable(name))
-		if f == nil || f.Changed || text == "" {
+		if f == nil || f.Changed || text == "" || f.Annotations[noVariable] != nil {
 			continue
 		}
 		if err := f.Value.Set(text); err != nil {
@@ -100,6 +100,14 @@ func (s *Settings) loadVariables(names []string) (wrong []error) {
 		_ = s.flags.SetAnnotation(name, fromVariable, []string{"true"}) // the flag exists
 	}
 	return wrong
+}
+
+// noVariable is the annotation of [IgnoreVariable].
+const noVariable = "waltz_no_variable"
+
+// IgnoreVariable keeps the environment from setting a flag, because its variable is meant for other commands.
+func IgnoreVariable(flags *pflag.FlagSet, name string) {
+	_ = flags.SetAnnotation(name, noVariable, []string{"true"}) // the flag exists
 }
 
 // fromVariable is the annotation of a flag whose value comes from the environment.

@@ -1,8 +1,10 @@
 package sinkrun
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/sinks"
@@ -76,6 +78,14 @@ func healthyCaptured(r *runningSink) (err error) {
 func HealthyCapturer(name string, s capturer.Status) error {
 	if s.Problem != "" {
 		return fmt.Errorf("capture %s, %s: %s", name, s.State, s.Problem)
+	}
+	return nil
+}
+
+// Connected returns an error if no sink is up. One that is down must not keep callers from the others' reports.
+func (s *Supervisor) Connected(context.Context) error {
+	if !slices.ContainsFunc(s.sinks, (*runningSink).up) {
+		return errors.New("no sink follows its log")
 	}
 	return nil
 }

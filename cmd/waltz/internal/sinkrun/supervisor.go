@@ -25,7 +25,13 @@ import (
 )
 
 // Supervisor runs the sinks of one process. Use [Load] to make one.
-type Supervisor struct{ sinks []*runningSink }
+type Supervisor struct {
+	// SetLog gets the client of each sink's log when that has answered, and nil before it is closed. Of
+	// several files with one name, the first counts. It may be nil.
+	SetLog func(sink string, c *waltz.Client)
+
+	sinks []*runningSink
+}
 
 // Dial connects to the log of some sinks.
 type Dial func(ctx context.Context, together ...*sinks.Sink) (*waltz.Client, error)
@@ -52,7 +58,21 @@ func Load(files []string, load func(file string) (*sinks.Sink, error)) (*Supervi
 		}
 		all = append(all, r)
 	}
-	return &Supervisor{all}, nil
+	return &Supervisor{sinks: all}, nil
+}
+
+// Sinks returns the sinks, in the order of their files.
+func (s *Supervisor) Sinks() []*sinks.Sink { return sinksOf(s.sinks) }
+
+// announce calls SetLog for the sinks of the log at an address.
+func (s *Supervisor) announce(address string, c *waltz.Client) {
+	seen := map[string]bool{}
+	for _, r := range s.sinks {
+		if s.SetLog != nil && r.Log() == address && !seen[r.Name()] {
+			s.SetLog(r.Name(), c)
+		}
+		seen[r.Name()] = true
+	}
 }
 
 // Run runs the sinks until ctx ends, or all of them have ended. Sinks don't wait for
@@ -64,13 +84,15 @@ func (s *Supervisor) Run(ctx context.Context, dial Dial, log *slog.Logger) error
 	}
 	logs, ctx := errgroup.WithContext(ctx)
 	closed := make(chan error, len(byLog)) // not returned to the group, which would end other sinks
-	for _, together := range byLog {
+	for address, together := range byLog {
 		logs.Go(func() error {
 			c, err := dial(ctx, sinksOf(together)...)
 			if err != nil {
 				return err
 			}
+			s.announce(address, c)
 			err = runOnLog(ctx, c, together, log, len(s.sinks) > 1)
+			s.announce(address, nil)
 			closed <- errors.Join(err, c.Close())
 			return nil
 		})

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -146,6 +147,8 @@ func connectOnce(ctx context.Context, c *pgxpool.Config) (*pgx.Conn, error) {
 // standard returns a pool of database/sql that follows the primary. log may be nil.
 func standard(c *pgxpool.Config, log *slog.Logger) *sql.DB {
 	c, follower := follow(c, primary.Options{Logger: log})
+	sent := c.ConnConfig.RuntimeParams
+	sent["application_name"] = cmp.Or(sent["application_name"], "waltz") // pgaddress.OwnSession needs one
 	return standardWith(c, follower, log)
 }
 

@@ -18,7 +18,7 @@
 // An address begins with postgres:// or postgresql://. It may have the parameters of pgx,
 // settings of the server, and these of other clients:
 //
-//	schema, currentSchema  the schema of the tables; each connection checks it
+//	schema, currentSchema  the schema of the tables; each connection checks it, like search_path
 //	pgbouncer=true         schema is not sent to the pooler, but only checked
 //	ssl                    true means sslmode=require, and false sslmode=disable
 //	gssencmode             disable or prefer

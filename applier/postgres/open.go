@@ -18,6 +18,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/migrations"
@@ -108,10 +109,20 @@ func OpenDB(url string) (*sql.DB, error) {
 
 // IsURL reports whether address begins with "postgres:" or "postgresql:". Such an address
 // is for this package, even if it has mistakes.
-func IsURL(address string) bool {
-	scheme, _, found := strings.Cut(address, ":")
-	return found && (strings.EqualFold(scheme, "postgres") || strings.EqualFold(scheme, "postgresql"))
-}
+func IsURL(address string) bool { return pgaddress.IsURL(address) }
+
+// ConnString returns a connection string for pgx that has the meaning that [Open] gives to an
+// address. Use it to open a pool of your own on the same database. Its errors show no password.
+//
+// Waltz reads an address like net/url, and pgx reads it like libpq. In Waltz:
+//
+//   - A + in a parameter is a space.
+//   - The last @ ends the password.
+//   - A host without a port gets the first port of the list.
+//   - The first value of a repeated parameter applies.
+//
+// ConnString does not translate the parameters of other clients, such as schema.
+func ConnString(address string) (string, error) { return pgaddress.ConnString(address) }
 
 func migrate(ctx context.Context, c *pgxpool.Config, o applier.Options) error {
 	return tables.Migrate(ctx, standard(c, o.Logger), migrations.Postgres, o)
@@ -130,30 +141,19 @@ const versionMin = 140000
 
 // parse parses an address.
 func parse(url string) (*pgxpool.Config, error) {
-	if err := checkAddress(url); err != nil {
-		return nil, err
-	}
-	rest, more, err := takeOthers(url)
-	if err != nil {
-		return nil, fmt.Errorf("address of a database: %w", err)
-	}
-	connString, err := ConnString(rest)
-	if err != nil {
-		return nil, err
-	}
-	c, err := pgxpool.ParseConfig(connString)
-	if e, is := errors.AsType[*pgconn.ParseConfigError](err); is {
-		e.ConnString = "" // the text would contain it, with passwords in parameters
-		return nil, fmt.Errorf("address of a database: %s", strings.TrimPrefix(e.Error(), "cannot parse ``: "))
-	}
+	a, err := pgaddress.Parse(url, keepAlive())
 	if err != nil {
 		return nil, err
 	}
 	if !strings.Contains(url, "pool_max_conns=") {
-		c.MaxConns = 0
+		a.Config.MaxConns = 0
 	}
-	if c, err = adopt(c); err == nil {
-		more.apply(c)
+	a.Config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		return pgaddress.CheckSchema(ctx, conn.PgConn(), a.Schema)
+	}
+	c, err := adopt(a.Config)
+	if err == nil && a.KeepAlive != keepAlive() {
+		c.ConnConfig.DialFunc = watched(c.ConnConfig.DialFunc, a.KeepAlive)
 	}
 	return c, err
 }
@@ -168,6 +168,13 @@ func adopt(config *pgxpool.Config) (*pgxpool.Config, error) {
 		return nil, fmt.Errorf("address of a database: %w", err)
 	}
 	c := config.Copy()
+	given := hooks{config.Copy()}
+	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		if err := pgaddress.CheckPath(ctx, conn.PgConn(), conn.Config().RuntimeParams, pgaddress.Creates); err != nil {
+			return err
+		}
+		return given.after(ctx, conn)
+	}
 	own := c.ConnConfig
 	own.DefaultQueryExecMode = unprepared
 	own.ConnectTimeout = cmp.Or(own.ConnectTimeout, connectTimeoutOf(&own.Config))
@@ -252,7 +259,7 @@ func pool(ctx context.Context, c *pgxpool.Config, most int32) (*pgxpool.Pool, er
 // server describes the server at an address.
 type server struct {
 	version int
-	pooled  bool // there is a pooler, because the process that answers did not accept the connection
+	pooled  bool // a pooler or proxy has accepted the connection, and may share the session or drop its limits
 }
 
 // probe connects to the server. It returns an error if the view would not be safe

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/killtest"
 )
@@ -24,17 +25,25 @@ func TestParametersOfOtherClients(t *testing.T) {
 	admin := connect(t, direct)
 	_, err := admin.Exec(t.Context(), `CREATE SCHEMA "My Shop"`)
 	require.NoError(t, err)
+	proxied := dbtest.SessionProxy(t, direct)
 	for address, want := range map[string]string{
+		proxied + "?search_path=public":                                                                          "",
+		proxied + "?search_path=missing":                                                                         "has dropped it",
+		proxied + "?Search_Path=%22My%20Shop%22,public":                                                          "has dropped it",
+		proxied + "?currentSchema=My%20Shop":                                                                     "has dropped it",
+		proxied + "?options=-c%20search_path%3D%22My%5C%20Shop%22":                                               "has dropped it",
+		proxied + "?options=--search-path%3Dmissing":                                                             "has dropped it",
+		direct + "?options=-csearch_path%3D%22My%5C%20Shop%22":                                                   "",
 		direct + "?keepalives=1&keepalives_idle=30&keepalives_interval=10&keepalives_count=5&gssencmode=disable": "",
-		direct + "?schema=My%20Shop&ssl=false":                                  "",
-		direct + "?currentSchema=public&keepalives=0":                           "",
-		pooled + "?pgbouncer=true&connection_limit=1&schema=public&supa=base.x": "",
-		direct + "?schema=typo":                                                 `names the schema "typo"`,
-		pooled + "?pgbouncer=true&schema=My%20Shop":                             `ALTER ROLE "waltz" SET search_path = "My Shop"`,
-		direct + "?ssl=true":                                                    noTLS,
-		direct + "?gssencmode=require":                                          "use sslmode",
-		direct + "?keepalives_idle=soon":                                        "keepalives_idle must be a number",
-		direct + "?shema=public":                                                "shema",
+		direct + "?schema=My%20Shop&ssl=false":                                                                   "",
+		direct + "?currentSchema=public&keepalives=0":                                                            "",
+		pooled + "?pgbouncer=true&connection_limit=1&schema=public&supa=base.x":                                  "",
+		direct + "?schema=typo":                                                                                  `names the schema "typo"`,
+		pooled + "?pgbouncer=true&schema=My%20Shop":                                                              `ALTER ROLE "waltz" SET search_path = "My Shop"`,
+		direct + "?ssl=true":                                                                                     noTLS,
+		direct + "?gssencmode=require":                                                                           "use sslmode",
+		direct + "?keepalives_idle=soon":                                                                         "keepalives_idle must be a number",
+		direct + "?shema=public":                                                                                 "shema",
 	} {
 		v, err := OpenLog(t.Context(), appliertest.NewLog("l", 1), address, applier.Options{Name: "v"}, applier.On(killtest.HitKind, kills.ApplyHit))
 		if want != "" {
@@ -48,9 +57,19 @@ func TestParametersOfOtherClients(t *testing.T) {
 	require.NoError(t, admin.QueryRow(t.Context(), `SELECT count(*) FROM "My Shop".waltz_high_water_marks`).Scan(&marks))
 	require.Equal(t, 1, marks)
 
-	_, o, err := takeOthers("h/d?keepalives_idle=30&keepalives_count=5&keepalives_interval=0")
+	// A Version needs a session of its own.
+	for address, works := range map[string]bool{direct: true, proxied: true, pooled: false} {
+		c, err := parse(address)
+		require.NoError(t, err)
+		c.AfterConnect = refusePooler
+		db := standard(c, nil)
+		require.Equal(t, works, db.PingContext(t.Context()) == nil, address)
+		require.NoError(t, db.Close())
+	}
+
+	o, err := pgaddress.Parse("postgres://h/d?keepalives_idle=30&keepalives_count=5&keepalives_interval=0", keepAlive())
 	require.NoError(t, err)
-	require.Equal(t, net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: silence / 4, Count: 5}, o.keepAlive)
+	require.Equal(t, net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: silence / 4, Count: 5}, o.KeepAlive)
 }
 
 func TestDayAsTextIsThatDay(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
@@ -112,8 +113,7 @@ func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suff
 
 // refusePooler returns an error if a setting of the connection would reach other clients, or not stay with this one.
 func refusePooler(ctx context.Context, conn *pgx.Conn) error {
-	var process uint32
-	if err := conn.QueryRow(ctx, "SELECT pg_backend_pid()", unprepared).Scan(&process); err != nil || process == conn.PgConn().PID() {
+	if own, err := pgaddress.OwnSession(ctx, conn.PgConn(), conn.Config().RuntimeParams); err != nil || own {
 		return err
 	}
 	return errors.New("behind a pooler, a Version can't choose its schema: give it a database or a role with a search_path of its own, and set OwnDatabase")

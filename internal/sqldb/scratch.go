@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -37,9 +38,7 @@ func WithScratch(ctx context.Context, address, prefix string, do func(address st
 		return withFolder(filepath.Join(filepath.Dir(u.Path), name), do)
 	case migrations.Postgres:
 		create, drop = "CREATE SCHEMA "+name, "DROP SCHEMA IF EXISTS "+name+" CASCADE"
-		q := u.Query()
-		q.Set("search_path", name)
-		u.RawQuery = q.Encode()
+		pgaddress.SetSchema(u, name)
 	case migrations.MySQL:
 		create, drop = "CREATE DATABASE "+name, "DROP DATABASE IF EXISTS "+name
 		u.Path = "/" + name

@@ -9,9 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -69,11 +68,7 @@ func (db DB) schemasBeside(ctx context.Context, address string) (all []Place, _ 
 		u := *base
 		switch version, is := viewstate.LaterVersion(db.Dialect, own, name); {
 		case is && db.Dialect == sqldialect.PostgreSQL:
-			q := u.Query()
-			q.Del("schema")
-			q.Del("currentSchema")
-			q.Set("search_path", pgx.Identifier{name}.Sanitize())
-			u.RawQuery = strings.ReplaceAll(q.Encode(), "+", "%20")
+			pgaddress.SetSchema(&u, name)
 			all = append(all, Place{version, "the schema " + name, u.String()})
 		case is:
 			u.Path, u.RawPath = "/"+name, ""

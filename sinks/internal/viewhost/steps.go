@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -104,19 +105,19 @@ func (o owner) BuildIndex(ctx context.Context, index *ivm.Index) error {
 		return err
 	}
 	defer func() { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }() // closes it
-	var told uint32                                                               // a pooler makes up the process ID that it tells a client
-	err = conn.Raw(func(c any) error {
+	var own bool
+	err = conn.Raw(func(c any) (err error) {
 		if c, is := c.(*stdlib.Conn); is {
-			told = c.Conn().PgConn().PID()
+			own, err = pgaddress.OwnSession(ctx, c.Conn().PgConn(), c.Conn().Config().RuntimeParams)
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return err
 	}
 	const lift = `SELECT set_config(name, '0', false) FROM pg_settings
-	 WHERE name IN ('statement_timeout', 'lock_timeout', 'transaction_timeout') AND pg_backend_pid() = %d`
-	if _, err := conn.ExecContext(ctx, fmt.Sprintf(lift, told)); err != nil {
+	 WHERE name IN ('statement_timeout', 'lock_timeout', 'transaction_timeout') AND %t`
+	if _, err := conn.ExecContext(ctx, fmt.Sprintf(lift, own)); err != nil {
 		return err
 	}
 	return o.registry.InUse(ctx, sqlviews.BuildIndex(ctx, conn, index.Table, index.Name, index.Create[0]), []string{index.Table})

@@ -57,6 +57,7 @@ func (d *database) open(ctx context.Context, server string) error {
 	}
 	settings.Set("dbname", d.name)
 	settings.Del("search_path")
+	settings.Del("options")
 	d.address = "postgres:///?" + strings.ReplaceAll(settings.Encode(), "+", "%20")
 	if d.conn, err = pgx.Connect(ctx, d.address); err != nil {
 		return err

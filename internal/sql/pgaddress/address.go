@@ -1,4 +1,6 @@
-package postgres
+// Package pgaddress reads the addresses of PostgreSQL databases, for sources and targets alike. It also
+// finds out what a pooler or a proxy at such an address does to a connection.
+package pgaddress
 
 import (
 	"errors"
@@ -7,20 +9,51 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
-// ConnString returns a connection string for pgx that has the meaning that [Open] gives to an
-// address. Use it to open a pool of your own on the same database. Its errors show no password.
-//
-// Waltz reads an address like net/url, and pgx reads it like libpq. In Waltz:
-//
-//   - A + in a parameter is a space.
-//   - The last @ ends the password.
-//   - A host without a port gets the first port of the list.
-//   - The first value of a repeated parameter applies.
-//
-// ConnString does not translate the parameters of other clients, such as schema.
+// Address is a parsed address.
+type Address struct {
+	Config    *pgxpool.Config
+	Schema    string // from the parameter schema or currentSchema: see [CheckSchema]
+	KeepAlive net.KeepAliveConfig
+
+	pooler  bool   // the address says that there is one
+	sslmode string // unless the address has this parameter itself
+}
+
+// Parse reads an address. keepAlive applies unless the address says otherwise. The errors show no password.
+func Parse(address string, keepAlive net.KeepAliveConfig) (*Address, error) {
+	if err := checkAddress(address); err != nil {
+		return nil, err
+	}
+	a := &Address{KeepAlive: keepAlive}
+	rest, err := a.takeOthers(address)
+	if err != nil {
+		return nil, fmt.Errorf("address of a database: %w", err)
+	}
+	connString, err := ConnString(rest)
+	if err != nil {
+		return nil, err
+	}
+	a.Config, err = pgxpool.ParseConfig(connString)
+	if e, is := errors.AsType[*pgconn.ParseConfigError](err); is {
+		e.ConnString = "" // the text would contain it, with passwords in parameters
+		return nil, fmt.Errorf("address of a database: %s", strings.TrimPrefix(e.Error(), "cannot parse ``: "))
+	}
+	return a, err
+}
+
+// IsURL reports whether an address has a scheme of PostgreSQL.
+func IsURL(address string) bool {
+	scheme, _, found := strings.Cut(address, ":")
+	return found && (strings.EqualFold(scheme, "postgres") || strings.EqualFold(scheme, "postgresql"))
+}
+
+// ConnString returns a string from which pgx reads what net/url reads from an address.
 func ConnString(address string) (string, error) {
 	if err := checkAddress(address); err != nil {
 		return "", err

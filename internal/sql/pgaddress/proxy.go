@@ -1,0 +1,110 @@
+package pgaddress
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// OwnSession reports whether a connection has a session to itself, so that its settings last and reach no
+// other client. sent has the parameters of its start.
+//
+// Poolers and some proxies make up the process ID. But a proxy starts the session with the client's
+// application_name. A pooler can only SET that, since its sessions are started for all clients.
+func OwnSession(ctx context.Context, conn *pgconn.PgConn, sent map[string]string) (bool, error) {
+	const query = `SELECT pg_catalog.pg_backend_pid() = %d OR EXISTS (SELECT FROM pg_catalog.pg_settings
+		WHERE name = 'application_name' AND source = 'client' AND setting <> '' AND setting = %s::name::text)`
+	own, err := values(ctx, conn, fmt.Sprintf(query, conn.PID(), sqldialect.PostgreSQL.QuoteText(sent["application_name"])))
+	return err == nil && own[0] == "t", err
+}
+
+// CheckSchema returns an error if tables would be in another schema than [Address.Schema]. The
+// server skips a schema that does not exist, and a pooler may drop the setting.
+func CheckSchema(ctx context.Context, conn *pgconn.PgConn, schema string) error {
+	if schema == "" {
+		return nil
+	}
+	found, err := values(ctx, conn, "SELECT current_schema(); SELECT session_user")
+	if err != nil || found[0] == schema {
+		return err
+	}
+	return fmt.Errorf("the address names the schema %q, but the connection has %q: create the schema, grant USAGE on it, and if that is done, run: ALTER ROLE %s SET search_path = %s;", //nolint:revive // it ends with SQL
+		schema, found[0], pgx.Identifier{found[1]}.Sanitize(), pgx.Identifier{schema}.Sanitize())
+}
+
+// Use says which schemas of a search path matter.
+type Use int
+
+// The uses.
+const (
+	Creates Use = iota // tables are created and dropped in the first schema
+	Reads              // tables are looked up in all schemas
+)
+
+// CheckPath returns an error if a new connection has other schemas than the search path that was sent at
+// its start. If a proxy drops the path, the role's own one may still do.
+func CheckPath(ctx context.Context, conn *pgconn.PgConn, sent map[string]string, use Use) error {
+	path := sentPath(sent)
+	if path == "" {
+		return nil
+	}
+	schemas := "SELECT pg_catalog.array_to_string(pg_catalog.current_schemas(false), ', ');"
+	if use == Creates {
+		schemas = "SELECT current_schema();"
+	}
+	try := "SELECT session_user FROM pg_catalog.set_config('search_path', " + sqldialect.PostgreSQL.QuoteText(path) + ", true);"
+	found, err := values(ctx, conn, schemas+try+schemas)
+	if err != nil || strings.HasPrefix(found[0]+", ", found[2]+", ") {
+		return err
+	}
+	return fmt.Errorf("the address has the search path %s, but the connection has %q, because a pooler or proxy has dropped it: "+
+		"create the schema, and run ALTER ROLE %s SET search_path = %[1]s; for a role that only Waltz uses", path, found[0], pgx.Identifier{found[1]}.Sanitize())
+}
+
+var (
+	pathOption = regexp.MustCompile(`(?i)(?:^|\s)(?:-c\s*|--)search[_-]path=((?:\\.|\S)*)`)
+	escaped    = regexp.MustCompile(`\\(.)`)
+)
+
+// sentPath returns the search path that the server takes from the parameters of a start, or "".
+func sentPath(sent map[string]string) (path string) {
+	for _, option := range pathOption.FindAllStringSubmatch(sent["options"], -1) {
+		path = escaped.ReplaceAllString(option[1], "$1")
+	}
+	for name, value := range sent {
+		if strings.EqualFold(name, "search_path") {
+			path = value
+		}
+	}
+	return path
+}
+
+// SetSchema makes an address name one schema. It also uses the parameter options, which more proxies pass on.
+func SetSchema(u *url.URL, schema string) {
+	q := u.Query()
+	q.Del("schema")
+	q.Del("currentSchema")
+	path := pgx.Identifier{schema}.Sanitize()
+	q.Set("search_path", path)
+	option := " -csearch_path=" + strings.NewReplacer(`\`, `\\`, " ", `\ `).Replace(path)
+	q.Set("options", strings.TrimSpace(q.Get("options")+option))
+	u.RawQuery = strings.ReplaceAll(q.Encode(), "+", "%20")
+}
+
+// values runs queries in one transaction. Each must return one value.
+func values(ctx context.Context, conn *pgconn.PgConn, queries string) (all []string, err error) {
+	results, err := conn.Exec(ctx, queries).ReadAll()
+	for _, result := range results {
+		for _, row := range result.Rows {
+			all = append(all, string(row[0]))
+		}
+	}
+	return all, err
+}

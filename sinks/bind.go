@@ -5,12 +5,14 @@ import (
 	"database/sql"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
@@ -42,6 +44,7 @@ func (src *captureSource) bindNow(ctx context.Context, log *waltz.Client) (bound
 
 // boundTo resolves the file against a catalog, and compiles it for a version.
 func (src *captureSource) boundTo(c *capture.Catalog, version int) (boundVersion, error) {
+	c = sourcetypes.ForSelects(c, xslices.Map(src.rules.Derived, func(d rules.Derived) string { return d.SQL }))
 	b, err := src.selects.Bind(c)
 	if err != nil {
 		return boundVersion{}, err

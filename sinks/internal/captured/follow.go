@@ -79,6 +79,7 @@ func (f *follower) open(ctx context.Context) error {
 		}
 	}
 	f.gate = &gate{Log: f.Log, parser: parserOf(f.Capture), obstacle: f.obstacles()}
+	f.gate.endsBatch = func(m *capture.Manifest) bool { return len(v.changedColumns(m, hasNewLabels)) > 0 }
 	f.gate.applied = func(ctx context.Context, id waltz.ID) error { return f.applier.WaitFor(ctx, capture.Partition, id) }
 	f.writer = &writer{store: f.store, reader: f.reader, version: v, mirrors: mirrors, refused: func() { (*f.cancel.Load())() }}
 	f.applier, err = f.openApplier(ctx, f.writer)
@@ -109,8 +110,12 @@ func (f *follower) obstacles() func(*capture.Manifest) string {
 			}
 			return fmt.Sprintf("table %q is no longer captured as before", name)
 		}
+		m = f.store.carry(v.catalog, m)
 		if sameCatalog(good, m) {
 			return ""
+		}
+		if changed := v.changedColumns(m, comparesOtherwise); len(changed) > 0 { // the SELECTs must be checked again
+			return fmt.Sprintf("column %q has another collation or type", changed[0].Name)
 		}
 		if b, err := f.Bind(&m.Catalog, v.Version); err != nil || !v.fits(b) || !sameMeaning(f.bound, b) {
 			return "the source's schema has changed"

@@ -17,6 +17,8 @@ type gate struct {
 	parser parser
 	// obstacle says why the version can't continue with a manifest, or returns "".
 	obstacle func(*capture.Manifest) string
+	// endsBatch reports whether a manifest must be committed before the records after it are applied.
+	endsBatch func(*capture.Manifest) bool
 	// applied waits until the target has a transaction.
 	applied func(context.Context, waltz.ID) error
 
@@ -118,6 +120,9 @@ func (f *feed) admit(all []waltz.Committed) int {
 		}
 		if r.manifest == nil && r.commit.FirstPart != waltz.None {
 			f.parts += r.id - r.commit.FirstPart
+		}
+		if r.manifest != nil && f.gate.endsBatch(r.manifest) {
+			f.parts = partsMax
 		}
 		if f.stop != nil || f.parts >= partsMax {
 			return i + 1

@@ -60,8 +60,11 @@ func (m *mirror) inherit(parent *version, manifest *capture.Manifest) bool {
 		return false
 	}
 	old := &parent.Mirrors[i]
-	if slices.ContainsFunc(m.Columns, func(c column) bool { return !slices.Contains(old.Columns, c) }) {
-		return false
+	for _, c := range m.Columns {
+		j := slices.IndexFunc(old.Columns, func(o column) bool { return o.Number == c.Number && o.Name == c.Name })
+		if j < 0 || old.Columns[j].Type != c.Type && !parent.converts(tableOf(manifest, m.Table), c.Number) {
+			return false
+		}
 	}
 	m.FilledBy = old.FilledBy
 	m.After = max(old.After, parent.Record)

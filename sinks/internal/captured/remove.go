@@ -7,7 +7,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
-	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 )
 
 // remains returns the versions that nobody needs any more, once the newest one is seeded.
@@ -67,7 +66,7 @@ func (s *Store) removeTypes(ctx context.Context) error {
 	if s.dialect != sqldialect.PostgreSQL {
 		return nil
 	}
-	return s.registry.Prepare(ctx, []string{sourcetypes.Target{Dialect: s.dialect, Sink: s.sink}.RemoveUnused()})
+	return s.registry.Prepare(ctx, []string{s.target().RemoveUnused()})
 }
 
 // DropAll removes everything that the target has of the sink. If it is interrupted, it can be called again.

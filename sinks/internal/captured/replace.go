@@ -46,6 +46,9 @@ func (r *Runner) replace(ctx context.Context, st *state, reason string) error {
 	if head.Manifest == nil {
 		return waitError{fmt.Sprintf("the log has nothing of capture %s yet", r.Capture)}
 	}
+	if head.Manifest, err = r.store.carryNewest(ctx, st, head.Manifest); err != nil {
+		return err
+	}
 	number := st.nextVersion()
 	b, err := r.Bind(&head.Manifest.Catalog, number)
 	if err != nil {

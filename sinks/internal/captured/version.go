@@ -135,7 +135,8 @@ func (m *mirror) continues(manifest *capture.Manifest) bool {
 // sameMeaning reports whether the views of two bindings compute the same from the same mirrors.
 func sameMeaning(a, b *Bound) bool {
 	return a.Database.TimeZone == b.Database.TimeZone && a.Database.Collation == b.Database.Collation &&
-		maps.Equal(a.Database.Settings, b.Database.Settings) && reflect.DeepEqual(a.Layout.Sink.Derived, b.Layout.Sink.Derived)
+		maps.Equal(a.Database.Settings, b.Database.Settings) && reflect.DeepEqual(a.Layout.Sink.Derived, b.Layout.Sink.Derived) &&
+		reflect.DeepEqual(a.Layout.ViewPlan(), b.Layout.ViewPlan()) // longer strings need other indexes
 }
 
 // tableOf returns the table with an ID, or nil.

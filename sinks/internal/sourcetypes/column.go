@@ -1,7 +1,8 @@
 // Package sourcetypes gives the columns of a captured PostgreSQL database their types in a target, and
 // refuses the SELECTs that would give another result there.
 //
-// In PostgreSQL, a mirror's column has the source's own type and collation. Enums and user-defined
+// In PostgreSQL, a mirror's column has the source's own type and collation, perhaps with room for
+// wider values (see [Target.Carry]). Enums and user-defined
 // collations are copied under names of the sink, so a mirror never depends on an object of the
 // application. Other databases get the portable type that is nearest. A value is stored as it is, or
 // gives an error.
@@ -42,9 +43,9 @@ func (t Target) Column(table *capture.Table, c *capture.Column) (Column, error) 
 	var out Column
 	var err error
 	if t.Dialect == sqldialect.PostgreSQL {
-		out, err = t.native(&c.Type)
+		out, err = t.native(&c.Type, mirrored(c))
 	} else {
-		out, err = t.portable(&c.Type, key, len(table.Key))
+		out, err = t.portable(mirrored(c), key, len(table.Key))
 	}
 	out.name = columnName(table, c)
 	if err != nil {

@@ -13,7 +13,11 @@ func (c *checker) checkMirror(ctx context.Context, m Mirror) error {
 	var columns []string
 	before := len(c.problems)
 	for _, named := range m.Columns {
-		column, err := c.Column(m.Table, named.Source)
+		source := *named.Source
+		if source.Type.Labels == nil {
+			source.Mirrored = nil // the results must have the source's types
+		}
+		column, err := c.Column(m.Table, &source)
 		if err != nil {
 			c.refuse("%s", err)
 			continue

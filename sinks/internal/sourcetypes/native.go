@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -30,8 +29,8 @@ var exactKinds = map[string]schema.Kind{
 var strictTypes = strings.Fields(`int2 int4 int8 oid bool uuid bytea text varchar name char date time timetz timestamp timestamptz
 	inet cidr macaddr macaddr8 bit varbit tsvector pg_lsn int4range int8range daterange tsrange tstzrange json xml`)
 
-// native returns a column for PostgreSQL.
-func (t Target) native(source *capture.Type) (Column, error) {
+// native returns a column for PostgreSQL. It is made from the type stored, and has the values of source.
+func (t Target) native(source, stored *capture.Type) (Column, error) {
 	out := Column{remedy: "copy the table again with waltz sink rebuild", parse: parseText}
 	own := source.Schema == builtIn
 	if kind, exact := exactKinds[source.Name]; exact && own && !source.Array {
@@ -39,7 +38,7 @@ func (t Target) native(source *capture.Type) (Column, error) {
 		out.parse = parserOf(kind)
 		return out, nil
 	}
-	n := &schema.NativeType{SQL: source.SQL, Base: source.Name, Array: source.Array}
+	n := &schema.NativeType{SQL: stored.SQL, Base: stored.Name, Array: source.Array}
 	switch {
 	case own && source.Name == "money":
 		return out, errors.New("its meaning depends on each database's lc_monetary: change it to numeric in the source, or leave it out of the views")
@@ -50,7 +49,7 @@ func (t Target) native(source *capture.Type) (Column, error) {
 		sized := source.Modifier >= 0 && (source.Name == "numeric" || source.Name == "bpchar")
 		n.Loose = !sized && !slices.Contains(strictTypes, source.Name)
 	case source.Labels != nil:
-		t.copyEnum(n, source)
+		t.copyEnum(n, source, stored)
 	case source.Extension != "":
 		n.SQL = postgres.Quote(source.Name) + modifierOf(source) + brackets(source)
 		n.Base = source.Extension + "." + source.Name
@@ -89,13 +88,6 @@ func brackets(source *capture.Type) string {
 	return ""
 }
 
-// copyEnum gives a type the sink's copy of an enum. Other labels give another name.
-func (t Target) copyEnum(n *schema.NativeType, source *capture.Type) {
-	definition := "AS ENUM (" + xslices.Join(source.Labels, ", ", literal) + ")"
-	n.SQL = t.define(n, "TYPE", definition, source.Schema, source.Name) + brackets(source)
-	n.Base = schema.EnumBase
-}
-
 // collate gives a type a built-in collation, or the sink's copy of another one.
 func (t Target) collate(n *schema.NativeType, c *capture.Collation) {
 	n.Nondeterministic = c.Nondeterministic
@@ -116,16 +108,16 @@ func (t Target) collate(n *schema.NativeType, c *capture.Collation) {
 	if c.Nondeterministic {
 		options = append(options, "deterministic = false")
 	}
-	n.Collation = t.define(n, "COLLATION", "("+strings.Join(options, ", ")+")", c.Schema, c.Name)
+	definition := "(" + strings.Join(options, ", ") + ")"
+	n.Collation = t.copyName(definition, c.Schema, c.Name)
+	n.Create = append(n.Create, unless("duplicate_object", "CREATE COLLATION "+n.Collation+" "+definition))
+	n.Drop = append(n.Drop, dropUnused(n.Collation))
 }
 
-// define adds the statements for the sink's copy of an object, and returns its name.
-func (t Target) define(n *schema.NativeType, object, definition, sourceSchema, sourceName string) string {
+// copyName returns the name of the sink's copy of an object.
+func (t Target) copyName(definition, sourceSchema, sourceName string) string {
 	hash := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", t.Sink, sourceSchema, sourceName, definition))
-	name := fmt.Sprintf("%s%x", t.prefix(), hash[:6])
-	n.Create = append(n.Create, unless("duplicate_object", fmt.Sprintf("CREATE %s %s %s", object, name, definition)))
-	n.Drop = append(n.Drop, unless("dependent_objects_still_exist", fmt.Sprintf("DROP %s IF EXISTS %s", object, name)))
-	return name
+	return fmt.Sprintf("%s%x", t.prefix(), hash[:6])
 }
 
 // prefix begins the names of the sink's types and collations.
@@ -149,14 +141,23 @@ func literal(s string) string {
 
 // RemoveUnused returns a statement for PostgreSQL that drops those of the sink's types and collations that
 // nothing uses any more.
-func (t Target) RemoveUnused() string {
-	const body = `DECLARE object text; BEGIN
+func (t Target) RemoveUnused() string { return dropUnused(t.prefix()) }
+
+// dropUnused is RemoveUnused for the names with a prefix. It does not try to drop an object that is in use,
+// because that locks all its users before it fails.
+func dropUnused(prefix string) string {
+	const body = `DECLARE object text; wait text := current_setting('lock_timeout'); BEGIN
+SET LOCAL lock_timeout = '50ms';
 FOR object IN
-  SELECT 'TYPE ' || oid::regtype FROM pg_type WHERE starts_with(typname, %[1]s) AND typnamespace::regnamespace::text = quote_ident(current_schema())
-  UNION ALL
-  SELECT 'COLLATION ' || oid::regcollation FROM pg_collation WHERE starts_with(collname, %[1]s) AND collnamespace::regnamespace::text = quote_ident(current_schema())
+  SELECT o.described FROM (
+    SELECT 'TYPE ' || oid::regtype, typname, typnamespace, tableoid, ARRAY[oid, typarray] FROM pg_type
+    UNION ALL
+    SELECT 'COLLATION ' || oid::regcollation, collname, collnamespace, tableoid, ARRAY[oid] FROM pg_collation) AS o (described, name, schema, class, ids)
+  WHERE starts_with(o.name, %s) AND o.schema::regnamespace::text = quote_ident(current_schema())
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE refclassid = o.class AND refobjid = ANY (o.ids) AND deptype <> 'i')
 LOOP
-  BEGIN EXECUTE 'DROP ' || object; EXCEPTION WHEN dependent_objects_still_exist THEN NULL; END;
-END LOOP; END`
-	return "DO " + literal(fmt.Sprintf(body, literal(t.prefix())))
+  BEGIN EXECUTE 'DROP ' || object; EXCEPTION WHEN dependent_objects_still_exist OR lock_not_available THEN NULL; END;
+END LOOP;
+PERFORM set_config('lock_timeout', wait, true); END`
+	return "DO " + literal(fmt.Sprintf(body, literal(prefix)))
 }

@@ -1,0 +1,76 @@
+package captured
+
+import (
+	"context"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
+)
+
+func (s *Store) target() sourcetypes.Target {
+	return sourcetypes.Target{Dialect: s.dialect, Sink: s.sink}
+}
+
+// carry returns a manifest of the log with the types that the mirrors keep from a stored one.
+func (s *Store) carry(stored, m *capture.Manifest) *capture.Manifest {
+	return s.target().Carry(stored, m, s.Roomy)
+}
+
+// carryNewest is carry for the successor of the versions in a state.
+func (s *Store) carryNewest(ctx context.Context, st *state, m *capture.Manifest) (*capture.Manifest, error) {
+	if st.newest() == nil {
+		return s.carry(&capture.Manifest{}, m), nil
+	}
+	v, err := s.load(ctx, st.newest())
+	if err != nil {
+		return nil, err
+	}
+	return s.carry(v.catalog, m), nil
+}
+
+// addLabels gives the target's enums the labels of a carried manifest. They can be used only after the commit.
+func (s *Store) addLabels(ctx context.Context, c sqltable.Conn, v *version, m *capture.Manifest) error {
+	if s.dialect != sqldialect.PostgreSQL {
+		return nil
+	}
+	for _, changed := range v.changedColumns(m, hasNewLabels) {
+		typed, err := s.target().Column(&capture.Table{}, changed)
+		if err != nil {
+			return err
+		}
+		if err := sqltable.ExecAll(ctx, c, typed.Type.Native.Create...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// changedColumns returns the mirrored columns whose types in a manifest differ in some way from those that the
+// version was loaded with.
+func (v *version) changedColumns(m *capture.Manifest, differ func(was, now *capture.Type) bool) (changed []*capture.Column) {
+	for _, mirror := range v.Mirrors {
+		before, after := tableOf(v.catalog, mirror.Table), tableOf(m, mirror.Table)
+		if before == nil || after == nil {
+			continue
+		}
+		for _, c := range mirror.Columns {
+			if was, now := before.Numbered(c.Number), after.Numbered(c.Number); was != nil && now != nil && differ(&was.Type, &now.Type) {
+				changed = append(changed, now)
+			}
+		}
+	}
+	return changed
+}
+
+func hasNewLabels(was, now *capture.Type) bool { return len(now.Labels) > len(was.Labels) }
+
+func comparesOtherwise(was, now *capture.Type) bool { return !now.ComparesLike(was) }
+
+// converts reports whether a column of a table can take the version's values, although it has another type in the target.
+func (v *version) converts(table *capture.Table, number int) bool {
+	was := tableOf(v.catalog, table.ID).Numbered(number)
+	return sourcetypes.Converts(was, table.Numbered(number), slices.Contains(table.Key, number))
+}

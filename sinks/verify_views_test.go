@@ -89,6 +89,8 @@ var verdictCases = []verdictCase{
 	{on: "mysql", columns: "n", query: "SELECT avg(n) AS n FROM t WHERE g = 2", right: []string{"3.6666"}, wrong: []string{"3.6665"}},
 	{on: "postgres", columns: "n", query: "SELECT avg(n) AS n FROM t WHERE g = 2", right: []string{"3.66666666666666666667"}, wrong: []string{"3.6666666666666660"}},
 	{on: "postgres", columns: "sum", query: "SELECT sum(n * 0.00001) FROM t", wrong: []string{"0.00026"}},
+	{on: "postgres", columns: "s", query: "SELECT sum(f::real) AS s FROM t", notChecked: []string{"0.60005"}, wrong: []string{"0.61", "4471"}},
+	{on: "postgres", columns: "s", query: "SELECT sum(n * interval '1h') AS s FROM t", wrong: []string{"interval'1h'"}},
 
 	// Rounding can also decide which rows there are.
 	{columns: "g", query: "SELECT g FROM t GROUP BY g ORDER BY sum(f) DESC LIMIT 1", right: []string{"1", "2"}, wrong: []string{"3"}},

@@ -44,7 +44,9 @@ func (c *checker) findTypes(ctx context.Context) error {
 	divides := lex(c.dialect, c.Select).hasAnywhere(quotients...)
 	for i, t := range types {
 		switch name := t.DatabaseTypeName(); {
-		case slices.Contains([]string{"FLOAT4", "FLOAT8", "FLOAT", "DOUBLE"}, name):
+		case name == "FLOAT4":
+			c.numbers[i] = Single
+		case slices.Contains([]string{"FLOAT8", "FLOAT", "DOUBLE"}, name):
 			c.numbers[i] = Float
 		case divides && (name == "NUMERIC" || name == "DECIMAL"):
 			c.numbers[i] = Quotient
@@ -69,19 +71,22 @@ func (c *checker) findReal(ctx context.Context) error {
 // almost reports whether two values differ only by rounding.
 func (n Precision) almost(a, b string) bool {
 	switch n {
-	case Float, Single:
-		x, errX := strconv.ParseFloat(a, 64)
-		y, errY := strconv.ParseFloat(b, 64)
-		size := min(math.Abs(x), math.Abs(y))
-		tolerance := 1e-9 * max(1, size)
-		if n == Single {
-			tolerance = max(tolerance, 1e-5*size)
-		}
-		return errX == nil && errY == nil && math.Abs(x-y) <= tolerance
+	case Float:
+		return near(a, b, 1e-9)
+	case Single:
+		return near(a, b, 1e-5)
 	case Quotient:
 		return sameQuotient(a, b)
 	}
 	return false
+}
+
+// near reports whether two numbers differ by at most a part of their size, or by a billionth.
+func near(a, b string, part float64) bool {
+	x, errX := strconv.ParseFloat(a, 64)
+	y, errY := strconv.ParseFloat(b, 64)
+	size := min(math.Abs(x), math.Abs(y))
+	return errX == nil && errY == nil && math.Abs(x-y) <= max(1e-9, part*size)
 }
 
 // A division gives at least 4 digits after the point on MySQL, and 16 digits in all on PostgreSQL. A

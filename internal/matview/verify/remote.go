@@ -20,7 +20,7 @@ type Remote struct {
 	Tables map[string][]string
 
 	// Unequal calls do for each row that the view has more often (times is above 0) or less often than the
-	// result of a query. Rows that differ only in inexact columns come together.
+	// result of a query. Rows that differ only in inexact columns come together. do may use the transaction.
 	Unequal func(ctx context.Context, query string, do func(times int, cells []sql.NullString)) error
 }
 
@@ -43,6 +43,9 @@ func (c *checker) compareStored(ctx context.Context, query string) (difference, 
 		return c.compare(ctx, c.Stored, query)
 	}
 	m := &matcher{checker: c, alike: map[string][]*unmatched{}}
+	if c.rough {
+		m.same = func(column int, a, b string) bool { return c.equalValues(ctx, column, a, b) }
+	}
 	err := c.remote.Unequal(ctx, query, func(times int, cells []sql.NullString) {
 		m.add(&unmatched{times: times, cells: cells})
 	})
@@ -61,7 +64,6 @@ func (c *checker) countStored(ctx context.Context) (rows int, err error) {
 // Traits say why two databases may give other results for a SELECT, although both are right.
 type Traits struct {
 	Divides  bool
-	Merges   bool // it adds numbers, or takes one of several equal values
 	Present  bool // it reads the time of its transaction
 	Volatile bool // it may have another result each time
 }
@@ -75,7 +77,6 @@ func TraitsOf(query string) Traits {
 	_, clocked := At(sqldialect.PostgreSQL, query, time.Time{})
 	return Traits{
 		Divides:  ts.hasAnywhere(quotients...),
-		Merges:   ts.hasAnywhere(sums...) || ts.hasAnywhere(merging...),
 		Present:  clocked != ts.String(),
 		Volatile: ts.hasAnywhere(volatile...),
 	}

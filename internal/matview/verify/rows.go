@@ -88,6 +88,8 @@ type matcher struct {
 	pending []*unmatched            // the oldest first
 	alike   map[string][]*unmatched // those without a partner, by their exact columns
 	found   difference
+
+	same func(column int, a, b string) bool // decides about a [Loose] column; may be nil
 }
 
 func (m *matcher) add(r *unmatched) {
@@ -114,7 +116,12 @@ func (m *matcher) add(r *unmatched) {
 
 func (m *matcher) near(a, b *unmatched) bool {
 	for i, n := range m.numbers {
-		if a.cells[i] != b.cells[i] && !n.almost(a.cells[i].String, b.cells[i].String) {
+		x, y := a.cells[i].String, b.cells[i].String
+		switch {
+		case a.cells[i].Valid != b.cells[i].Valid:
+			return false
+		case x == y, n.almost(x, y), m.rough && m.roughly(i, x, y):
+		case n != Loose || m.same == nil || !m.same(i, x, y):
 			return false
 		}
 	}

@@ -8,6 +8,7 @@
 //   - The view is right if it has the rows of a variant. For a LIMIT at the end of the SELECT, it may
 //     have any of the tied rows.
 //   - It is wrong if it has other rows, although all variants agree with the SELECT.
+//   - If only rounding makes variants disagree, it is wrong unless its difference is as small as theirs.
 //   - Otherwise it is not checked.
 package verify
 
@@ -46,6 +47,9 @@ type checker struct {
 
 	remote *Remote // has the view's rows instead of Stored; may be nil
 	tables scope   // those that no WITH clause describes
+
+	rough     bool // values are compared by [checker.roughly], too
+	questions int  // the number of calls of [checker.equalValues]
 }
 
 // Compare compares a view with its SELECT. The transaction must see one state of the database.
@@ -72,6 +76,9 @@ func Compare(ctx context.Context, tx *sql.Tx, d sqldialect.Dialect, v View) (Res
 // merging are the words with which a SELECT takes one of several equal values.
 var merging = []string{"group", "distinct", "union", "intersect", "except", "min", "max"}
 
+// computes reports whether a SELECT adds or divides numbers, or takes one of several equal values.
+func computes(ts tokens) bool { return ts.hasAnywhere(slices.Concat(sums, quotients, merging)...) }
+
 func (c *checker) verdict(ctx context.Context) (Result, error) {
 	found, err := c.compareStored(ctx, c.Select)
 	if err == nil && !found.none() && c.dialect == sqldialect.SQLite {
@@ -94,6 +101,7 @@ func (c *checker) judge(ctx context.Context, found difference) (Result, error) {
 		plain = plain.unlimited()
 	}
 	var tried []string
+	var rerounded []*query // the variants that disagree by their rounding
 	doubt := ""
 	for _, w := range ways {
 		v := vary(c.dialect, c.Select, c.tables, w)
@@ -112,12 +120,24 @@ func (c *checker) judge(ctx context.Context, found difference) (Result, error) {
 		switch {
 		case ctx.Err() != nil:
 			return Result{}, context.Cause(ctx)
+		case err != nil && w.round != "": // a sum is not a number, but an interval, for example
 		case err != nil:
-			doubt = fmt.Sprintf("the database can't tell whether ties or rounding allow that (%v)", err)
+			doubt = fmt.Sprintf("the database can't tell whether ties allow that (%v)", err)
 		case right:
 			return Result{Forgiven: true}, nil
+		case !agrees && w.round != "":
+			rerounded = append(rerounded, v.query)
 		case !agrees || v.open:
-			doubt = "ties or rounding give the SELECT several results; without ties, every ORDER BY ends with a key"
+			doubt = "ties give the SELECT several results; without ties, every ORDER BY ends with a key"
+		}
+	}
+	if doubt == "" && computes(lex(c.dialect, c.Select)) {
+		small, err := c.mayBeRounding(ctx, plain, rerounded, last)
+		if err != nil {
+			return Result{}, err
+		}
+		if small {
+			doubt = "rounding, or the choice among equal values, may explain that"
 		}
 	}
 	if doubt != "" {

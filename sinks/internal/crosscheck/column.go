@@ -54,7 +54,7 @@ func (c *column) cell(value any, printed bool) sql.NullString {
 		return sql.NullString{}
 	}
 	text := c.normal(textOf(value), printed)
-	if len(text) > cellBytesMax && (c.precision == verify.Exact || c.precision == verify.Loose) {
+	if len(text) > cellBytesMax && c.precision == verify.Exact {
 		text = fmt.Sprintf("%s… (%d bytes, SHA-256 %.12x)", strings.ToValidUTF8(text[:cellBytesMax/2], ""), len(text), sha256.Sum256([]byte(text)))
 	}
 	return sql.NullString{String: text, Valid: true}

@@ -58,7 +58,7 @@ func (s *Session) Mirror(ctx context.Context, m *Mirror) (out Result, err error)
 		return out, err
 	}
 	var extra, missing int
-	_, err = c.unequal(ctx, source, target, func(times int, cells []sql.NullString) {
+	err = c.unequal(ctx, source, target, func(times int, cells []sql.NullString) {
 		extra += max(0, times)
 		missing += max(0, -times)
 		verdict := " is missing"

@@ -151,9 +151,9 @@ func appendOrder(to []byte, cell sql.NullString) []byte {
 	return binary.BigEndian.AppendUint64(to, bits|1<<63)
 }
 
-// cells reads a record. exact is the part with its exact columns.
-func (c *comparison) cells(record string) (cells []sql.NullString, exact string) {
-	cells = make([]sql.NullString, len(c.columns))
+// cells reads a record.
+func (c *comparison) cells(record string) []sql.NullString {
+	cells := make([]sql.NullString, len(c.columns))
 	rest := []byte(record)
 	read := func(i int) {
 		size, n := binary.Uvarint(rest)
@@ -170,12 +170,11 @@ func (c *comparison) cells(record string) (cells []sql.NullString, exact string)
 			inexact = append(inexact, i)
 		}
 	}
-	exact = record[:len(record)-len(rest)]
 	rest = rest[orderBytes*len(inexact):]
 	for _, i := range inexact {
 		read(i)
 	}
-	return cells, exact
+	return cells
 }
 
 // checksum is the same for the same rows in any order. With random seeds, other rows have it by a chance of about 2⁻¹²⁸.
@@ -210,15 +209,14 @@ const (
 )
 
 // unequal calls do for each row that the target has more often (times is above 0) or less often than the source.
-// It reports whether both have the same rows if only the exact columns count.
-func (c *comparison) unequal(ctx context.Context, source, target side, do func(times int, cells []sql.NullString)) (alike bool, err error) {
+func (c *comparison) unequal(ctx context.Context, source, target side, do func(times int, cells []sql.NullString)) (err error) {
 	all := &extsort.Sorter{BytesMax: c.o.BytesMax}
 	defer func() { err = errors.Join(err, all.Close()) }()
 	if err := c.records(ctx, source, func(r []byte) error { return all.Add(string(append(r, fromSource))) }); err != nil {
-		return false, err
+		return err
 	}
 	if err := c.records(ctx, target, func(r []byte) error { return all.Add(string(append(r, fromTarget))) }); err != nil {
-		return false, err
+		return err
 	}
 	c.o.Progress(c.subject + ": looking for the rows that differ")
 	t := &tally{comparison: c, do: do}
@@ -227,7 +225,7 @@ func (c *comparison) unequal(ctx context.Context, source, target side, do func(t
 		return ctx.Err()
 	})
 	t.flush()
-	return !t.unbalanced && t.balance == 0, err
+	return err
 }
 
 // tally counts sorted records.
@@ -237,10 +235,6 @@ type tally struct {
 
 	record string // the last one, without its last byte
 	times  int
-
-	exact      string // the exact columns of the last record that differed
-	balance    int    // of the records with those
-	unbalanced bool   // an earlier balance was not 0
 }
 
 func (t *tally) add(record string) {
@@ -260,13 +254,6 @@ func (t *tally) flush() {
 	if t.times == 0 {
 		return
 	}
-	cells, exact := t.cells(t.record)
-	if exact != t.exact {
-		t.unbalanced = t.unbalanced || t.balance != 0
-		t.exact = exact
-		t.balance = 0
-	}
-	t.balance += t.times
-	t.do(t.times, cells)
+	t.do(t.times, t.cells(t.record))
 	t.times = 0
 }

@@ -55,9 +55,9 @@ func TestRowsAreCounted(t *testing.T) {
 	}
 	const source = "(1.5, 'a'), (1.5, 'a'), (-2, 'b'), (NULL, '')"
 	for target, want := range map[string]string{
-		"(NULL, ''), (1.5, 'a'), (-2, 'b'), (1.5, 'a')":   "alike",
+		"(NULL, ''), (1.5, 'a'), (-2, 'b'), (1.5, 'a')":   "",
 		"(1.5, 'a'), (-2, 'b'), (NULL, '')":               "-1 x 1.5, k a; ",
-		"(1.5, 'a'), (1.5, 'a'), (-3, 'b'), (NULL, '')":   "1 x -3, k b; -1 x -2, k b; alike",
+		"(1.5, 'a'), (1.5, 'a'), (-3, 'b'), (NULL, '')":   "1 x -3, k b; -1 x -2, k b; ",
 		"(1.5, 'a'), (1.5, 'a'), (NULL, 'b'), (NULL, '')": "1 x null, k b; -1 x -2, k b; ",
 		"(1.5, 'a'), (1.5, 'a'), (-2, 'b'), (NULL, NULL)": "1 x null, k null; -1 x null, k ; ",
 	} {
@@ -65,15 +65,12 @@ func TestRowsAreCounted(t *testing.T) {
 		second := side{tx, sqldialect.SQLite, "VALUES " + target, "target"}
 		same, _, err := c.same(t.Context(), first, second)
 		require.NoError(t, err)
-		assert.Equal(t, want == "alike", same, target)
+		assert.Equal(t, want == "", same, target)
 		got := ""
-		alike, err := c.unequal(t.Context(), first, second, func(times int, cells []sql.NullString) {
+		err = c.unequal(t.Context(), first, second, func(times int, cells []sql.NullString) {
 			got += fmt.Sprintf("%d %s; ", times, c.describe(cells))
 		})
 		require.NoError(t, err)
-		if alike {
-			got += "alike"
-		}
 		assert.Equal(t, want, got)
 	}
 }

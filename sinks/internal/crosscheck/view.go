@@ -83,15 +83,13 @@ func (s *Session) view(ctx context.Context, v View) (out Result, err error) {
 	if err := c.findPrecisions(ctx, target, types, traits); err != nil {
 		return out, err
 	}
-	alike, err := c.judge(ctx, source, target, &out)
+	err = c.judge(ctx, source, target, &out)
 	switch {
 	case len(out.Wrong) == 0:
 	case !v.Materialized && traits.Volatile:
 		out.Doubt = "the SELECT may have another result each time"
 	case !v.Materialized && traits.Present && (s.o.Dialect != postgres || v.Clock != ""):
 		out.Doubt = "the SELECT reads the time, which is not the same in both databases"
-	case alike && traits.Merges:
-		out.Doubt = "rounding, or the choice among equal values, may explain that"
 	}
 	return out, err
 }
@@ -130,26 +128,20 @@ func (c *comparison) findPrecisions(ctx context.Context, target side, types []*s
 	return err
 }
 
-// judge decides about a view whose texts are not those of its SELECT. It reports whether they differ only in
-// inexact columns.
-func (c *comparison) judge(ctx context.Context, source, target side, out *Result) (alike bool, err error) {
+// judge decides about a view whose texts are not those of its SELECT.
+func (c *comparison) judge(ctx context.Context, source, target side, out *Result) error {
 	remote := verify.Remote{Select: source.query, Rows: out.Rows, Tables: c.tables()}
 	for _, column := range c.columns {
 		remote.Columns = append(remote.Columns, column.name)
 		remote.Precisions = append(remote.Precisions, column.precision)
 	}
 	remote.Unequal = func(ctx context.Context, query string, do func(int, []sql.NullString)) error {
-		found, err := c.unequal(ctx, c.inSource(query), target, do)
-		if query == source.query {
-			alike = found
-		}
-		return err
+		return c.unequal(ctx, c.inSource(query), target, do)
 	}
-	err = attempt(ctx, c.source, postgres, func() (err error) {
+	return attempt(ctx, c.source, postgres, func() (err error) {
 		out.Result, err = verify.CompareRemote(ctx, c.source, remote)
 		return err
 	})
-	return alike, err
 }
 
 // tables returns the mirrored columns of the source's tables, by the names that a SELECT can use.

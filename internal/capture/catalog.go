@@ -54,6 +54,7 @@ type Table struct {
 	Copy Copy  `json:"copy,omitzero"` // the newest one
 	// Identity is what the capturer compares to notice changes that logical replication does not send.
 	Identity Identity `json:"identity,omitzero"`
+	Repairs  []Repair `json:"repairs,omitempty"`
 }
 
 // Column is a column of the source.

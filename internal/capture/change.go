@@ -15,6 +15,7 @@ const (
 	Patch    Op = 'u' // sets some columns of a row, if that exists; the source has not sent the others
 	Delete   Op = 'd' // deletes a row, if it exists; it has the key
 	Truncate Op = 't' // deletes all rows
+	Clear    Op = 'r' // deletes the rows of a [Region]; release 0.4.0 refuses it
 	Copied   Op = 'c' // like Put, but only for readers that are filled by its copy
 )
 
@@ -82,7 +83,7 @@ func (c *Change) parse(data []byte) bool {
 		c.Cells = append(c.Cells, cell)
 	}
 	switch c.Op {
-	case Put, Patch, Delete, Truncate, Copied:
+	case Put, Patch, Delete, Truncate, Clear, Copied:
 		return !rest.failed
 	}
 	return false

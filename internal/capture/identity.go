@@ -11,8 +11,6 @@ type Identity struct {
 	Inherited bool             `json:"inherited,omitempty"` // it has or had children, and is not partitioned
 	Columns   []ColumnIdentity `json:"columns"`             // in the order of the table's columns
 	Relations []Relation       `json:"relations"`           // the table, then its partitions at all levels
-	// Run changes when the server restarts or recovers. [Relation.Born] holds only within one run.
-	Run string `json:"run,omitempty"`
 
 	Publication        uint32     `json:"publication"` // its OID, or 0 if there is none
 	PublicationVersion RowVersion `json:"publication_version"`
@@ -71,7 +69,9 @@ type Relation struct {
 	File            uint32 `json:"file,omitempty"`
 	Toast           uint32 `json:"toast,omitempty"`
 	Link            uint32 `json:"link,omitempty"` // the transaction that made it a partition
-	Born            bool   `json:"born,omitempty"` // it was empty when it became a partition
+	Parent          uint32 `json:"parent,omitempty"`
+	Default         bool   `json:"default,omitempty"` // it has the rows that its siblings don't take
+	Bound           *Bound `json:"bound,omitempty"`   // within its parent; nil if targets can't evaluate it
 }
 
 // Partitioned reports whether the table's rows are stored in partitions.

@@ -142,8 +142,11 @@ func TestSchemaChangesGiveNewIDs(t *testing.T) {
 		CREATE TABLE p (id int PRIMARY KEY, v text) PARTITION BY RANGE (id);
 		CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (0) TO (10);
 		CREATE TABLE p2 PARTITION OF p FOR VALUES FROM (10) TO (20);
+		CREATE TABLE h (id int PRIMARY KEY) PARTITION BY HASH (id);
+		CREATE TABLE h1 PARTITION OF h FOR VALUES WITH (MODULUS 1, REMAINDER 0);
+		INSERT INTO h VALUES (1);
 		INSERT INTO p VALUES (1, 'a'), (11, 'b')`,
-		map[string][]string{"t": {"v"}, "p": {"v"}, "other": nil})
+		map[string][]string{"t": {"v"}, "p": {"v"}, "h": nil, "other": nil})
 	r.check = func() error {
 		m := r.mirror("t")
 		if v := m.table.Column("v"); v.Type.Name == "int4" {
@@ -167,9 +170,8 @@ func TestSchemaChangesGiveNewIDs(t *testing.T) {
 		{"t", "ALTER TABLE t RENAME v TO x; UPDATE t SET x = 3; ALTER TABLE t RENAME x TO v", false},
 		{"t", "CREATE TABLE u (LIKE t INCLUDING ALL); INSERT INTO u VALUES (7, 7); DROP TABLE t; ALTER TABLE u RENAME TO t", false},
 		{"t", "ALTER PUBLICATION waltz_shop DROP TABLE t; UPDATE t SET v = 8", true},
-		{"p", "TRUNCATE p1", false},
 		{"p", "CREATE TABLE p3 PARTITION OF p DEFAULT; INSERT INTO p VALUES (30, 'c'); DROP TABLE p3", false},
-		{"p", "DROP TABLE p2", true},
+		{"h", "DROP TABLE h1", true},
 	} {
 		before := r.id(c.table)
 		if c.stopped {

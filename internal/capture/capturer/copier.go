@@ -1,9 +1,9 @@
 package capturer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -15,6 +15,9 @@ import (
 const (
 	blockedPause   = 100 * time.Millisecond // while a table is locked, or has writers that must end
 	progressPeriod = 10 * time.Second       // of log output
+	// debtMax keeps the log linear in the number of tables. A manifest describes them all, so a larger one is
+	// appended for mere progress only after as many bytes of rows.
+	debtMax = 16 << 10
 )
 
 // copier reads the unfinished copies of the manifest. It runs only between commits.
@@ -24,7 +27,7 @@ type copier struct {
 	source  *pgsource.Source
 	conn    *pgsource.Conn // its own, because a chunk may close it; nil if there is nothing to do
 
-	// rows has the changes of the last chunk. They go to the log only after the read has released its lock, because
+	// rows has the changes of the last chunks. They go to the log only after the read has released its lock, because
 	// the application's migrations must not wait for the log.
 	rows []byte
 
@@ -48,10 +51,10 @@ type job struct {
 	trouble string
 }
 
-// step makes finished copies ready, and reads at most one chunk. It returns when it wants to be called
+// step makes finished copies ready, and reads at most one chunk of each table. It returns when it wants to be called
 // again, unless the stream moves earlier. That is zero if it only waits for the stream.
 func (c *copier) step(ctx context.Context) (time.Time, error) {
-	if c.table(unfinished) == nil && len(c.jobs) == 0 {
+	if c.merge.repairing || c.table(unfinished) == nil && len(c.jobs) == 0 {
 		return time.Time{}, nil
 	}
 	if err := c.finish(ctx); err != nil {
@@ -62,16 +65,15 @@ func (c *copier) step(ctx context.Context) (time.Time, error) {
 	if t == nil || time.Now().Before(at) {
 		return at, nil
 	}
-	number := t.Copy.Number
 	if c.unsettled() { // the chunk must see all that the stream has sent
 		if err := c.settle(ctx); err != nil {
 			return time.Time{}, err
 		}
 	}
-	if t = c.copying(number); t == nil {
+	if c.merge.repairing {
 		return time.Now(), nil
 	}
-	return time.Now(), c.advance(ctx, t)
+	return time.Now(), c.advance(ctx)
 }
 
 // copying returns the table whose copy has a number, or nil.
@@ -81,13 +83,12 @@ func (c *copier) copying(number int64) *capture.Table {
 
 // tidy makes the jobs fit the manifest.
 func (c *copier) tidy(ctx context.Context) {
-	maps.DeleteFunc(c.jobs, func(number int64, _ *job) bool { return c.copying(number) == nil })
+	was := c.jobs
+	c.jobs = map[int64]*job{}
 	var troubles []string
 	for i := range c.manifest.Tables {
 		if t := &c.manifest.Tables[i]; unfinished(t) {
-			if c.jobs[t.Copy.Number] == nil {
-				c.jobs[t.Copy.Number] = &job{clear: !firstCopy(t) || t.Copy.Rows > 0}
-			}
+			c.jobs[t.Copy.Number] = cmp.Or(was[t.Copy.Number], &job{clear: !firstCopy(t) || t.Copy.Rows > 0})
 			troubles = append(troubles, c.jobs[t.Copy.Number].trouble)
 		}
 	}
@@ -116,8 +117,8 @@ func (c *copier) next() (first *capture.Table, at time.Time) {
 	}
 	for i := range c.manifest.Tables {
 		t := &c.manifest.Tables[i]
-		j := c.jobs[t.Copy.Number]
-		if j == nil || j.end != 0 || c.passed < t.Copy.From {
+		j := c.unread(t)
+		if j == nil {
 			continue
 		}
 		due := earliest
@@ -132,21 +133,44 @@ func (c *copier) next() (first *capture.Table, at time.Time) {
 	return first, at
 }
 
-// advance reads and commits a table's next chunk. If only the read fails, the stream continues.
-func (c *copier) advance(ctx context.Context, t *capture.Table) error {
-	number := t.Copy.Number
-	j := c.jobs[number]
-	began := time.Now()
-	chunk, err := c.read(ctx, t, j)
-	if err != nil {
-		c.hangUp(ctx)
-		c.failed(t, j, err)
-		return c.settle(ctx) // DDL may be the cause
+// unread returns the job of a table that has rows to read, or nil.
+func (c *copier) unread(t *capture.Table) *job {
+	if j := c.jobs[t.Copy.Number]; j != nil && j.end == 0 && c.passed >= t.Copy.From {
+		return j
 	}
-	j.trouble = ""
-	if !j.clear {
-		j.retry = time.Now().Add(blockedPause)
-		return nil
+	return nil
+}
+
+// advance reads and commits the next chunks. Small ones share a commit, because its look reads the catalog of
+// all tables. If only a read fails, the stream continues.
+func (c *copier) advance(ctx context.Context) (err error) {
+	began := time.Now()
+	chunks := map[int64]pgcopy.Chunk{} // by the copy's number
+	waited := false
+	c.rows = c.rows[:0]
+	for i := range c.manifest.Tables {
+		t := &c.manifest.Tables[i]
+		j := c.unread(t)
+		if j == nil || j.retry.After(began) {
+			continue
+		}
+		j.trouble = ""
+		switch chunk, err := c.read(ctx, t, j); {
+		case err != nil:
+			c.hangUp(ctx)
+			c.failed(t, j, err)
+		case !j.clear:
+			j.retry = time.Now().Add(blockedPause)
+		default:
+			chunks[t.Copy.Number] = chunk
+			waited = waited || firstCopy(t) && t.Copy.Rows == 0 && t.Copy.From <= c.manifest.Unsent
+		}
+		if len(c.rows) > c.options.ChunkBytes/2 || time.Since(began) > c.options.Poll/4 {
+			break
+		}
+	}
+	if len(chunks) == 0 {
+		return c.settle(ctx) // DDL may be the cause
 	}
 	if err := c.out.write(ctx, c.rows); err != nil {
 		return err
@@ -154,22 +178,15 @@ func (c *copier) advance(ctx context.Context, t *capture.Table) error {
 	if c.horizon, err = pgcopy.FlushedHorizon(ctx, c.catalog.conn.Conn); err != nil {
 		return err
 	}
-	if firstCopy(t) && t.Copy.Rows == 0 && t.Copy.From <= c.manifest.Unsent {
+	if waited {
 		c.manifest.Unsent = c.horizon // the writers for which the copy has waited have ended by then
 	}
 	c.end(false)
-	if err := c.settle(ctx); err != nil {
+	if err := c.settle(ctx); err != nil || c.merge.repairing { // then the log may never get the chunks
 		return err
 	}
 	c.yieldTo = time.Now().Add(time.Since(began))
-	j.last = chunk
-	if chunk.Last {
-		j.end = c.horizon
-	}
-	if t = c.copying(number); t == nil || chunk.Rows == 0 {
-		return nil
-	}
-	return c.progress(ctx, t, chunk)
+	return c.progress(ctx, chunks)
 }
 
 func (c *copier) failed(t *capture.Table, j *job, err error) {
@@ -182,15 +199,20 @@ func (c *copier) failed(t *capture.Table, j *job, err error) {
 	j.trouble = fmt.Sprintf("copy table %q: %v", t.TableName, err)
 }
 
-// read fills c.rows with a chunk, unless the job is not clear afterwards.
-func (c *copier) read(ctx context.Context, t *capture.Table, j *job) (_ pgcopy.Chunk, err error) {
-	if c.conn == nil || c.conn.IsClosed() {
-		if c.conn, err = c.source.Connect(ctx); err != nil {
-			return pgcopy.Chunk{}, err
-		}
-		if err := pgcopy.SameServer(ctx, c.conn.Conn, c.catalog.conn.Conn); err != nil {
-			return pgcopy.Chunk{}, err
-		}
+func (c *copier) connect(ctx context.Context) (err error) {
+	if c.conn != nil && !c.conn.IsClosed() {
+		return nil
+	}
+	if c.conn, err = c.source.Connect(ctx); err != nil {
+		return err
+	}
+	return pgcopy.SameServer(ctx, c.conn.Conn, c.catalog.conn.Conn)
+}
+
+// read adds a chunk to c.rows, unless the job is not clear afterwards.
+func (c *copier) read(ctx context.Context, t *capture.Table, j *job) (pgcopy.Chunk, error) {
+	if err := c.connect(ctx); err != nil {
+		return pgcopy.Chunk{}, err
 	}
 	reads := pgcopy.NewTable(t)
 	if !j.clear {
@@ -204,21 +226,45 @@ func (c *copier) read(ctx context.Context, t *capture.Table, j *job) (_ pgcopy.C
 			return pgcopy.Chunk{}, nil
 		}
 	}
-	change := capture.Change{Op: capture.Copied, Table: t.ID, Copy: t.Copy.Number}
-	c.rows = c.rows[:0]
-	return reads.Chunk(ctx, c.conn.PgConn(), t.Copy.Cursor, j.last.Next(c.options.ChunkBytes), func(cells []capture.Cell) error {
-		change.Cells = cells
-		c.rows = change.Append(c.rows)
-		return nil
-	})
+	j.last.Cursor = t.Copy.Cursor
+	return c.chunk(ctx, reads, j.last, capture.Change{Op: capture.Copied, Table: t.ID, Copy: t.Copy.Number})
 }
 
-func (c *copier) progress(ctx context.Context, t *capture.Table, chunk pgcopy.Chunk) error {
-	t.Copy.Rows += int64(chunk.Rows)
-	t.Copy.Cursor = chunk.Cursor
-	c.board.copiedRows.Add(int64(chunk.Rows))
-	c.report("a copy continues", t)
-	if time.Since(c.recorded) < c.options.Poll/2 {
+// chunk adds a change to c.rows for each row of the chunk after last.
+func (c *copier) chunk(ctx context.Context, reads *pgcopy.Table, last pgcopy.Chunk, change capture.Change) (pgcopy.Chunk, error) {
+	rows := c.rows
+	chunk, err := reads.Chunk(ctx, c.conn.PgConn(), last.Cursor, last.Next(c.options.ChunkBytes), func(cells []capture.Cell) error {
+		change.Cells = cells
+		rows = change.Append(rows)
+		return nil
+	})
+	if err == nil {
+		c.rows = rows
+	}
+	return chunk, err
+}
+
+func (c *copier) progress(ctx context.Context, chunks map[int64]pgcopy.Chunk) error {
+	for i := range c.manifest.Tables {
+		t := &c.manifest.Tables[i]
+		chunk, read := chunks[t.Copy.Number]
+		if !read {
+			continue
+		}
+		j := c.jobs[t.Copy.Number]
+		j.last = chunk
+		j.retry = time.Time{}
+		if chunk.Last {
+			j.end = c.horizon
+		}
+		if chunk.Rows > 0 {
+			t.Copy.Rows += int64(chunk.Rows)
+			t.Copy.Cursor = chunk.Cursor
+			c.board.copiedRows.Add(int64(chunk.Rows))
+			c.report("a copy continues", t)
+		}
+	}
+	if time.Since(c.recorded) < c.options.Poll/2 || c.out.debt > debtMax {
 		c.show()
 		return nil
 	}
@@ -239,13 +285,15 @@ func (c *copier) finish(ctx context.Context) error {
 	for number, j := range c.jobs {
 		if j.end != 0 && j.end <= c.passed {
 			finished = append(finished, number)
+		} else if j.retry.IsZero() && c.out.debt > debtMax {
+			return nil // they share a manifest with this one
 		}
 	}
 	if len(finished) == 0 {
 		return nil
 	}
 	c.end(false)
-	if err := c.settle(ctx); err != nil {
+	if err := c.settle(ctx); err != nil || c.merge.repairing {
 		return err
 	}
 	slices.Sort(finished)

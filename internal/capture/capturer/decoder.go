@@ -3,8 +3,10 @@ package capturer
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgcopy"
 	"github.com/waltz-log/waltz/internal/capture/pgstream"
@@ -62,6 +64,7 @@ func (d *decoder) handle(ctx context.Context, m *pgstream.Message) error {
 		return d.commit(ctx, m.LSN, m.Time)
 	case pgstream.Relation:
 		d.routes.describe(m.Table, m.Columns)
+		return d.await(ctx) // DDL may be the cause, and its repair must be known before the rows come
 	case pgstream.Insert, pgstream.Update, pgstream.Delete:
 		return d.rows(ctx, m)
 	case pgstream.Truncate:
@@ -78,7 +81,7 @@ func (d *decoder) keepalive(position capture.LSN, sent time.Time) {
 	if position >= d.catalog.last.Flushed { // otherwise the source was there long before it said so
 		d.passedTime = sent
 	}
-	if d.merge.until != 0 && position >= d.merge.until {
+	if d.merge.until != 0 && position >= d.merge.until && !d.merge.repairing {
 		d.end(true)
 		d.endMerge()
 	}
@@ -100,7 +103,7 @@ func (d *decoder) commit(ctx context.Context, position capture.LSN, committed ti
 			return err
 		}
 	}
-	if position >= d.merge.until && d.out.hasOpen() {
+	if position >= d.merge.until && !d.merge.repairing && d.out.hasOpen() {
 		d.end(merged)
 		d.endMerge()
 	}
@@ -172,11 +175,14 @@ func (d *decoder) truncate(ctx context.Context, oids []uint32) error {
 			return err
 		}
 	}
-	whole, partly := d.routes.truncated(oids, d.at)
+	whole, partitions := d.routes.truncated(oids, d.at)
 	for _, t := range whole {
 		d.add(capture.Truncate, t, nil)
 	}
-	return d.renew(ctx, partly, "a partition was truncated")
+	if len(partitions) == 0 {
+		return nil
+	}
+	return d.replan(ctx, causes{truncated: partitions}, false)
 }
 
 func (d *decoder) rows(ctx context.Context, m *pgstream.Message) error {
@@ -187,7 +193,7 @@ func (d *decoder) rows(ctx context.Context, m *pgstream.Message) error {
 		return err
 	}
 	for _, r := range d.routes.of(m.Table) {
-		if skips(r.table, d.at) {
+		if skips(r.table, d.at) || rereads(r.table, m.Table, d.at) {
 			continue
 		}
 		hasOld, hasNew := m.Type == pgstream.Delete || len(m.Old) > 0, m.Type != pgstream.Delete
@@ -205,13 +211,16 @@ func (d *decoder) row(ctx context.Context, r *route, m *pgstream.Message) error 
 	moves := m.Type == pgstream.Update && r.moves(m)
 	if m.Type == pgstream.Delete || moves {
 		d.cells = r.key(d.cells[:0], m.Old)
-		d.add(capture.Delete, r.table, d.cells)
+		if err := d.delete(ctx, r); err != nil {
+			return err
+		}
 	}
 	if m.Type == pgstream.Delete {
 		return nil
 	}
 	d.cells = r.row(d.cells[:0], m, d.at)
 	switch {
+	case d.hasNullKey(r):
 	case len(d.cells) == len(r.fields):
 		d.add(capture.Put, r.table, d.cells)
 	case !moves:
@@ -222,6 +231,36 @@ func (d *decoder) row(ctx context.Context, r *route, m *pgstream.Message) error 
 	return nil
 }
 
+// hasNullKey reports whether d.cells begin with a key that has a null. Such a row is gone when the key is back.
+func (d *decoder) hasNullKey(r *route) bool {
+	return mayLackKey(r.table, d.at) &&
+		slices.ContainsFunc(d.cells, func(c capture.Cell) bool { return c.Value == nil && slices.Contains(r.table.Key, c.Column) })
+}
+
+// key returns the key with which d.cells begin.
+func (d *decoder) key(r *route) []string {
+	return xslices.Map(d.cells[:r.reads.Keys], func(c capture.Cell) string { return string(c.Value) })
+}
+
+// delete deletes the row whose key is in d.cells. If that may have been a duplicate, it reads the row that remains.
+func (d *decoder) delete(ctx context.Context, r *route) error {
+	if d.hasNullKey(r) {
+		return nil
+	}
+	d.add(capture.Delete, r.table, d.cells)
+	if !mayLackKey(r.table, d.at) {
+		return nil
+	}
+	if err := d.await(ctx); err != nil {
+		return err
+	}
+	read, _, err := r.reads.Row(ctx, d.catalog.conn.PgConn(), d.key(r), d.xid)
+	if read != nil {
+		d.add(capture.Put, r.table, r.complete(nil, read))
+	}
+	return err
+}
+
 // fetch adds a row under its new key, with the values that the source has not sent.
 func (d *decoder) fetch(ctx context.Context, r *route) error {
 	if err := d.await(ctx); err != nil {
@@ -230,11 +269,7 @@ func (d *decoder) fetch(ctx context.Context, r *route) error {
 	if d.table(func(t *capture.Table) bool { return t.ID == r.table.ID }) == nil {
 		return nil // the look has found a change, and a copy follows
 	}
-	key := make([]string, r.reads.Keys)
-	for i := range key {
-		key[i] = string(d.cells[i].Value)
-	}
-	read, exact, err := r.reads.Row(ctx, d.catalog.conn.PgConn(), key, d.xid)
+	read, exact, err := r.reads.Row(ctx, d.catalog.conn.PgConn(), d.key(r), d.xid)
 	if err != nil {
 		return err
 	}

@@ -29,4 +29,15 @@
 // If an update changes a key, and the source leaves out a long value, the row is read from the source. That
 // may be a later version. Then transactions are merged into one commit until the stream has passed the read.
 // Further such reads prolong the merge, perhaps forever. The capturer can only report that.
+//
+// # Repairs
+//
+// The stream does not say when a partition came or went, or when a key was replaced. It was after the last
+// released commit, and before the look that has found it. So all transactions from there on are merged into one
+// commit, and the table keeps its ID. When the stream has passed the look, the commit clears the region of a
+// partition that went, was truncated or rewritten. It gets the present rows of that region, or of a new partition,
+// in chunks like a copy. It ends when the stream has passed the last chunk.
+//
+// While a key was missing, two rows may have shared it. One was then deleted or moved, or the key could not have
+// come back. So each key that those transactions delete is read from the source.
 package capturer

@@ -309,7 +309,7 @@ func (o *opener) retract(ctx context.Context) (err error) {
 func interrupted(m *capture.Manifest, reason string) map[int64]string {
 	broken := map[int64]string{}
 	for i := range m.Tables {
-		if t := &m.Tables[i]; unfinished(t) {
+		if t := &m.Tables[i]; unfinished(t) || t.Repairs != nil {
 			broken[t.ID] = reason
 		}
 	}

@@ -12,9 +12,10 @@ import (
 
 // causes are reasons for new copies that the catalog does not show.
 type causes struct {
-	all    string                       // why all tables get new IDs
-	broken map[int64]string             // why the table with an ID gets a new one
-	asked  map[capture.TableName]string // why a table is copied again
+	all       string                       // why all tables get new IDs
+	broken    map[int64]string             // why the table with an ID gets a new one
+	asked     map[capture.TableName]string // why a table is copied again
+	truncated []uint32                     // the OIDs of partitions
 	// busy says that changes with the old columns will follow the manifest. A further column then needs a new ID.
 	busy bool
 }
@@ -36,6 +37,12 @@ func plan(was *capture.Manifest, state *pgsource.State, wanted map[capture.Table
 		}
 		old := was.Find(t.TableName)
 		reason, keep := decide(old, t, columns, why)
+		if keep {
+			var broken string
+			t.Repairs, broken = pgsource.Repairs(old, t, why.truncated)
+			reason = cmp.Or(broken, reason)
+			keep = broken == ""
+		}
 		if keep {
 			t.ID = old.ID
 			t.Copy = old.Copy

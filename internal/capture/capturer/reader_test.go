@@ -123,6 +123,11 @@ func (r *reader) change(c *capture.Change) error {
 	if m == nil {
 		return nil
 	}
+	if c.Op == capture.Clear {
+		region, err := c.Region(m.table.Key)
+		maps.DeleteFunc(m.rows, func(_ string, row map[int]string) bool { return within(row, region) })
+		return err
+	}
 	row := map[int]string{}
 	for _, cell := range c.Cells {
 		if !slices.Contains(m.columns, cell.Column) {
@@ -191,4 +196,17 @@ func join(row map[int]string, columns []int) string {
 		values[i] = row[number]
 	}
 	return strings.Join(values, "|")
+}
+
+// within evaluates a region whose ranges have natural numbers.
+func within(row map[int]string, region capture.Region) bool {
+	return !slices.ContainsFunc(region, func(b capture.Bound) bool {
+		compare := func(values []string) int {
+			return slices.CompareFunc(b.Columns[:len(values)], values, func(column int, value string) int {
+				return cmp.Or(cmp.Compare(len(row[column]), len(value)), cmp.Compare(row[column], value))
+			})
+		}
+		listed := b.In == nil || slices.Contains(b.In, row[b.Columns[0]])
+		return b.Not == (listed && compare(b.From) >= 0 && (b.To == nil || compare(b.To) < 0))
+	})
 }

@@ -43,10 +43,11 @@ type recorder struct {
 
 // merge describes an open commit that has several source transactions. It is zero if there is none.
 type merge struct {
-	until   capture.LSN // the commit must not end before
-	since   time.Time   // when its first transaction was committed, by the source's clock
-	began   time.Time   // when the session got there, by the same clock
-	problem string      // why it does not end, or ""
+	until     capture.LSN // the commit must not end before
+	since     time.Time   // when its first transaction was committed, by the source's clock
+	began     time.Time   // when the session got there, by the same clock
+	problem   string      // why it does not end, or ""
+	repairing bool        // only the [repairer] ends it
 }
 
 // table returns the captured table with a property, or nil.
@@ -92,6 +93,9 @@ func (r *recorder) settle(ctx context.Context) error {
 		if err := r.catalog.read(ctx); err != nil {
 			return err
 		}
+		if err := r.awaitKeys(ctx); err != nil {
+			return err
+		}
 		if r.catalog.state.Publication != r.manifest.Publication {
 			return errPublication
 		}
@@ -133,6 +137,9 @@ func (r *recorder) replan(ctx context.Context, why causes, always bool) error {
 	m := r.catalog.plan(was, why)
 	if !always && reflect.DeepEqual(m, was) {
 		return nil
+	}
+	if err := r.beginRepairs(ctx, m); err != nil {
+		return err
 	}
 	if m.Counter > was.Counter {
 		if err := r.beginCopies(ctx, m, was.Counter, why.all != ""); err != nil {

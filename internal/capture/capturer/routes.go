@@ -32,6 +32,11 @@ func (r *routes) use(m *capture.Manifest) {
 				r.tables[oid] = append(r.tables[oid], t)
 			}
 		}
+		for _, repair := range t.Repairs {
+			for _, oid := range repair.Relations {
+				r.ignore(oid)
+			}
+		}
 		if t.ID != 0 && t.Identity.Partitioned() {
 			r.partitioned = append(r.partitioned, t)
 		}
@@ -67,7 +72,7 @@ func (r *routes) of(oid uint32) []*route {
 func (r *routes) doubts(oid uint32, at capture.LSN) (tables []*capture.Table, known bool) {
 	routes := r.of(oid)
 	for _, route := range routes {
-		if !route.fits(at) {
+		if !route.fits(at) && !rereads(route.table, oid, at) {
 			tables = append(tables, route.table)
 		}
 	}
@@ -82,29 +87,40 @@ func (r *routes) doubts(oid uint32, at capture.LSN) (tables []*capture.Table, kn
 	return tables, false
 }
 
-// truncated returns the tables that have lost all their rows with some relations, and those that have lost a part.
-func (r *routes) truncated(oids []uint32, at capture.LSN) (whole, partly []*capture.Table) {
-	leaves := map[*capture.Table]int{}
+// truncated returns the tables that have lost all their rows with some relations, and the partitions of other
+// tables that need a repair.
+func (r *routes) truncated(oids []uint32, at capture.LSN) (whole []*capture.Table, partitions []uint32) {
+	leaves := map[*capture.Table][]uint32{}
 	var tables []*capture.Table
 	for _, oid := range oids {
 		for _, t := range r.tables[oid] {
-			if leaves[t]++; leaves[t] == 1 && !skips(t, at) {
+			if leaves[t] = append(leaves[t], oid); len(leaves[t]) == 1 && !skips(t, at) {
 				tables = append(tables, t)
 			}
 		}
 	}
 	for _, t := range tables {
-		if leaves[t] == len(t.Identity.Leaves()) {
+		if len(leaves[t]) == len(t.Identity.Leaves()) {
 			whole = append(whole, t)
 		} else {
-			partly = append(partly, t)
+			partitions = append(partitions, slices.DeleteFunc(leaves[t], func(oid uint32) bool { return rereads(t, oid, at) })...)
 		}
 	}
-	return whole, partly
+	return whole, partitions
 }
 
 // skips reports whether a table's first copy stands in for a transaction whose commit starts at a position.
 func skips(t *capture.Table, at capture.LSN) bool { return at < t.Copy.From && firstCopy(t) }
+
+// rereads reports whether a repair stands in for the changes of a partition in a transaction at a position.
+func rereads(t *capture.Table, oid uint32, at capture.LSN) bool {
+	return slices.ContainsFunc(t.Repairs, func(r capture.Repair) bool { return at < r.From && slices.Contains(r.Relations, oid) })
+}
+
+// mayLackKey reports whether a table's key may have had duplicates or nulls in a transaction at a position.
+func mayLackKey(t *capture.Table, at capture.LSN) bool {
+	return slices.ContainsFunc(t.Repairs, func(r capture.Repair) bool { return at < r.From && r.Relations == nil })
+}
 
 // route leads from a relation to a table.
 type route struct {

@@ -30,6 +30,7 @@ type session struct {
 	options  *Options
 	decoder  *decoder
 	copier   *copier
+	repairer *repairer
 	inbox    *inbox
 	stream   *pgstream.Stream
 	observer *observer
@@ -37,6 +38,7 @@ type session struct {
 	why       causes        // for the first manifest
 	positions []capture.LSN // at which sinks want commits
 	polled    time.Time
+	large     *link       // the first part of the commit that was open at the last poll
 	confirmed capture.LSN // by the slot, before the session
 	stuck     bool        // the slot can't be read
 }
@@ -52,6 +54,7 @@ func newSession(o *opener, c *catalog, m *capture.Manifest, mark waltz.ID, confi
 		inbox: newInbox(m.Answered), decoder: &decoder{recorder: r},
 		copier: &copier{recorder: r, options: o.Options, source: o.source, jobs: map[int64]*job{}, reported: time.Now()},
 	}
+	s.repairer = &repairer{copier: s.copier, progress: map[int64]repairProgress{}}
 	r.out = newWriter(newChain(o.Log, o.Name, mark, s.stored), o.Name, m.Position)
 	return s
 }
@@ -201,6 +204,13 @@ func (s *session) work(ctx context.Context) (time.Time, error) {
 		}
 		next = earlier(earlier(next, chunk), beat)
 	}
+	if s.merge.repairing && !s.decoder.inside {
+		chunk, err := s.repairer.step(ctx)
+		if err != nil {
+			return next, err
+		}
+		next = earlier(next, chunk)
+	}
 	if s.unsettled() {
 		next = earlier(next, s.catalog.lookedAt.Add(lookPause))
 	}
@@ -226,11 +236,23 @@ func (s *session) poll(ctx context.Context) error {
 		return err
 	}
 	s.board.holds(slot)
+	s.reportLarge()
 	s.polled = time.Now()
 	if since := s.out.uncovered; !since.IsZero() && time.Since(since) >= manifestPeriod {
 		return s.record(ctx)
 	}
 	return nil
+}
+
+// reportLarge logs the progress of a commit that has been open since the last poll.
+func (s *session) reportLarge() {
+	if s.large != nil && s.large == s.out.firstPart {
+		s.board.logger.Info("capturing a large transaction", "bytes", (s.out.chain.lastID.Load()-int64(s.large.id)+1)*int64(s.out.partBytes))
+	}
+	s.large = nil
+	if part := s.out.firstPart; part != nil && part.answered() {
+		s.large = part
+	}
 }
 
 // answer begins the copies for which sinks have asked.
@@ -251,6 +273,9 @@ func (s *session) answer(ctx context.Context) error {
 // heartbeat appends the stream's position if a sink wants it, or if the slot would otherwise hold WAL. It returns
 // when the next one is due, or zero.
 func (s *session) heartbeat(ctx context.Context) (time.Time, error) {
+	if s.merge.repairing {
+		return time.Time{}, nil
+	}
 	wanted := len(s.positions)
 	s.positions = slices.DeleteFunc(s.positions, func(p capture.LSN) bool { return p <= s.passed })
 	if len(s.positions) == wanted {

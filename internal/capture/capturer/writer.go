@@ -36,6 +36,7 @@ type writer struct {
 	committed  time.Time       // when that was
 	manifestID waltz.ID
 	uncovered  time.Time // when the first commit after that manifest was released, or zero
+	debt       int       // the bytes of that manifest, less those of the rows that were copied since
 }
 
 type waitingCommit struct {
@@ -57,6 +58,7 @@ func (w *writer) add(c *capture.Change) { w.open = c.Append(w.open) }
 
 // write adds encoded changes to the open commit, and spills it. No commit may be waiting.
 func (w *writer) write(ctx context.Context, changes []byte) error {
+	w.debt -= len(changes)
 	for piece := range slices.Chunk(changes, w.partBytes) {
 		w.open = append(w.open, piece...)
 		if err := w.spill(ctx); err != nil {
@@ -123,6 +125,15 @@ func (w *writer) end(c capture.Commit) {
 	w.firstPart = nil
 }
 
+// reopen makes the commits that wait the beginning of the open commit.
+func (w *writer) reopen(ctx context.Context) error {
+	w.firstPart = w.pendingPart()
+	w.open = slices.Concat(w.tails, w.open)
+	w.tails = nil
+	w.waiting = nil
+	return w.spill(ctx)
+}
+
 // release appends the commits that wait.
 func (w *writer) release(ctx context.Context) (err error) {
 	if len(w.waiting) == 0 {
@@ -167,7 +178,7 @@ func (w *writer) manifest(ctx context.Context, m *capture.Manifest) (err error) 
 			return err
 		}
 	}
-	data, err := json.Marshal(m)
+	data, err := json.Marshal(storedForm(*m))
 	if err != nil {
 		return err
 	}
@@ -182,6 +193,7 @@ func (w *writer) manifest(ctx context.Context, m *capture.Manifest) (err error) 
 		return err
 	}
 	w.manifestID = m.ID
+	w.debt = len(data)
 	w.uncovered = time.Time{}
 	return nil
 }

@@ -53,15 +53,18 @@ func (t *Table) Chunk(ctx context.Context, conn *pgconn.PgConn, after []string, 
 	if err := conn.Exec(ctx, begin).Close(); err != nil {
 		return Chunk{}, err
 	}
-	where := ""
-	if after != nil {
-		where = " WHERE " + t.compare(">", after)
+	where, err := t.filter(ctx, conn)
+	if err != nil {
+		return Chunk{}, err
 	}
-	query := fmt.Sprintf("COPY (SELECT %s FROM %s%s ORDER BY %s LIMIT %d) TO STDOUT",
+	if after != nil {
+		where += " AND " + t.compare(">", after)
+	}
+	query := fmt.Sprintf("COPY (SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %d) TO STDOUT",
 		list(t.Columns), t.name, where, list(t.Columns[:t.Keys]), limits.Rows)
 
 	rows := rowWriter{table: t, limits: limits, each: each, cells: make([]capture.Cell, len(t.Columns))}
-	_, err := conn.CopyTo(ctx, &rows, query)
+	_, err = conn.CopyTo(ctx, &rows, query)
 	if errors.Is(err, errFull) {
 		return rows.result(), nil
 	}

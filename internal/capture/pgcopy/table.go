@@ -22,6 +22,8 @@ type Table struct {
 	// Columns are the captured columns, in the order of all rows here. The first Keys of them are the key.
 	Columns []capture.Column
 	Keys    int
+	// Within limits chunks to the rows that a repair reads. It may be nil.
+	Within *capture.Repair
 
 	oid         uint32
 	name        string
@@ -135,4 +137,30 @@ func literal(text string) string {
 
 func list(columns []capture.Column) string {
 	return xslices.Join(columns, ", ", func(c capture.Column) string { return pgx.Identifier{c.Name}.Sanitize() })
+}
+
+// QuoteColumn implements [capture.Quoter].
+func (t *Table) QuoteColumn(number int) string {
+	c := xslices.Find(t.Columns, func(c capture.Column) bool { return c.Number == number })
+	return pgx.Identifier{c.Name}.Sanitize()
+}
+
+// QuoteValue implements [capture.Quoter].
+func (t *Table) QuoteValue(_ int, value string) string { return literal(value) }
+
+// filter returns the condition for t.Within. A partition is read through its table, on which the role has its rights.
+func (t *Table) filter(ctx context.Context, conn *pgconn.PgConn) (string, error) {
+	switch {
+	case t.Within == nil:
+		return "true", nil
+	case t.Within.Region != nil:
+		return t.Within.Region.SQL(t), nil
+	}
+	const query = `SELECT coalesce(
+		(SELECT coalesce(pg_get_partition_constraintdef(oid), 'true') FROM pg_class WHERE oid = %d AND relispartition), 'false')`
+	results, err := conn.Exec(ctx, fmt.Sprintf(query, t.Within.Relations[0])).ReadAll()
+	if err != nil {
+		return "", err
+	}
+	return "(" + string(results[0].Rows[0][0]) + ")", nil
 }

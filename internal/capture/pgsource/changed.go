@@ -8,15 +8,13 @@ import (
 )
 
 // Changed returns why the log can't continue with some columns of a table, or "". now may be nil.
+// A table that continues may need [Repairs].
 func Changed(was, now *capture.Table, columns []int) string {
 	name := showTable(was.TableName)
 	if now == nil {
 		return name + " was dropped or renamed"
 	}
 	if reason := tableChanged(was, now); reason != "" {
-		return name + " " + reason
-	}
-	if reason := relationsChanged(&was.Identity, &now.Identity); reason != "" {
 		return name + " " + reason
 	}
 	for _, number := range slices.Concat(was.Key, columns) {
@@ -55,34 +53,12 @@ func tableChanged(was, now *capture.Table) string {
 		return "was inherited from"
 	case now.Refusal != "":
 		return "can't be captured any more"
-	case a.Key != b.Key || !slices.Equal(was.Key, now.Key):
+	case !slices.Equal(was.Key, now.Key):
 		return "has another key"
 	case a.Publication != b.Publication || a.PublicationVersion != b.PublicationVersion:
 		return "may have lost changes, because the publication was changed"
 	case a.Membership != b.Membership:
 		return "was not in the publication all the time"
-	}
-	return ""
-}
-
-func relationsChanged(was, now *capture.Identity) string {
-	before := byOID(was.Relations)
-	for i, b := range now.Relations {
-		a, known := before[b.OID]
-		delete(before, b.OID)
-		switch {
-		case !known && b.Born && was.Run == now.Run:
-		case !known:
-			return "has a new partition that may have come with rows"
-		case a.Link != b.Link:
-			return "has a partition that was detached and attached"
-		case i > 0 && rewritten(a, b):
-			// PostgreSQL keeps a published table from becoming unlogged, but not its partitions.
-			return "has a partition that was rewritten"
-		}
-	}
-	if len(before) > 0 {
-		return "has lost a partition"
 	}
 	return ""
 }
@@ -100,7 +76,7 @@ func columnChanged(was, now *capture.Table, number int) string {
 		return "has another type, or its type was changed"
 	case old.Refusal != current.Refusal:
 		return "was redefined"
-	case a.Version != b.Version && (a.Default == 0 || a.Default != b.Default) && anyRewritten(&was.Identity, &now.Identity):
+	case a.Version != b.Version && (a.Default == 0 || a.Default != b.Default) && allRewritten(&was.Identity, &now.Identity):
 		// Only ALTER COLUMN … USING changes values. It rewrites the table, and stores the default again.
 		return "was altered, and the table was rewritten"
 	}
@@ -118,10 +94,17 @@ func rewritten(was, now capture.Relation) bool {
 	return was.File != now.File && (was.Toast == 0 || was.Toast != now.Toast)
 }
 
-// anyRewritten is like rewritten for all leaves of a table. Of a new one, that is not known.
-func anyRewritten(was, now *capture.Identity) bool {
+// allRewritten reports whether ALTER TABLE may have written a whole table again: no leaf has stayed as it was.
+func allRewritten(was, now *capture.Identity) bool {
 	before := byOID(was.Relations)
-	return slices.ContainsFunc(now.Relations, func(r capture.Relation) bool { return rewritten(before[r.OID], r) })
+	relinked := map[uint32]bool{}
+	for _, r := range now.Relations {
+		relinked[r.OID] = relinked[r.Parent] || before[r.OID].Link != r.Link
+		if r.Leaf && !relinked[r.OID] && !rewritten(before[r.OID], r) {
+			return false
+		}
+	}
+	return true
 }
 
 func byOID(relations []capture.Relation) map[uint32]capture.Relation {

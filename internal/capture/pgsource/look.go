@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -118,6 +119,7 @@ func lookSQL(s *State) string {
 	sumOf("pg_inherits", "inhrelid", "inhparent", w.tables, w.parents)
 	sumOf("pg_index", "indexrelid", "indisunique AND indrelid", w.tables, w.indexed)
 	sumOf("pg_attribute", "attrelid, attnum", "attnum > 0 AND attrelid", w.tables, w.described)
+	sumOf("pg_constraint", "oid", "NOT convalidated AND conrelid", slices.Collect(maps.Keys(s.refusals)))
 	sumOf("pg_type", "oid", "oid", w.types)
 	sumOf("pg_enum", "oid", "enumtypid", w.types)
 	sumOf("pg_collation", "oid", "oid", w.collations)

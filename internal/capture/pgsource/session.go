@@ -18,13 +18,11 @@ type session struct {
 	Zone      string
 	Settings  map[string]string
 	Collation capture.Collation
-	Run       string
 	ReadOnly  bool // the role's transactions are, unless it overrides that
 	MayCreate bool // a publication
 }
 
-// The names of the columns for locales differ between versions, so they are read from JSON. A recovery after
-// a crash keeps the postmaster, but resets the statistics.
+// The names of the columns for locales differ between versions, so they are read from JSON.
 const sessionSQL = `
 SELECT json_build_object(
 	'Version', current_setting('server_version_num')::int,
@@ -38,7 +36,6 @@ SELECT json_build_object(
 		'ctype', d.datctype,
 		'rules', j->>'daticurules',
 		'version', pg_database_collation_actual_version(d.oid)),
-	'Run', concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())),
 	'ReadOnly', current_setting('default_transaction_read_only')::bool,
 	'MayCreate', has_database_privilege(d.oid, 'CREATE'))
 FROM pg_database d, to_jsonb(d) j,

@@ -77,20 +77,19 @@ func (s *State) addTable(t tree) {
 		OID:                root.OID,
 		Name:               root.NameVersion,
 		Inherited:          root.HadChildren && root.Kind == kindTable,
-		Run:                s.session.Run,
 		Publication:        s.publication.OID,
 		PublicationVersion: capture.RowVersion{Xmin: s.publication.Xmin},
 		Membership:         s.publication.membership(t),
 	}
-	for _, r := range t {
-		table.Identity.Relations = append(table.Identity.Relations, r.identity())
-		if r.leaf() {
-			table.Copy.Estimate += r.Rows
-		}
-	}
 	for _, c := range s.columns[root.OID] {
 		table.Columns = append(table.Columns, c.describe(root.name()))
 		table.Identity.Columns = append(table.Identity.Columns, c.Identity)
+	}
+	for _, r := range t {
+		table.Identity.Relations = append(table.Identity.Relations, r.identity(&table))
+		if r.leaf() {
+			table.Copy.Estimate += r.Rows
+		}
 	}
 	key, refusal := t.key(s.session.Version)
 	if refusal != nil {

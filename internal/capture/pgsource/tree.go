@@ -35,7 +35,9 @@ type relation struct {
 	ReplicaIdentity  string
 	File, Toast      uint32
 	Link             uint32
-	Born             bool
+	Parent           uint32
+	Bound            string   // such as FOR VALUES IN (1)
+	BoundColumns     []string // "" for one that the parent compares in a way of its own
 	Rows             int64
 	Stored, Computed []string // its stored and virtual generated columns
 	Indexes          []index  // the unique ones, the best key first
@@ -52,15 +54,11 @@ type index struct {
 }
 
 // treesSQL walks pg_inherits, because pg_partition_tree ignores the snapshot and waits for locks.
-//
-// A partition is born empty in two cases. CREATE TABLE … PARTITION OF writes the rows of its columns with the
-// command that writes those of the system columns, and ATTACH PARTITION would have updated them all. Or it
-// has no page, and neither TRUNCATE nor VACUUM can have removed one.
 const treesSQL = `
-WITH RECURSIVE tree (root, oid, depth, link) AS (
-	SELECT DISTINCT oid, oid, 0, 0::int8 FROM unnest($1::oid[]) oid
+WITH RECURSIVE tree (root, oid, depth, link, parent) AS (
+	SELECT DISTINCT oid, oid, 0, 0::int8, 0::oid FROM unnest($1::oid[]) oid
 	UNION ALL
-	SELECT t.root, i.inhrelid, t.depth + 1, i.xmin::text::int8
+	SELECT t.root, i.inhrelid, t.depth + 1, i.xmin::text::int8, t.oid
 	FROM tree t JOIN pg_class p ON p.oid = t.oid JOIN pg_inherits i ON i.inhparent = t.oid
 	WHERE p.relkind = 'p' AND NOT i.inhdetachpending
 )
@@ -78,13 +76,13 @@ SELECT json_build_object(
 		FROM pg_inherits i JOIN pg_class k ON k.oid = i.inhrelid JOIN pg_namespace kn ON kn.oid = k.relnamespace
 		WHERE c.relkind = 'r' AND c.relhassubclass AND i.inhparent = c.oid ORDER BY k.oid LIMIT 1),
 	'ReplicaIdentity', c.relreplident, 'File', c.relfilenode::int8, 'Toast', c.reltoastrelid::int8, 'Link', t.link,
-	'Born', CASE
-		WHEN t.depth = 0 THEN false
-		WHEN c.relkind = 'p' OR EXISTS (
-			SELECT FROM pg_attribute s JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0
-			WHERE s.attrelid = c.oid AND s.attnum = -1 AND s.xmin::text::int8 = t.link AND a.xmin = s.xmin AND a.cmin = s.cmin) THEN true
-		WHEN c.relfilenode = c.oid AND c.reltuples < 0 AND c.relpages = 0 THEN pg_relation_size(c.oid) = 0
-		END,
+	'Parent', t.parent::int8, 'Bound', pg_get_expr(c.relpartbound, 0),
+	'BoundColumns', ARRAY(
+		SELECT (
+			SELECT attname FROM pg_attribute WHERE attrelid = t.parent AND attnum = u.number AND attcollation = u.coll
+			AND (SELECT opcdefault FROM pg_opclass WHERE oid = u.class))
+		FROM pg_partitioned_table p, unnest(p.partattrs, p.partclass, p.partcollation) WITH ORDINALITY u (number, class, coll, place)
+		WHERE p.partrelid = t.parent ORDER BY u.place),
 	'Rows', CASE WHEN c.reltuples > 0 THEN c.reltuples::int8 ELSE pg_stat_get_live_tuples(c.oid) END,
 	'Stored', g.stored, 'Computed', g.computed,
 	'Indexes', (
@@ -123,6 +121,9 @@ func (r relation) name() capture.TableName { return capture.TableName{Schema: r.
 
 func (r relation) leaf() bool { return r.Kind != kindPartitioned }
 
-func (r relation) identity() capture.Relation {
-	return capture.Relation{OID: r.OID, Leaf: r.leaf(), ReplicaIdentity: r.ReplicaIdentity, File: r.File, Toast: r.Toast, Link: r.Link, Born: r.Born}
+func (r relation) identity(t *capture.Table) capture.Relation {
+	return capture.Relation{
+		OID: r.OID, Leaf: r.leaf(), ReplicaIdentity: r.ReplicaIdentity, File: r.File, Toast: r.Toast,
+		Link: r.Link, Parent: r.Parent, Default: r.Bound == "DEFAULT", Bound: r.bound(t),
+	}
 }

@@ -1,0 +1,125 @@
+package capturer_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/capture"
+)
+
+// recount makes the table total have the number of rows in p, in the same transaction.
+const recount = "; UPDATE total SET n = (SELECT count(*) FROM p)"
+
+func newPartitionRig(t *testing.T) *rig {
+	r := newRig(t, `
+		CREATE TABLE p (id int, day int, land text, v int, PRIMARY KEY (id, day, land)) PARTITION BY RANGE (day, id);
+		CREATE TABLE big PARTITION OF p FOR VALUES FROM (MINVALUE, MINVALUE) TO (1, 0);
+		CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (1, 0) TO (2, 6);
+		CREATE TABLE p2 PARTITION OF p FOR VALUES FROM (2, 6) TO (4, MINVALUE) PARTITION BY LIST (land);
+		CREATE TABLE p2a PARTITION OF p2 FOR VALUES IN ('it''s, (a)', '', NULL);
+		CREATE TABLE p2b PARTITION OF p2 DEFAULT PARTITION BY HASH (id);
+		CREATE TABLE h0 PARTITION OF p2b FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+		CREATE TABLE h1 PARTITION OF p2b FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+		CREATE TABLE rest PARTITION OF p DEFAULT;
+		INSERT INTO p SELECT generate_series(1, 300), 0, '', 0;
+		INSERT INTO p SELECT *, 0 FROM generate_series(1, 10) id, generate_series(1, 5) day, unnest('{"it''s, (a)", b}'::text[]);
+		CREATE TABLE total (n int PRIMARY KEY); INSERT INTO total VALUES (0)`+recount,
+		map[string][]string{"p": {"v"}, "total": nil})
+	r.check = func() error {
+		if got, want := fmt.Sprint(len(r.mirror("p").rows)), r.mirror("total").lines()[0]; got != want {
+			return fmt.Errorf("p has %s rows, and the source had %s", got, want)
+		}
+		return nil
+	}
+	r.options.ChunkBytes = 1000
+	r.start()
+	r.agree()
+	return r
+}
+
+func TestAPartitionConcernsOnlyItsRows(t *testing.T) {
+	r := newPartitionRig(t)
+	id := r.id("p")
+	// Several transactions, which | separates, run while the capturer is stopped.
+	for _, sql := range []string{
+		"ALTER TABLE p DETACH PARTITION p1; INSERT INTO p VALUES (1, 1, 'b', 7)",
+		"DELETE FROM p WHERE day = 1; INSERT INTO p1 SELECT generate_series(11, 150), 1, '', 1; ALTER TABLE p ATTACH PARTITION p1 FOR VALUES FROM (1, 0) TO (2, 6)",
+		"ALTER TABLE p1 SET UNLOGGED | UPDATE p1 SET v = 2 | ALTER TABLE p1 SET LOGGED",
+		"ALTER TABLE p2b DETACH PARTITION h0",
+		"ALTER TABLE p2b ATTACH PARTITION h0 FOR VALUES WITH (MODULUS 2, REMAINDER 0)",
+		"TRUNCATE p2a; INSERT INTO p VALUES (1, 3, '', 3)",
+		"ALTER TABLE p DETACH PARTITION p2 | DELETE FROM p2 WHERE id > 7 | ALTER TABLE p ATTACH PARTITION p2 FOR VALUES FROM (2, 6) TO (4, 0)",
+		"TRUNCATE rest | CREATE TABLE p4 PARTITION OF p FOR VALUES FROM (4, 0) TO (5, 0) | INSERT INTO p VALUES (1, 4, '', 4), (1, 5, '', 5)",
+		"UPDATE p SET v = 5 WHERE day > 1 | DROP TABLE p2, rest | ALTER TABLE p ALTER v SET DEFAULT 1",
+	} {
+		puts := r.ops[capture.Put]
+		transactions := strings.Split(sql, "|")
+		if len(transactions) > 1 {
+			r.halt()
+		}
+		for _, transaction := range transactions {
+			r.exec(transaction + recount)
+		}
+		if len(transactions) > 1 {
+			r.start()
+		}
+		r.agree()
+		require.Equal(t, id, r.id("p"), sql)
+		require.Less(t, r.ops[capture.Put]-puts, 300, sql)
+	}
+}
+
+func TestARepairOutlastsItsSession(t *testing.T) {
+	r := newPartitionRig(t)
+	id := r.id("p")
+	r.halt()
+	r.exec("DROP TABLE p1" + recount)
+	locker := r.connect()
+	r.execOn(locker, "BEGIN; LOCK p")
+	r.start()
+	r.until("the repair has begun", func() bool { return r.mirror("p").table.Repairs != nil })
+	require.Zero(t, r.mirror("p").table.Identity.Key, "release 0.4.0 would continue without the repair")
+	r.halt()
+	r.execOn(locker, "DROP TABLE p2a"+recount+"; COMMIT")
+	r.start()
+	r.agree()
+	require.Equal(t, id, r.id("p"))
+}
+
+func TestAReplacedKeyCopiesNothing(t *testing.T) {
+	r := newRig(t, "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1), (2, 2)", map[string][]string{"t": {"v"}})
+	r.options.Poll = patience
+	r.start()
+	r.agree()
+	id := r.id("t")
+	const drop, add = "ALTER TABLE t DROP CONSTRAINT t_pkey;", "ALTER TABLE t ADD PRIMARY KEY (id);"
+	for _, sql := range []string{
+		drop + add + "UPDATE t SET v = 3",
+		"ALTER TABLE t REPLICA IDENTITY FULL; UPDATE t SET v = 4",
+		drop + "INSERT INTO t VALUES (1, 5), (2, 6) | DELETE FROM t WHERE v = 5 | UPDATE t SET id = 3 WHERE v = 6 |" + add,
+		drop + "ALTER TABLE t ALTER id DROP NOT NULL; INSERT INTO t VALUES (NULL, 7); UPDATE t SET id = 7 WHERE v = 7;" + add,
+	} {
+		for transaction := range strings.SplitSeq(sql, "|") {
+			r.exec(transaction)
+		}
+		r.agree()
+		require.Equal(t, id, r.id("t"), sql)
+	}
+}
+
+func TestManyTablesShareTheirManifests(t *testing.T) {
+	setup := ""
+	columns := map[string][]string{}
+	for i := range 40 {
+		setup += fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY); INSERT INTO t%[1]d VALUES (1);", i)
+		columns[fmt.Sprint("t", i)] = nil
+	}
+	r := newRig(t, setup, columns)
+	r.start()
+	r.agree()
+	manifest := r.faults.All(capture.Partition)[r.manifest.ID]
+	require.Less(t, r.capturer.Status().Bytes, int64(4*len(manifest.Data)))
+}

@@ -178,7 +178,7 @@ func testCommands(t *testing.T, pages []string) {
 var moved = []string{
 	"services/errors.md", "services/idempotency.md", "services/low-level-api.md",
 	"services/own-sql-checks.md", "services/projections.md",
-	"services/adding-indexes.md", "services/columns.md", "services/corrections.md",
+	"services/adding-indexes.md", "services/columns.md", "services/corrections.md", "sinks/live-report.md",
 }
 
 // The index links to every page of the manual, and to no former path. The runbooks have their own index.

@@ -45,7 +45,8 @@ func (c captureConfig) store(r *registry.Registry, sink string) *captured.Store 
 	return store
 }
 
-// withSource calls do with a connection to the source. If the source has no address, the field Conn is nil.
+// withSource calls do with a connection to the source, and again if a table was locked.
+// If the source has no address, the field Conn is nil.
 func (c captureConfig) withSource(ctx context.Context, do func(*pgsource.Conn) error) error {
 	if c.postgres == "" {
 		return do(&pgsource.Conn{})
@@ -54,7 +55,7 @@ func (c captureConfig) withSource(ctx context.Context, do func(*pgsource.Conn) e
 	if err != nil {
 		return err
 	}
-	return source.With(ctx, do)
+	return source.Yielding(ctx, do)
 }
 
 // captureSource is the [source] of a sink over a captured database. The tables follow from that database's

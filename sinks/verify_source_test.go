@@ -189,6 +189,15 @@ func TestVerifyTellsWhatTheSourceCanJudge(t *testing.T) {
 	})
 	require.Empty(t, results["view total"].Wrong)
 	require.Empty(t, results["view total"].NotChecked)
+
+	// A migration does not wait for the snapshot.
+	index := sync.OnceFunc(func() { a.source.exec(`REINDEX TABLE CONCURRENTLY sales."Account"`) })
+	results = a.verify(func(line string) {
+		if strings.HasSuffix(line, "reading the source") {
+			index()
+		}
+	})
+	require.Empty(t, results["view total"].NotChecked)
 }
 
 func TestVerifySaysWhyItHasNoSnapshot(t *testing.T) {

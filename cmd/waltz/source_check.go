@@ -38,6 +38,8 @@ type sourceCheckResult struct {
 	Problems []pgsource.Finding `json:"problems"`
 	Warnings []pgsource.Finding `json:"warnings"`
 	Planned  []string           `json:"planned"` // SQL that the capturer runs itself
+	// Migrations are those that PostgreSQL fails for a published table, each with its prevention.
+	Migrations []pgsource.Finding `json:"migrations"`
 }
 
 func runSourceCheck(ctx context.Context, cmd *invocation, args []string) error {
@@ -85,6 +87,10 @@ func checkSource(ctx context.Context, cmd *invocation, c *sourceCapture) (result
 		if unfit != nil {
 			report.Problems = append(report.Problems, pgsource.Finding{Text: unfit.Error()})
 		}
+		conn.CheckStart(ctx, report)
+		for _, stray := range c.source.Strays(ctx) {
+			report.Warnings = append(report.Warnings, pgsource.Finding{Text: stray.Text(c.source.ObjectName())})
+		}
 		result = sourceCheckResult{ // no list is null in JSON
 			captureID: c.id(),
 			Ready:     len(report.Problems) == 0,
@@ -93,7 +99,8 @@ func checkSource(ctx context.Context, cmd *invocation, c *sourceCapture) (result
 			Warnings:  append([]pgsource.Finding{}, report.Warnings...),
 			Planned:   append([]string{}, report.Planned...),
 		}
-		return nil
+		result.Migrations, err = conn.Migrations(ctx, state)
+		return err
 	})
 	return result, err
 }
@@ -121,13 +128,18 @@ func (r sourceCheckResult) err() error {
 	return fmt.Errorf("%s is not ready for the capture %s:%s", r.Source, r.Capture, text.String())
 }
 
-func (r sourceCheckResult) print(cmd *invocation) error {
-	for _, w := range r.Warnings {
-		fmt.Fprintln(cmd.stderr, "warning: "+w.Text)
-		for _, statement := range w.SQL {
+func printAdvice(cmd *invocation, label string, all []pgsource.Finding) {
+	for _, f := range all {
+		fmt.Fprintln(cmd.stderr, label+": "+f.Text)
+		for _, statement := range f.SQL {
 			fmt.Fprintln(cmd.stderr, "    "+statement+";")
 		}
 	}
+}
+
+func (r sourceCheckResult) print(cmd *invocation) error {
+	printAdvice(cmd, "warning", r.Warnings)
+	printAdvice(cmd, "migrations", r.Migrations)
 	if r.Ready {
 		fmt.Fprintf(cmd.stderr, "%s is ready for the capture %s.\n", r.Source, r.Capture)
 		for _, statement := range r.Planned {

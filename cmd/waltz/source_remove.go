@@ -32,9 +32,11 @@ The log and the tables in the target remain. The command says where they are.`,
 
 type sourceRemoveResult struct {
 	captureID
-	Name    string           `json:"name"` // of slot and publication
-	Removed pgsource.Removed `json:"removed"`
-	Remains []remainder      `json:"remains"`
+	Name     string           `json:"name"` // of slot and publication
+	Removed  pgsource.Removed `json:"removed"`
+	Standbys []string         `json:"standbys,omitempty"` // from which the slot was removed, too
+	Strays   []pgsource.Stray `json:"strays,omitempty"`   // that remain
+	Remains  []remainder      `json:"remains"`
 }
 
 // remainder is a place that may still have rows of the source.
@@ -54,14 +56,20 @@ func runSourceRemove(ctx context.Context, cmd *invocation, args []string) error 
 	for _, c := range captures {
 		r := sourceRemoveResult{captureID: c.id(), Name: c.source.ObjectName(), Remains: c.remainders()}
 		err := c.ask(ctx, cmd, func(ctx context.Context, conn *pgsource.Conn) (err error) {
-			r.Removed, err = conn.Remove(ctx)
+			if r.Removed, err = conn.Remove(ctx); err == nil {
+				r.Standbys = conn.RemoveStrays(ctx)
+			}
 			return err
 		})
 		if err != nil {
 			failed = append(failed, fmt.Errorf("capture %s: %w", c.name, err))
 		}
 		if err == nil || r.Removed != (pgsource.Removed{}) {
+			r.Strays = c.source.Strays(ctx)
 			results = append(results, r)
+		}
+		if slices.ContainsFunc(r.Strays, func(s pgsource.Stray) bool { return !s.Unknown && !s.Synced }) {
+			failed = append(failed, fmt.Errorf("capture %s: another host still has the slot", c.name))
 		}
 	}
 	printed := printCaptures(cmd, results, func(r sourceRemoveResult) error { return r.print(cmd) })
@@ -99,6 +107,12 @@ func (r sourceRemoveResult) print(cmd *invocation) error {
 	text := fmt.Sprintf("%s has no slot and no publication %s.\n", r.Source, r.Name)
 	if len(removed) > 0 {
 		text = fmt.Sprintf("Removed %s %s from %s.\n", strings.Join(removed, " and "), r.Name, r.Source)
+	}
+	for _, host := range r.Standbys {
+		text += fmt.Sprintf("Removed the slot from the standby %s.\n", host)
+	}
+	for _, stray := range r.Strays {
+		text += "warning: " + stray.Text(r.Name) + "\n"
 	}
 	for _, left := range r.Remains {
 		text += fmt.Sprintf("The %s %s remains; %s.\n", left.Kind, left.Address, left.Advice)

@@ -32,9 +32,10 @@ stream that stands still. They change the exit code only with --check.`,
 
 type sourceStatusResult struct {
 	captureID
-	State   string        `json:"state"`
-	Problem string        `json:"problem,omitempty"`
-	Slot    pgsource.Slot `json:"slot"`
+	State   string           `json:"state"`
+	Problem string           `json:"problem,omitempty"`
+	Slot    pgsource.Slot    `json:"slot"`
+	Strays  []pgsource.Stray `json:"strays,omitempty"`
 }
 
 func runSourceStatus(ctx context.Context, cmd *invocation, args []string) error {
@@ -67,6 +68,7 @@ func showSlots(ctx context.Context, cmd *invocation, captures []*sourceCapture, 
 		if r.State, r.Problem = health.JudgeSlot(r.Slot); r.Problem != "" {
 			failed = append(failed, fmt.Errorf("the slot %s %s", c.source.ObjectName(), r.Problem))
 		}
+		r.Strays = c.source.Strays(ctx)
 		results = append(results, r)
 	}
 	if cmd.wantsJSON() && len(results) > 0 {
@@ -90,6 +92,9 @@ func (r sourceStatusResult) print(cmd *invocation) error {
 			left = bytesize.Show(max(*s.SafeBytes, 0)) + " until the slot is lost"
 		}
 		fmt.Fprintf(w, "wal_left\t%s\n", left)
+	}
+	for _, stray := range r.Strays {
+		fmt.Fprintf(w, "warning\t%s\n", stray.Text(s.Name))
 	}
 	fmt.Fprintln(w)
 	return w.Flush()

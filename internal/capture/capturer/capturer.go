@@ -42,24 +42,26 @@ func New(o Options) (*Capturer, error) {
 // changes the source. Later it retries whatever may pass, and [Capturer.Status] says why.
 func (c *Capturer) Run(ctx context.Context) error {
 	defer c.board.enter(Stopped, "")
-	source, unfollow := c.source.Follow(c.options.Logger)
+	observer := &observer{board: c.board}
+	observer.open, observer.close = context.WithCancelCause(ctx)
+	source, unfollow := c.source.Follow(c.options.Logger, func() { observer.alerted.Store(true) })
 	defer unfollow()
-	observer := &observer{source: source, board: c.board}
+	observer.source = source
 	stop := parallel.Start(ctx, observer.run)
 	defer stop()
-	stopReporting := parallel.Start(ctx, (&reporter{source: source, board: c.board}).run)
+	stopReporting := parallel.Start(ctx, (&reporter{source: source, observer: observer, board: c.board}).run)
 	defer stopReporting()
 	start := opener{Options: &c.options, source: source, board: c.board, observer: observer}
 	pauses := retry.Backoff{Min: pauseMin, Max: c.options.Poll}
 	for {
 		began := time.Now()
-		err := start.attempt(ctx)
+		err := observer.whileOpen(start.attempt)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if start.hopeless(err) {
 			if failed := start.retract(ctx); failed != nil {
-				c.options.Logger.Warn("the replication slot remains, and holds WAL: run waltz source remove", "error", failed)
+				c.options.Logger.Warn("the publication or the replication slot remains, and a slot holds WAL: run waltz source remove", "error", failed)
 			}
 			return err
 		}

@@ -21,6 +21,7 @@ type catalog struct {
 	setup    error // what an administrator must do to the publication, or nil
 	last     pgsource.Look
 	lookedAt time.Time
+	created  bool // it has created the publication
 }
 
 // read reads the catalog, and makes the publication fit it.
@@ -38,14 +39,16 @@ func (c *catalog) read(ctx context.Context) error {
 	}
 	for _, finding := range slices.Concat(report.Problems, report.Warnings) {
 		if finding.Urgent {
-			c.Logger.Error("writes to a table of the source fail", "problem", finding.Text, "sql", finding.SQL)
+			c.Logger.Error("writes to a table of the source fail", "problem", finding.Text, "sql", pgsource.Script(finding.SQL...))
 		}
 	}
 	if len(report.Planned) > 0 {
-		c.Logger.Info("the publication was changed", "sql", report.Planned)
-		if state, err = c.conn.Inspect(ctx, c.Tables); err != nil {
+		c.Logger.Info("the publication was changed", "sql", pgsource.Script(report.Planned...))
+		c.created = c.created || state.Publication == 0
+		if err := retry.Sleep(ctx, pauseMin); err != nil {
 			return err
 		}
+		return c.read(ctx) // a migration may have continued meanwhile
 	}
 	c.state = state
 	c.setup = report.Err()

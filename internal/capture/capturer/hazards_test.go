@@ -73,7 +73,7 @@ func TestAFirstStartThatFailsLeavesNoSlot(t *testing.T) {
 	r := newRig(t, oneTable, map[string][]string{"t": {"v"}})
 	r.faults.FailNextAppend(waltz.ErrTooLarge)
 	require.ErrorIs(t, r.newCapturer().Run(r.ctx()), waltz.ErrTooLarge)
-	require.Empty(t, r.query("SELECT slot_name FROM pg_replication_slots"))
+	require.Empty(t, r.query("SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication"))
 }
 
 // Before 15.13, 16.9 and 17.5, such a writer makes the stream omit all later changes of the table.

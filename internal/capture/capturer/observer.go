@@ -1,7 +1,10 @@
 package capturer
 
 import (
+	"cmp"
 	"context"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -12,38 +15,61 @@ const observeTimeMax = 30 * time.Second
 
 // observer looks at the slot when no session can, because that may be waiting for the log or the source. It
 // opens a connection for each look.
+//
+// If the source refuses that, the observer ends all other connections. A shutdown waits until the stream is
+// closed or all of it is confirmed, and a smart shutdown also waits for idle connections.
 type observer struct {
-	source *pgsource.Source
-	board  *board
+	source  *pgsource.Source
+	board   *board
+	alerted atomic.Bool // the source may be shutting down
+
+	mu    sync.Mutex
+	open  context.Context // ends with the capturer, or when the source refuses a connection
+	close context.CancelCauseFunc
+}
+
+// whileOpen calls do with a context that ends when the source shuts down.
+func (o *observer) whileOpen(do func(context.Context) error) error {
+	o.mu.Lock()
+	ctx := o.open
+	o.mu.Unlock()
+	err := do(ctx)
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // run keeps the board's figures of the slot up to date, until ctx ends. They matter most while the log is down.
 func (o *observer) run(ctx context.Context) {
 	for retry.Sleep(ctx, o.board.poll) == nil {
-		if !o.board.stale() {
+		if !o.alerted.Swap(false) && !o.board.stale() {
 			continue
 		}
-		o.ask(ctx, func(ctx context.Context, conn *pgsource.Conn) error {
+		err := o.ask(ctx, func(ctx context.Context, conn *pgsource.Conn) error {
 			slot, err := conn.Slot(ctx)
 			if err == nil && !slot.Foreign {
 				o.board.holds(slot)
 			}
 			return err
 		})
+		if pgsource.Closing(err) {
+			o.mu.Lock()
+			o.close(err)
+			o.open, o.close = context.WithCancelCause(ctx)
+			o.mu.Unlock()
+		}
 	}
 }
 
 // decoding reports whether a process of the source is known to be busy with the slot.
 func (o *observer) decoding(ctx context.Context, pid uint32) (busy bool) {
-	o.ask(ctx, func(ctx context.Context, conn *pgsource.Conn) (err error) {
+	err := o.ask(ctx, func(ctx context.Context, conn *pgsource.Conn) (err error) {
 		busy, err = conn.Decoding(ctx, pid)
 		return err
 	})
-	return busy
+	return busy && err == nil
 }
 
-func (o *observer) ask(ctx context.Context, do func(context.Context, *pgsource.Conn) error) {
+func (o *observer) ask(ctx context.Context, do func(context.Context, *pgsource.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, observeTimeMax)
 	defer cancel()
-	_ = o.source.With(ctx, func(conn *pgsource.Conn) error { return do(ctx, conn) }) // sessions report a source that does not answer
+	return o.source.With(ctx, func(conn *pgsource.Conn) error { return do(ctx, conn) })
 }

@@ -31,11 +31,12 @@ type opener struct {
 	conn        *pgsource.Conn
 	replication *pgconn.PgConn
 
-	empty   bool // the log has nothing of this capture
-	reached bool // the source has answered at least once
-	checked bool // the set-up's warnings were logged
-	created bool // it has created a slot
-	spoiled verdict
+	empty     bool // the log has nothing of this capture
+	reached   bool // the source has answered at least once
+	checked   bool // the set-up's warnings were logged
+	created   bool // it has created a slot
+	published bool // it has created the publication
+	spoiled   verdict
 }
 
 // verdict says why the slot must be replaced. It holds until the log has another manifest.
@@ -104,7 +105,7 @@ func (o *opener) check(ctx context.Context) error {
 	}
 	if !o.checked && report.Err() == nil {
 		for _, warning := range report.Warnings {
-			o.Logger.Warn("the source's set-up has a risk", "risk", warning.Text, "sql", warning.SQL)
+			o.Logger.Warn("the source's set-up has a risk", "risk", warning.Text, "sql", pgsource.Script(warning.SQL...))
 		}
 	}
 	o.checked = true
@@ -125,7 +126,9 @@ func (o *opener) begin(ctx context.Context) (_ *session, err error) {
 		return nil, err
 	}
 	c := &catalog{Options: o.Options, conn: o.conn, publication: o.source.ObjectName()}
-	if err := c.read(ctx); err != nil {
+	err = c.read(ctx)
+	o.published = o.published || c.created
+	if err != nil {
 		return nil, err
 	}
 	now, err := pgstream.Identify(ctx, o.replication)
@@ -281,9 +284,10 @@ func (o *opener) replace(ctx context.Context, old pgsource.Slot, c *catalog, rea
 	return position, err
 }
 
-// retract drops the slot of a capture that has never begun. Nobody would read it, and it would hold WAL forever.
+// retract drops what it has created for a capture that has never begun. The slot would hold WAL forever,
+// and the publication could fail migrations.
 func (o *opener) retract(ctx context.Context) (err error) {
-	if !o.created || !o.empty {
+	if !o.created && !o.published || !o.empty {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, retractTimeMax)
@@ -299,10 +303,16 @@ func (o *opener) retract(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err := o.head(ctx); err != nil || !o.empty || !slot.Exists { // another capturer may have begun
+	if _, err := o.head(ctx); err != nil || !o.empty { // another capturer may have begun
 		return err
 	}
-	return pgstream.DropSlot(ctx, o.replication, slot.Name)
+	if o.published {
+		_, err = o.conn.DropPublication(ctx)
+	}
+	if o.created && slot.Exists {
+		err = errors.Join(err, pgstream.DropSlot(ctx, o.replication, slot.Name))
+	}
+	return err
 }
 
 // interrupted returns the tables whose copies may have rows that a failover or a restore has undone.

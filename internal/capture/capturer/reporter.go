@@ -15,6 +15,8 @@ import (
 const (
 	beatEvery = 2 * time.Second
 	beatMax   = 10 * time.Second
+	// searchEvery is how often the other hosts of the address are asked for the slot.
+	searchEvery = 30 * time.Second
 	// A capture stands still if a position has waited for waitMax, and nothing was appended for stillMax. Both
 	// are above the default of [Options.Heartbeat], for which the WAL of other databases waits.
 	waitMax, stillMax = 20 * time.Second, 14 * time.Second
@@ -29,6 +31,10 @@ type reporter struct {
 	board   *board
 	samples []sample // the oldest first; at most one is older than lagMax
 	behind  bool
+
+	observer *observer
+	strays   []pgsource.Stray
+	searched time.Time // for those
 }
 
 // sample is how far the source and the log were at some time.
@@ -41,12 +47,15 @@ type sample struct {
 func (r *reporter) run(ctx context.Context) {
 	pauses := retry.Backoff{Min: beatEvery, Max: waitMax}
 	for pauses.Wait(ctx) == nil {
-		_ = r.source.With(ctx, func(conn *pgsource.Conn) error { // sessions report a source that does not answer
-			for r.beat(ctx, conn) == nil && retry.Sleep(ctx, beatEvery) == nil {
-				pauses.Reset()
-			}
-			return nil
+		_ = r.observer.whileOpen(func(ctx context.Context) error { // sessions report a source that does not answer
+			return r.source.With(ctx, func(conn *pgsource.Conn) error {
+				for r.beat(ctx, conn) == nil && retry.Sleep(ctx, beatEvery) == nil {
+					pauses.Reset()
+				}
+				return nil
+			})
 		})
+		r.searched = time.Time{}
 		r.samples = nil // the next primary may have lower positions
 		r.board.stalls("")
 	}
@@ -57,6 +66,10 @@ func (r *reporter) beat(ctx context.Context, conn *pgsource.Conn) error {
 	defer cancel()
 	s := r.board.read()
 	h := pgsource.Heartbeat{Release: version.Own().Release, Standby: s.State == Standby, Behind: r.behind, Problem: cmp.Or(s.Problem, s.Stall)}
+	if time.Since(r.searched) >= searchEvery {
+		r.search(ctx)
+	}
+	h.Strays = r.strays
 	flushed, obstacle, err := conn.Beat(ctx, h)
 	if err != nil {
 		return err
@@ -74,6 +87,18 @@ func (r *reporter) beat(ctx context.Context, conn *pgsource.Conn) error {
 		_, _, err = conn.Beat(ctx, h)
 	}
 	return err
+}
+
+// search finds the slots on the other hosts, and logs the new ones.
+func (r *reporter) search(ctx context.Context) {
+	found := r.source.Strays(ctx)
+	for _, stray := range found {
+		if !slices.Contains(r.strays, stray) {
+			r.board.logger.Warn("the source's set-up has a risk", "risk", stray.Text(r.source.ObjectName()))
+		}
+	}
+	r.strays = found
+	r.searched = time.Now()
 }
 
 // judge adds a sample. It returns "" if the log has a recent position of the source, or is nearing one.

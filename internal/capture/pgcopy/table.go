@@ -60,7 +60,12 @@ func (t *Table) Row(ctx context.Context, conn *pgconn.PgConn, key []string, xid 
 		writer = "NULL"
 	}
 	query := fmt.Sprintf("%sSELECT %s, %s FROM %s WHERE %s", t.searchPath(), writer, list(t.Columns), t.name, t.compare("=", key))
+	// While it waits for a partition or an index, it holds the table's lock, which that migration may need next.
+	query = "SET LOCAL lock_timeout = '250ms'; " + query
 	results, err := conn.Exec(ctx, query).ReadAll()
+	for Locked(err) {
+		results, err = conn.Exec(ctx, query).ReadAll()
+	}
 	if sqltable.SQLState(err) == codeNoPrivilege && !t.hidesWriter {
 		t.hidesWriter = true
 		return t.Row(ctx, conn, key, xid)

@@ -8,6 +8,9 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/capture/pgcopy"
+	"github.com/waltz-log/waltz/internal/capture/pgstream"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Check examines the set-up, and changes nothing.
@@ -22,7 +25,7 @@ func (c *Conn) Check(ctx context.Context, needs []capture.Need) (*Report, error)
 		return nil, err
 	}
 	var server server
-	if err := c.QueryRow(ctx, serverSQL).Scan(&server); err != nil {
+	if err := c.QueryRow(ctx, serverSQL, []provider{amazon, google, azure, neon, supabase}).Scan(&server); err != nil {
 		return nil, fmt.Errorf("read the settings of the source %s: %w", c.source, err)
 	}
 	report := newReport()
@@ -51,11 +54,38 @@ func (c *Conn) CheckTemporary(ctx context.Context, report *Report) error {
 	return nil
 }
 
+// CheckStart runs the other queries of a capturer's start, if a report has no problem yet, and adds their
+// failure. It creates no slot, because that would wait for the source's open transactions.
+func (c *Conn) CheckStart(ctx context.Context, report *Report) {
+	if len(report.Problems) > 0 {
+		return
+	}
+	// A running capturer may have the last WAL sender.
+	if err := c.tryStart(ctx); err != nil && sqltable.SQLState(err) != codeTooMany {
+		report.problem("the capturer could not start: " + err.Error())
+	}
+}
+
+func (c *Conn) tryStart(ctx context.Context) error {
+	if _, err := c.Exec(ctx, beatSQL, c.source.object); err != nil {
+		return err
+	}
+	if _, err := pgcopy.Horizon(ctx, c.Conn); err != nil {
+		return err
+	}
+	replication, err := c.source.ConnectReplication(ctx)
+	if err != nil {
+		return err
+	}
+	defer HangUp(ctx, replication)
+	return pgstream.DryRun(ctx, replication)
+}
+
 // server has the settings on which logical replication depends.
 type server struct {
 	Role                string
 	Replicates          bool
-	RDS                 bool // where a role stands for the attribute REPLICATION
+	Provider            provider
 	WALLevel            string
 	Slots, SlotsMax     int
 	Senders, SendersMax int
@@ -68,7 +98,7 @@ const serverSQL = `
 SELECT json_build_object(
 	'Role', r.rolname,
 	'Replicates', r.rolsuper OR r.rolreplication OR coalesce(pg_has_role(to_regrole('rds_replication')::oid, 'USAGE'), false),
-	'RDS', to_regrole('rds_replication') IS NOT NULL,
+	'Provider', (SELECT min(rolname::text) FROM pg_roles WHERE rolname = ANY ($1::text[])),
 	'WALLevel', current_setting('wal_level'),
 	'Slots', (SELECT count(*) FROM pg_replication_slots), 'SlotsMax', current_setting('max_replication_slots')::int,
 	'Senders', (SELECT count(*) FROM pg_stat_replication WHERE application_name <> current_setting('application_name')),
@@ -82,26 +112,21 @@ FROM pg_roles r WHERE r.rolname = current_user`
 const spare = 4
 
 func (s server) check(r *Report, slot Slot) {
-	const restart = "; the new setting needs a restart of PostgreSQL"
+	set := func(text, name string, value any) {
+		r.Problems = append(r.Problems, s.Provider.set(text+"; the new setting needs a restart of PostgreSQL", name, value))
+	}
 	if s.WALLevel != "logical" {
-		text := fmt.Sprintf("wal_level is %s, and must be logical", s.WALLevel)
-		if s.RDS {
-			r.problem(text + ": set rds.logical_replication to 1 in the parameter group" + restart)
-		} else {
-			r.problem(text+restart, "ALTER SYSTEM SET wal_level = logical")
-		}
+		set(fmt.Sprintf("wal_level is %s, and must be logical", s.WALLevel), "wal_level", "logical")
 	}
 	if !slot.Exists && s.Slots >= s.SlotsMax {
-		r.problem(fmt.Sprintf("no replication slot is free, because max_replication_slots is %d", s.SlotsMax)+restart,
-			fmt.Sprintf("ALTER SYSTEM SET max_replication_slots = %d", s.Slots+spare))
+		set(fmt.Sprintf("no replication slot is free, because max_replication_slots is %d", s.SlotsMax), "max_replication_slots", s.Slots+spare)
 	}
 	if !slot.Active && s.Senders >= s.SendersMax {
-		r.problem(fmt.Sprintf("no WAL sender is free, because max_wal_senders is %d", s.SendersMax)+restart,
-			fmt.Sprintf("ALTER SYSTEM SET max_wal_senders = %d", s.Senders+spare))
+		set(fmt.Sprintf("no WAL sender is free, because max_wal_senders is %d", s.SendersMax), "max_wal_senders", s.Senders+spare)
 	}
 	if !s.Replicates {
 		sql := fmt.Sprintf("ALTER ROLE %s REPLICATION", quote(s.Role))
-		if s.RDS {
+		if s.Provider == amazon {
 			sql = "GRANT rds_replication TO " + quote(s.Role)
 		}
 		r.problem(fmt.Sprintf("role %s may not use replication", show(s.Role)), sql)
@@ -113,11 +138,9 @@ func (s server) check(r *Report, slot Slot) {
 		r.Problems = append(r.Problems, synchronousProblem(s.Synchronous))
 	}
 	if s.Unlimited {
-		r.Warnings = append(r.Warnings, Finding{
-			Text: "max_slot_wal_keep_size is unlimited, so the slot can fill the source's disk while the capture is stopped: " +
-				"set a limit that the disk can hold; past it, the tables are copied again",
-			SQL: []string{"ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'", "SELECT pg_reload_conf()"},
-		})
+		const text = "max_slot_wal_keep_size is unlimited, so the slot can fill the source's disk while the capture is stopped: " +
+			"set a limit that the disk can hold; past it, the tables are copied again"
+		r.Warnings = append(r.Warnings, s.Provider.limitSlots(text))
 	}
 }
 

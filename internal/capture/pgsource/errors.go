@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Errors of connecting.
@@ -35,6 +37,8 @@ const (
 	codeReadOnly        = "25006"
 	codeObjectInUse     = "55006"
 	codeLockTimeout     = "55P03"
+	codeCannotConnect   = "57P03"
+	codeTooMany         = "53300"
 )
 
 // Transient reports whether an error of the source may pass by itself, so that a new connection and
@@ -58,4 +62,13 @@ func Transient(err error) bool {
 	}
 	passing := []error{ErrStandby, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, pgconn.ErrConnClosed}
 	return pgconn.Timeout(err) || slices.ContainsFunc(passing, func(e error) bool { return errors.Is(err, e) })
+}
+
+// Closing reports whether a failure to connect may mean that the source is shutting down. A proxy does not
+// pass on the server's answer, but refuses or ends the connection.
+func Closing(err error) bool {
+	if code := sqltable.SQLState(err); code != "" {
+		return code == codeCannotConnect || strings.HasPrefix(code, "08")
+	}
+	return Transient(err) && !errors.Is(err, context.DeadlineExceeded)
 }

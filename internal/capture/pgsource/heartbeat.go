@@ -18,7 +18,8 @@ import (
 type Heartbeat struct {
 	Release string        `json:"release"` // of Waltz
 	Standby bool          `json:"standby,omitempty"`
-	Behind  bool          `json:"behind,omitempty"`  // the log lacks what the source had a minute ago
+	Behind  bool          `json:"behind,omitempty"` // the log lacks what the source had a minute ago
+	Strays  []Stray       `json:"strays,omitempty"`
 	Problem string        `json:"problem,omitempty"` // last, because the source may cut it off
 	Age     time.Duration `json:"-"`                 // by the source's clock
 }

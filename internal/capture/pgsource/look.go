@@ -22,6 +22,9 @@ type Look struct {
 	Harm error
 }
 
+// flushedSQL is the durable end of the WAL. Aurora refuses the function until the set-up is done.
+const flushedSQL = "CASE current_setting('wal_level') WHEN 'logical' THEN pg_current_wal_flush_lsn() ELSE '0/0' END"
+
 const lookStatement = "waltz_look"
 
 // Look runs one cheap query, which waits for no lock on a table. If its digest is that of s.Look, the state is still true.
@@ -123,9 +126,13 @@ func lookSQL(s *State) string {
 	sumOf("pg_type", "oid", "oid", w.types)
 	sumOf("pg_enum", "oid", "enumtypid", w.types)
 	sumOf("pg_collation", "oid", "oid", w.collations)
+	sum("pg_class", "oid", "relname = 'pg_dist_partition'") // a hypertable shows by its first chunk
+	if s.citus {
+		sumOf("pg_dist_partition", "logicalrelid::oid", "logicalrelid", w.tables)
+	}
 	sum("pg_publication", "oid", "pubname = "+literal(s.publication.name))
 	sumOf("pg_publication_rel", "oid", "prpubid", []uint32{s.Publication})
 	return "SELECT concat(" + strings.Join(sums, ", ' ',\n") + `), pg_current_snapshot()::text,
-(pg_current_wal_flush_lsn() - '0/0')::int8, clock_timestamp(),
+(` + flushedSQL + ` - '0/0')::int8, clock_timestamp(),
 current_setting('synchronous_standby_names')`
 }

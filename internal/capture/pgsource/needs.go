@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
@@ -36,7 +37,7 @@ func (c *Conn) readRights(ctx context.Context, oids []uint32) (map[uint32]rights
 
 // Unmet returns why a need can't be captured, with a remedy, or "". It does not look at the publication.
 func (s *State) Unmet(need capture.Need) string {
-	return xslices.Join(s.unmet(need), "; ", Finding.String)
+	return strings.ReplaceAll(xslices.Join(s.unmet(need), "; ", Finding.String), ";; ", "; ")
 }
 
 func (s *State) unmet(need capture.Need) []Finding {

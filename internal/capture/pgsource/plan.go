@@ -10,8 +10,9 @@ import (
 // step is a change of the publication, which takes one transaction.
 type step struct {
 	Finding
-	allowed  bool // for the role
-	optional bool // the capture and the application work without it
+	locks    []uint32 // the OIDs of the tables that it locks
+	allowed  bool     // for the role
+	optional bool     // the capture and the application work without it
 }
 
 // plan returns the steps that the role can take to make the publication fit, and reports the others.
@@ -62,6 +63,7 @@ func (s *State) creation(wanted []tree) step {
 	}
 	create.SQL = append(create.SQL, sql)
 	for _, t := range wanted {
+		create.locks = append(create.locks, t.root().OID)
 		create.allowed = create.allowed && t.root().Owned
 	}
 	return create
@@ -77,7 +79,7 @@ func (s *State) removals(wanted []tree) []step {
 		}
 		t := s.trees[m.Table]
 		name := showTable(t.root().name())
-		drop := step{allowed: p.Owned && t.root().Visible}
+		drop := step{allowed: p.Owned && t.root().Visible, locks: []uint32{m.Table}}
 		drop.SQL = []string{s.alter("DROP TABLE " + only(t))}
 		_, refused := s.refusals[m.Table]
 		switch {
@@ -139,7 +141,7 @@ func (s *State) additions(wanted []tree) []step {
 	var steps []step
 	for _, t := range wanted {
 		root := t.root()
-		add := step{allowed: p.Owned && root.Owned}
+		add := step{allowed: p.Owned && root.Owned, locks: []uint32{root.OID}}
 		add.Table = s.nameOf(root.OID)
 		switch m := p.member(root.OID); {
 		case m.Partial:

@@ -10,9 +10,7 @@ import (
 
 // Pool opens a pool for database/sql, whose connections have the settings of a [Conn].
 func (s *Source) Pool(ctx context.Context) (*sql.DB, error) {
-	config := s.configWith(limitSettings(), textSettings())
-	config.AfterConnect = prepareSession
-	db := stdlib.OpenDB(*config)
+	db := stdlib.OpenDB(*s.sessionConfig())
 	if err := db.PingContext(ctx); err != nil {
 		return nil, errors.Join(s.connectError(err), db.Close())
 	}

@@ -10,9 +10,14 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
-// lockTimeout is a little above the default deadlock_timeout, after which an autovacuum gives way. The
-// application's writes don't conflict with the lock that is asked for, but its DDL would queue behind it.
-const lockTimeout = "1500ms"
+// yieldAfter is how long to wait for a lock. It is far below deadlock_timeout, so a migration that waits
+// for Waltz meanwhile is neither ended nor held up.
+const yieldAfter = "50ms"
+
+// outwaitSQL lets a transaction wait for an autovacuum of some tables, which gives way only after deadlock_timeout.
+const outwaitSQL = `SELECT set_config('lock_timeout', (setting::int + 500)::text, true) FROM pg_settings
+	WHERE name = 'deadlock_timeout' AND EXISTS (SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
+		WHERE relation = ANY ($1::oid[]) AND granted AND usesysid IS NULL AND datname = current_database())`
 
 // Publish makes the publication fit the tables of a state, as far as the role may. The report has what
 // is left for an administrator, and in Planned what was run. If a table is locked, the error is [Transient].
@@ -31,6 +36,8 @@ func (c *Conn) Publish(ctx context.Context, s *State) (*Report, error) {
 			report.Warnings = append(report.Warnings, step.Finding)
 		case refused:
 			report.Problems = append(report.Problems, step.Finding)
+		case step.Urgent:
+			return nil, fmt.Errorf("%s, and that can't be changed yet: %w", step.Text, overtaken(err))
 		default:
 			return nil, fmt.Errorf("run %s: %w", strings.Join(step.SQL, "; "), overtaken(err))
 		}
@@ -41,7 +48,7 @@ func (c *Conn) Publish(ctx context.Context, s *State) (*Report, error) {
 // change runs DDL in a transaction that waits only briefly for locks. If this process or its network stops,
 // the source ends the transaction by itself.
 func (c *Conn) change(ctx context.Context, do func() error) error {
-	options := pgx.TxOptions{BeginQuery: "BEGIN; SET LOCAL idle_in_transaction_session_timeout = '20s'; SET LOCAL lock_timeout = " + literal(lockTimeout)}
+	options := pgx.TxOptions{BeginQuery: "BEGIN; SET LOCAL idle_in_transaction_session_timeout = '20s'; SET LOCAL lock_timeout = " + literal(yieldAfter)}
 	return pgx.BeginTxFunc(ctx, c.Conn, options, func(pgx.Tx) error { return do() })
 }
 
@@ -50,6 +57,9 @@ func (c *Conn) change(ctx context.Context, do func() error) error {
 func (c *Conn) take(ctx context.Context, step step, version int) error {
 	before, err := c.blockedTables(ctx, version)
 	if err != nil {
+		return err
+	}
+	if _, err := c.Exec(ctx, outwaitSQL, step.locks); err != nil {
 		return err
 	}
 	for _, sql := range step.SQL {

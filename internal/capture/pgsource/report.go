@@ -21,7 +21,12 @@ func (f Finding) String() string {
 	if len(f.SQL) == 0 {
 		return f.Text
 	}
-	return f.Text + "; an administrator must run: " + strings.Join(f.SQL, "; ")
+	return f.Text + "; an administrator must run: " + Script(f.SQL...)
+}
+
+// Script returns statements in one line, each with its semicolon.
+func Script(statements ...string) string {
+	return xslices.Join(statements, " ", func(sql string) string { return sql + ";" })
 }
 
 // Report is the result of a check.

@@ -43,7 +43,7 @@ SELECT json_build_object(
 	'safe_bytes', s.safe_wal_size, 'wal_status', s.wal_status,
 	'lost', s.wal_status = 'lost' OR j->>'invalidation_reason' IS NOT NULL, 'lost_by', j->>'invalidation_reason',
 	'failover', j->'failover')
-FROM pg_current_wal_flush_lsn() flushed LEFT JOIN pg_replication_slots s ON s.slot_name = $1, to_jsonb(s) j`
+FROM (SELECT ` + flushedSQL + `) wal (flushed) LEFT JOIN pg_replication_slots s ON s.slot_name = $1, to_jsonb(s) j`
 
 // Slot returns the status of the slot.
 func (c *Conn) Slot(ctx context.Context) (Slot, error) {
@@ -102,7 +102,6 @@ func (c *Conn) Remove(ctx context.Context) (Removed, error) {
 	}
 	inUse := fmt.Errorf("remove %s: %w: stop the sink or capture that reads from it", slot.Name, ErrSlotInUse)
 	report := newReport()
-	dropPublication := "DROP PUBLICATION " + slot.Name
 	switch {
 	case slot.Foreign:
 		report.problem(slot.foreignText() + ", so it stays: check the database in the source's address")
@@ -122,18 +121,21 @@ func (c *Conn) Remove(ctx context.Context) (Removed, error) {
 			return removed, fmt.Errorf("drop replication slot %s: %w", slot.Name, err)
 		}
 	}
-	p, err := c.readPublication(ctx)
-	if err == nil && p.OID != 0 {
-		err = c.change(ctx, func() error {
-			_, err := c.Exec(ctx, dropPublication)
-			return err
-		})
-		removed.Publication = err == nil
-	}
+	removed.Publication, err = c.DropPublication(ctx)
 	if code := sqltable.SQLState(err); code == codeNoPrivilege || code == codeReadOnly {
-		report.problem("the role may not drop publication "+slot.Name, dropPublication)
+		report.problem("the role may not drop publication "+slot.Name, "DROP PUBLICATION "+slot.Name)
 	} else if err != nil && code != codeUndefinedObject {
 		return removed, fmt.Errorf("drop publication %s: %w", slot.Name, err)
 	}
 	return removed, report.Err()
+}
+
+// DropPublication drops the publication, and reports whether there was one. It locks no table.
+func (c *Conn) DropPublication(ctx context.Context) (bool, error) {
+	p, err := c.readPublication(ctx)
+	if err != nil || p.OID == 0 {
+		return false, err
+	}
+	_, err = c.Exec(ctx, "SET LOCAL lock_timeout = '1500ms'; DROP PUBLICATION "+p.name)
+	return err == nil, err
 }

@@ -15,10 +15,12 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 	"github.com/waltz-log/waltz/internal/sql/primary/pgfollow"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
@@ -33,9 +35,11 @@ const (
 // Source is the database from which a capture reads. It holds no connection, and may be used concurrently.
 type Source struct {
 	config *pgx.ConnConfig
+	schema string // that the address names, or ""
 	shown  string
 	object string
 
+	yields      bool // its connections wait only briefly for locks
 	checkPeriod time.Duration
 	follower    *pgfollow.Follower // nil except after Follow
 }
@@ -53,41 +57,43 @@ func New(address string, name capture.Name) (*Source, error) {
 	if !objectPattern.MatchString(object) || len(object) > nameBytesMax {
 		return nil, fmt.Errorf("%q can't name a replication slot: use at most %d lower-case letters, digits, - and _", name, nameBytesMax-len(ObjectName("")))
 	}
-	connString, err := postgres.ConnString(address)
+	parsed, err := pgaddress.Parse(address, net.KeepAliveConfig{Enable: true, Idle: probeInterval, Interval: probeInterval, Count: 3})
 	if err != nil {
 		return nil, fmt.Errorf("the source: %w", err)
 	}
-	config, err := pgx.ParseConfig(connString)
-	if e, is := errors.AsType[*pgconn.ParseConfigError](err); is {
-		e.ConnString = "" // it has the password
-		err = errors.New(strings.TrimPrefix(e.Error(), "cannot parse ``: "))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("address of the source: %w", err)
-	}
+	config := parsed.Config.ConnConfig
 	period, err := primary.ParsePeriod(config.RuntimeParams[primary.PeriodParameter])
 	if err != nil {
 		return nil, fmt.Errorf("address of the source: %w", err)
 	}
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
 	config.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement
-	dialer := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: probeInterval, Interval: probeInterval, Count: 3}}
+	dialer := net.Dialer{KeepAlive: -1, KeepAliveConfig: parsed.KeepAlive}
 	config.DialFunc = dialer.DialContext
 	config.ValidateConnect = requirePrimary // whatever target_session_attrs says, no other server will do
 	maps.DeleteFunc(config.RuntimeParams, func(key, _ string) bool {
 		return key == "replication" || strings.HasPrefix(key, "pool_") // the address may be shared with a pool
 	})
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "waltz capture "+string(name))
-	return &Source{config: config, shown: safeurl.Show(address), object: object, checkPeriod: period}, nil
+	return &Source{config: config, schema: parsed.Schema, shown: safeurl.Show(address), object: object, checkPeriod: period}, nil
 }
 
 // Follow returns a copy of the source whose connections break when the address leads to another
 // primary, until stop is called. That does not apply to [Source.Pool].
-func (s *Source) Follow(log *slog.Logger) (following *Source, stop func()) {
+// closing is called when a server refuses one of the periodic probes, because it starts or shuts down.
+func (s *Source) Follow(log *slog.Logger, closing func()) (following *Source, stop func()) {
 	o := primary.Options{Period: s.checkPeriod, Address: s.shown, Logger: log}
 	following = new(*s)
 	following.follower = pgfollow.New(o, func(context.Context) (*pgconn.Config, error) {
-		return &s.configWith(limitSettings()).Config, nil
+		config := &s.sessionConfig().Config
+		config.AfterConnect = nil
+		config.OnPgError = func(_ *pgconn.PgConn, e *pgconn.PgError) bool {
+			if e.Code == codeCannotConnect {
+				closing()
+			}
+			return true // the probe closes its connection
+		}
+		return config, nil
 	})
 	return following, following.follower.Close
 }
@@ -109,9 +115,7 @@ type Conn struct {
 
 // Connect opens an ordinary connection. It refuses a pooler, a standby and a server that is too old.
 func (s *Source) Connect(ctx context.Context) (*Conn, error) {
-	// Settings that are sent at the start would hide the role's own search path and time zone from Inspect.
-	config := s.configWith(limitSettings())
-	config.AfterConnect = prepareSession
+	config := s.sessionConfig()
 	s.follower.Track(&config.Config)
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
@@ -122,8 +126,8 @@ func (s *Source) Connect(ctx context.Context) (*Conn, error) {
 
 // ConnectReplication opens a connection for logical replication, with the settings of a [Conn].
 func (s *Source) ConnectReplication(ctx context.Context) (*pgconn.PgConn, error) {
-	config := s.configWith(limitSettings(), map[string]string{"replication": "database"})
-	config.AfterConnect = prepareSession
+	config := s.sessionConfig()
+	config.RuntimeParams["replication"] = "database"
 	s.follower.Track(&config.Config)
 	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
 	if err != nil {
@@ -140,6 +144,19 @@ func (s *Source) With(ctx context.Context, do func(*Conn) error) error {
 	}
 	defer HangUp(ctx, conn.PgConn())
 	return do(conn)
+}
+
+// Yielding is like [Source.With], for work that locks several tables. If one is locked, it releases
+// the others and calls do again later. So a migration never loses a deadlock against it.
+func (s *Source) Yielding(ctx context.Context, do func(*Conn) error) error {
+	yielding := *s
+	yielding.yields = true
+	pauses := retry.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
+	for {
+		if err := yielding.With(ctx, do); sqltable.SQLState(err) != codeLockTimeout || pauses.Wait(ctx) != nil {
+			return err
+		}
+	}
 }
 
 // HangUp closes a connection whose work is done or lost, so that a failure to say goodbye loses nothing.
@@ -181,35 +198,34 @@ func textSettings() map[string]string {
 	}
 }
 
-func (s *Source) configWith(settings ...map[string]string) *pgx.ConnConfig {
+// sessionConfig returns the configuration of a new connection. The limits are also sent at its start, so
+// that the role's own ones can't end the first queries.
+func (s *Source) sessionConfig() *pgx.ConnConfig {
 	config := s.config.Copy()
-	for _, group := range settings {
-		maps.DeleteFunc(config.RuntimeParams, func(key, _ string) bool { return group[strings.ToLower(key)] != "" })
-		maps.Copy(config.RuntimeParams, group)
-	}
+	limits := limitSettings()
+	maps.DeleteFunc(config.RuntimeParams, func(key, _ string) bool { return limits[strings.ToLower(key)] != "" })
+	maps.Copy(config.RuntimeParams, limits)
+	config.AfterConnect = s.prepareSession
 	return config
 }
 
 // requirePrimary lets the driver try the next host, unless this one is a primary that can be captured.
 func requirePrimary(ctx context.Context, conn *pgconn.PgConn) error {
-	const query = `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.pg_backend_pid(), pg_catalog.current_setting('server_version_num')`
+	const query = `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('server_version_num')`
 	results, err := conn.Exec(ctx, query).ReadAll()
 	if err != nil {
 		return err
 	}
 	var standby string
-	var pid uint32
 	var version int
-	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) != 3 {
+	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) != 2 {
 		return errors.New("the server does not answer like PostgreSQL")
 	}
 	row := results[0].Rows[0]
-	if _, err := fmt.Sscan(fmt.Sprintf("%s %s %s", row[0], row[1], row[2]), &standby, &pid, &version); err != nil {
+	if _, err := fmt.Sscan(fmt.Sprintf("%s %s", row[0], row[1]), &standby, &version); err != nil {
 		return fmt.Errorf("the server does not answer like PostgreSQL: %w", err)
 	}
 	switch {
-	case pid != conn.PID():
-		return ErrPooler
 	case version < versionMin:
 		return fmt.Errorf("the server is PostgreSQL %d: capture needs %d or later", version/10000, versionMin/10000)
 	case standby == "t":
@@ -218,10 +234,25 @@ func requirePrimary(ctx context.Context, conn *pgconn.PgConn) error {
 	return nil
 }
 
-// prepareSession applies the text settings, and turns off the timeout that only PostgreSQL 17 and later know.
-func prepareSession(ctx context.Context, conn *pgconn.PgConn) error {
+// prepareSession checks a new connection, and applies all settings. Sent at the start, they could be dropped by
+// a proxy, and would hide the role's own search path and time zone from Inspect.
+func (s *Source) prepareSession(ctx context.Context, conn *pgconn.PgConn) error {
+	if own, err := pgaddress.OwnSession(ctx, conn, s.config.RuntimeParams); !own {
+		return cmp.Or(err, ErrPooler)
+	}
+	if err := pgaddress.CheckPath(ctx, conn, s.config.RuntimeParams, pgaddress.Reads); err != nil {
+		return err
+	}
+	if err := pgaddress.CheckSchema(ctx, conn, s.schema); err != nil {
+		return err
+	}
+	settings := limitSettings()
+	maps.Copy(settings, textSettings())
+	if s.yields {
+		settings["lock_timeout"] = yieldAfter
+	}
 	var sql strings.Builder
-	for name, value := range textSettings() {
+	for name, value := range settings {
 		fmt.Fprintf(&sql, "SET %s = %s; ", name, literal(value))
 	}
 	sql.WriteString(`SELECT set_config('transaction_timeout', '0', false) WHERE current_setting('transaction_timeout', true) <> '0'`)
@@ -235,7 +266,7 @@ func (s *Source) connectError(err error) error {
 			err = ErrPooler
 		case e.Code == codeNoPrivilege && e.Routine == "CheckMyDatabase":
 			database := cmp.Or(s.config.Database, s.config.User)
-			err = fmt.Errorf("%w; an administrator must run: GRANT CONNECT ON DATABASE %s TO %s", err, quote(database), quote(s.config.User))
+			err = fmt.Errorf("%w; an administrator must run: %s", err, Script("GRANT CONNECT ON DATABASE "+quote(database)+" TO "+quote(s.config.User)))
 		}
 	}
 	return fmt.Errorf("connect to the source %s: %w", s, err)

@@ -24,6 +24,7 @@ type State struct {
 	refusals    map[uint32]Finding  // of the tables that have one, by OID
 	rights      map[uint32]rights   // by OID
 	columns     map[uint32][]column // by the table's OID
+	citus       bool                // the source has that extension
 	lookSQL     string
 }
 
@@ -51,6 +52,9 @@ func (c *Conn) inspect(ctx context.Context, s *State) (err error) {
 	}
 	s.Publication = s.publication.OID
 	if s.trees, err = c.readTrees(ctx, slices.Concat(oids, s.publication.tables())); err != nil {
+		return err
+	}
+	if err := c.refuseSharded(ctx, s, oids); err != nil {
 		return err
 	}
 	if s.columns, err = c.readColumns(ctx, oids); err != nil {
@@ -92,6 +96,9 @@ func (s *State) addTable(t tree) {
 		}
 	}
 	key, refusal := t.key(s.session.Version)
+	if sharded, is := s.refusals[root.OID]; is {
+		refusal = &sharded
+	}
 	if refusal != nil {
 		table.Refusal = refusal.String()
 		s.refusals[root.OID] = *refusal

@@ -33,6 +33,9 @@ const versionFailover = 170000
 // CreateSlot creates a slot, and returns the position after which it has all transactions. It waits until
 // the transactions that are now writing have ended.
 func CreateSlot(ctx context.Context, conn *pgconn.PgConn, slot string, version int) (capture.LSN, error) {
+	// Without this, the server keeps the slot of a killed process for as long as it waits. Only SQL starts
+	// the timer, and a server on Windows refuses the setting.
+	_ = conn.Exec(ctx, "SET client_connection_check_interval = '1s'; SELECT").Close()
 	options := "SNAPSHOT 'nothing'"
 	if version >= versionFailover {
 		options += ", FAILOVER"

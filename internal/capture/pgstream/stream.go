@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -32,9 +31,11 @@ const (
 	// The server sends each message alone. A pause lets them gather, and saves most system calls.
 	gatherPause = 2 * time.Millisecond
 	drainTime   = 200 * time.Microsecond
-
-	statusPeriodMax = 10 * time.Second
 )
+
+// senderSQL limits wal_sender_timeout to 30 seconds. A shutdown waits that long for a process that is frozen.
+const senderSQL = `SELECT concat(pg_backend_pid(), ' ', millis), set_config(name, millis::text, false)
+	FROM (SELECT name, least(nullif(setting::int, 0), 30000) AS millis FROM pg_settings WHERE name = 'wal_sender_timeout') s`
 
 // Options of a [Stream]. All are required.
 type Options struct {
@@ -67,14 +68,16 @@ type Stream struct {
 // Start takes over a replication connection, and asks for the transactions after a position.
 // If the server refuses, Run returns its error. The caller must call Run, which closes the connection.
 func Start(ctx context.Context, conn *pgconn.PgConn, o Options) (*Stream, error) {
-	text, err := value(ctx, conn, "SELECT setting FROM pg_catalog.pg_settings WHERE name = 'wal_sender_timeout'")
+	text, err := value(ctx, conn, senderSQL)
 	if err != nil {
 		return nil, err
 	}
-	period := min(statusPeriodMax, o.SilenceMax/4) // every status after a quiet period asks for a reply
-	if timeout, _ := strconv.Atoi(text); timeout > 0 {
-		period = min(period, time.Duration(timeout)*time.Millisecond/4)
+	var pid uint32 // a proxy may have told another one
+	var timeoutMillis int64
+	if _, err := fmt.Sscan(text, &pid, &timeoutMillis); err != nil {
+		return nil, errMalformed
 	}
+	period := min(o.SilenceMax, time.Duration(timeoutMillis)*time.Millisecond) / 4 // every status after a quiet period asks for a reply
 	command := pgproto3.Query{String: fmt.Sprintf("START_REPLICATION SLOT %s LOGICAL %s (proto_version '1', publication_names '%s')",
 		pgx.Identifier{o.Slot}.Sanitize(), o.After, pgx.Identifier{o.Publication}.Sanitize())}
 	encoded, err := command.Encode(nil)
@@ -92,7 +95,7 @@ func Start(ctx context.Context, conn *pgconn.PgConn, o Options) (*Stream, error)
 		return nil, errors.Join(err, taken.Conn.Close())
 	}
 	return &Stream{
-		options: o, pid: taken.PID, conn: taken.Conn, period: period,
+		options: o, pid: pid, conn: taken.Conn, period: period,
 		blocks: make(chan Block), spare: make(chan []byte, 2), urgent: make(chan struct{}, 1),
 	}, nil
 }

@@ -1,8 +1,10 @@
 package pgstream
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Identify returns the position up to which the source has flushed its WAL.
@@ -18,15 +21,31 @@ func Identify(ctx context.Context, conn *pgconn.PgConn) (capture.Position, error
 	if err != nil {
 		return capture.Position{}, fmt.Errorf("identify the source: %w", err)
 	}
-	run, err := value(ctx, conn, "SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', coalesce(pg_last_wal_replay_lsn(), '0/0'))")
-	if err != nil {
-		return capture.Position{}, fmt.Errorf("identify the source: %w", err)
-	}
 	now := capture.Position{System: system.SystemID, Database: system.DBName, Timeline: system.Timeline, LSN: capture.LSN(system.XLogPos)}
-	started, recovered, _ := strings.Cut(run, " ")
-	now.Started = started
+	if now.Started, err = value(ctx, conn, "SELECT extract(epoch FROM pg_postmaster_start_time())"); err != nil {
+		return now, fmt.Errorf("identify the source: %w", err)
+	}
+	recovered, err := value(ctx, conn, "SELECT coalesce(pg_last_wal_replay_lsn(), '0/0')")
+	if unavailable(err) {
+		return now, nil // as after a clean start, the stream must show a restore
+	}
+	if err != nil {
+		return now, fmt.Errorf("identify the source: %w", err)
+	}
 	now.Recovered, err = capture.ParseLSN(recovered)
 	return now, err
+}
+
+// DryRun runs the queries that come before a stream, without a slot.
+func DryRun(ctx context.Context, conn *pgconn.PgConn) error {
+	_, unidentified := Identify(ctx, conn)
+	_, unclaimed := Claim(ctx, conn, "dry run")
+	return cmp.Or(unidentified, unclaimed, conn.Exec(ctx, senderSQL).Close())
+}
+
+// unavailable reports whether a provider has removed or forbidden a function or a file, as Aurora does.
+func unavailable(err error) bool {
+	return slices.Contains([]string{"0A000", "42883", "42501", "58P01"}, sqltable.SQLState(err))
 }
 
 // Passed reports whether a source that is now at one position may have been at another. Only its stream can prove that.
@@ -42,6 +61,9 @@ func Passed(ctx context.Context, conn *pgconn.PgConn, now, then capture.Position
 		return then.LSN <= now.LSN, nil
 	}
 	history, err := pglogrepl.TimelineHistory(ctx, conn, now.Timeline)
+	if unavailable(err) {
+		return false, nil
+	}
 	if err != nil {
 		return false, fmt.Errorf("read the history of the source's timeline: %w", err)
 	}

@@ -268,6 +268,13 @@ func capturePart(seen []sourceResult) Part {
 			const text = "Its source has no max_slot_wal_keep_size, so the slot can fill that disk. This prints the SQL:"
 			findings = append(findings, Finding{Level: Risk, About: "capture " + s.capture, Text: text, Command: r.sourceCommand("check")})
 		}
+		for _, stray := range s.capturer.Strays {
+			found := Finding{Level: Note, About: "capture " + s.capture, Text: "Its capturer reports: " + stray.Text(s.Name)}
+			if stray.Behind {
+				found.Level = Warn
+			}
+			findings = append(findings, found)
+		}
 		command := r.sourceCommand("status")
 		if s.err == nil && !s.Active && !s.Foreign && s.capturer.Release == "" {
 			command = cmp.Or(s.start, command)

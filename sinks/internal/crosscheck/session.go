@@ -20,6 +20,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -66,6 +67,9 @@ type Session struct {
 	o      Options
 	pool   *sql.DB // of the source
 	source *sql.Tx
+
+	stopYielding func()
+	yielded      atomic.Bool // the source's snapshot was ended for a migration
 }
 
 // Begin takes the snapshots. They last until ctx ends, or until [Session.Close]. If the error is
@@ -77,7 +81,7 @@ func Begin(ctx context.Context, o Options) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{o: o, pool: pool}
+	s := &Session{o: o, pool: pool, stopYielding: func() {}}
 	if err := s.begin(ctx); err != nil {
 		s.Close()
 		return nil, err
@@ -87,6 +91,7 @@ func Begin(ctx context.Context, o Options) (*Session, error) {
 
 // Close ends the snapshots. They have only read, so a failure loses nothing.
 func (s *Session) Close() {
+	s.stopYielding()
 	for _, tx := range []*sql.Tx{s.source, s.Target} {
 		if tx != nil {
 			_ = tx.Rollback()
@@ -112,7 +117,10 @@ func (s *Session) begin(ctx context.Context) error {
 	if err := errors.Join(err, hold.Release(ctx)); err != nil {
 		return err
 	}
-	return s.configure(ctx)
+	if err := s.configure(ctx); err != nil {
+		return err
+	}
+	return s.startYielding(ctx)
 }
 
 // meet takes both snapshots while the sink is held.
@@ -221,7 +229,9 @@ FROM tree JOIN pg_catalog.pg_class c ON c.oid = tree.id WHERE c.relpersistence <
 func (s *Session) Disturbed(ctx context.Context) (bool, error) {
 	names := xslices.Map(s.o.Mirrors, func(m Mirror) string { return m.Table.Name })
 	var then, now string
-	if err := s.source.QueryRowContext(ctx, shapeQuery, names).Scan(&then); err != nil {
+	if err := s.source.QueryRowContext(ctx, shapeQuery, names).Scan(&then); s.yielded.Load() {
+		return true, nil
+	} else if err != nil {
 		return false, err
 	}
 	err := s.pool.QueryRowContext(ctx, shapeQuery, names).Scan(&now)

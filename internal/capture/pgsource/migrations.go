@@ -1,0 +1,50 @@
+package pgsource
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+)
+
+// narrowSQL returns the tables of which a publication may omit columns. With REPLICA IDENTITY FULL, their updates would fail.
+const narrowSQL = `SELECT prrelid FROM pg_publication_rel WHERE prattrs IS NOT NULL
+	UNION SELECT attrelid FROM pg_attribute WHERE attgenerated = 'v'
+		OR attgenerated = 's' AND EXISTS (SELECT FROM pg_publication p WHERE to_jsonb(p)->>'pubgencols' = 'n')`
+
+// Migrations names the migrations that PostgreSQL fails once the tables of a state are published, each with its prevention.
+func (c *Conn) Migrations(ctx context.Context, s *State) ([]Finding, error) {
+	narrow, err := collect[uint32](ctx, c, narrowSQL)
+	if err != nil {
+		return nil, fmt.Errorf("read the publications of the source %s: %w", c.source, err)
+	}
+	const keyless = "while a migration replaces the key of a published table, updates and deletes fail"
+	unpublish := "begin that migration with " + Script(s.alter("DROP TABLE …"))
+	full := Finding{Text: keyless + ". This prevents it, but writes the whole old row to the WAL for each of them. A new table or partition needs it, too:"}
+	var all []Finding
+	for _, table := range s.Tables {
+		t := s.trees[table.Identity.OID]
+		switch {
+		case table.Refusal != "":
+		case slices.ContainsFunc(t, func(r relation) bool { return slices.Contains(narrow, r.OID) }):
+			all = append(all, Finding{Text: fmt.Sprintf("%s. Don't give %s REPLICA IDENTITY FULL, because a publication omits some of its columns, such as generated ones. "+
+				"Use one transaction, and %s", keyless, showTable(table.TableName), unpublish)})
+		default:
+			for _, r := range t {
+				if r.leaf() && r.ReplicaIdentity != identityFull {
+					full.SQL = xslices.AppendNew(full.SQL, "ALTER TABLE "+Quote(r.name())+" REPLICA IDENTITY FULL")
+				}
+			}
+		}
+	}
+	if len(full.SQL) > 0 {
+		all = append(all, full)
+	}
+	refused := "SET UNLOGGED"
+	if s.session.Version >= versionGenerated {
+		refused += ", and SET EXPRESSION of a virtual column,"
+		all = append(all, Finding{Text: "with REPLICA IDENTITY FULL, a new virtual generated column makes updates and deletes fail. Declare it STORED."})
+	}
+	return append(all, Finding{Text: "PostgreSQL refuses " + refused + " for a published table. Use one transaction, and " + unpublish}), nil
+}

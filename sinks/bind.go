@@ -62,7 +62,7 @@ func (src *captureSource) bound(b *binding.Binding, version int) (boundVersion, 
 	if err != nil {
 		return boundVersion{}, err
 	}
-	l := linter{src.withRules(compiled.Rules), src.selects.Mistakes(), compiled}
+	l := linter{src.withRules(compiled.Rules), compiled.Warnings, compiled}
 	l.checkLimits(d)
 	if l.list.Err() == nil {
 		l.checkMaterialized()

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/skipped"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -40,6 +41,9 @@ func (s *Sink) EditionChanges() (changes []string) {
 	}
 	if f.Source.Log.Value+f.Source.Postgres.Value+f.Target.DB.Value != "" {
 		changes = append(changes, "an environment variable with another address than the file's is refused")
+	}
+	if d, err := s.spec.db.dialect(); err == nil && d != sqldialect.PostgreSQL && s.Captured() {
+		changes = append(changes, "a SELECT that may have another result than on the source is refused")
 	}
 	if !s.Captured() {
 		changes = append(changes, "for=decision is refused after a skipped kind with locks, or if the gateway's file is outdated")

@@ -178,3 +178,13 @@ func (s *source) find(n *ast.Node) (span, bool) {
 	}
 	return span{}, false
 }
+
+// Extent returns the first and the last token of an expression in a query for PostgreSQL. tokens has no comments.
+func Extent(sql string, tokens []*ast.ScanToken, n *ast.Node) (first, last int, found bool) {
+	s := &source{sql: sql, masked: sql, tokens: tokens}
+	whole, found := s.find(n)
+	return whole.first, whole.end - 1, found
+}
+
+// Offset returns where a node begins in its query, or 0.
+func Offset(n proto.Message) int { return max(0, at(n)) }

@@ -87,7 +87,7 @@ func TestSelectsAreRefusedAtTheirPlace(t *testing.T) {
 			`SELECT ‸* FROM sales.orders NATURAL JOIN regions`: "list them instead of *",
 		},
 		sqldialect.MySQL: {
-			`SELECT note ‸|| 'x' FROM orders`: "write concat",
+			`SELECT ifnull(note, '') ‸|| 'x' FROM orders`: "write concat",
 			`SELECT ‸cash FROM sums`:          "change it to numeric",
 		},
 	} {

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/resolve"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
+	"github.com/waltz-log/waltz/sinks/internal/translate"
 )
 
 // Bind returns the mirrors that the file needs of a source. The error is a [mistake.Error].
@@ -79,6 +80,8 @@ type Sink struct {
 	Mirrors []Compiled
 	// Selects describes the views for [sourcetypes.Target.Check].
 	Selects sourcetypes.Views
+	// Warnings has what only the second edition refuses.
+	Warnings *mistake.List
 
 	file      *File
 	places    map[string]mistake.Place     // by mirror
@@ -110,6 +113,7 @@ func (f *File) Compile(unbound *rules.Sink, b *Binding, version int, d sqldialec
 	compiled := *unbound
 	compiled.Version = version
 	s.Rules = &compiled
+	s.Warnings = l
 	s.rewrite(b, results, d, l)
 	if err := l.Err(); err != nil {
 		return nil, err
@@ -145,6 +149,7 @@ func (f *File) checkNames(b *Binding, l *mistake.List) {
 // rewrite makes the views and the checks read the mirrors.
 func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Dialect, l *mistake.List) {
 	s.Selects.Database = b.Database
+	s.Selects.Strict = s.file.file.SecondEdition()
 	mirrors := map[capture.TableName]resolve.Mirror{}
 	for i := range b.Mirrors {
 		m := &b.Mirrors[i]
@@ -160,9 +165,12 @@ func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Diale
 	}
 	views := slices.Clone(s.Rules.Derived)
 	checks := slices.Clone(s.Rules.Verify)
+	translated := translate.Queries(d, &b.Database, results)
 	for i, result := range results {
-		rewritten, problems := result.Rewrite(d, mirrors)
-		s.file.report(l, i, problems)
+		rewritten, problems := result.Rewrite(d, mirrors, translated[i].Edits...)
+		if !s.refuses(l, i, translated[i].Problems) {
+			s.file.report(l, i, problems)
+		}
 		if i >= len(views) {
 			checks[i-len(views)].SQL = rewritten.SQL
 			continue
@@ -174,6 +182,19 @@ func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Diale
 	}
 	s.Rules.Derived = views
 	s.Rules.Verify = checks
+}
+
+// refuses reports the problems of a query's translation, and whether one of them is more than a warning.
+func (s *Sink) refuses(l *mistake.List, query int, problems []translate.Problem) (refused bool) {
+	for _, p := range problems {
+		if at := s.file.place(query, p.At); p.Always || s.Selects.Strict {
+			l.Add(at, CodeDiffers, "%s", p.Text)
+			refused = true
+		} else {
+			l.Warn(at, CodeDiffers, "%s. Edition 2 refuses it", p.Text)
+		}
+	}
+	return refused
 }
 
 // MirrorPlace returns where the file first names the table of a mirror.

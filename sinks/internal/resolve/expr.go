@@ -157,7 +157,8 @@ func (r *resolver) qualified(in *scope, rel relation, name string, at int) field
 }
 
 // columnRef reads a column or a whole row. It returns the column.
-func (r *resolver) columnRef(s *scope, n *ast.ColumnRef) field {
+func (r *resolver) columnRef(s *scope, n *ast.ColumnRef) (f field) {
+	defer func() { r.Values[n] = []*Value{f.value} }()
 	at := int(n.Location)
 	if rel, in := r.row(s, n); in != nil {
 		for _, f := range starOf(rel, at) {

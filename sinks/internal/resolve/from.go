@@ -65,6 +65,9 @@ func (r *resolver) renamed(rel relation, first []string, at int) relation {
 		r.use(rel.fields[i], at) // or the later ones would move up
 		rel.fields[i].name = name
 	}
+	for i, f := range rel.fields {
+		rel.fields[i].value = &Value{Name: f.name, From: []*Value{f.value}}
+	}
 	return rel
 }
 
@@ -101,7 +104,9 @@ func (r *resolver) rangeVar(n *ast.RangeVar, s *scope) relation {
 	}
 	rel.open = t.Found.Refusal != "" && len(t.Found.Columns) == 0
 	for i := range t.Found.Columns {
-		rel.fields = append(rel.fields, field{name: t.columnName(i), origin: origin{t, i}, direct: true})
+		f := field{name: t.columnName(i), origin: origin{t, i}, direct: true}
+		f.value = &Value{Name: f.name, Column: f.column()}
+		rel.fields = append(rel.fields, f)
 	}
 	return rel
 }
@@ -130,7 +135,7 @@ func (r *resolver) ownQuery(name string, s *scope, at int) (_ relation, is bool)
 	}
 	rel := relation{open: view.outputs.open}
 	for _, f := range view.outputs.fields {
-		rel.fields = append(rel.fields, field{name: f.name})
+		rel.fields = append(rel.fields, field{name: f.name, value: f.value})
 	}
 	return rel, true
 }

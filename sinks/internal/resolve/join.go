@@ -26,6 +26,8 @@ func (r *resolver) join(n *ast.JoinExpr, before []relation, outer *scope) []rela
 	for _, name := range using {
 		merged = append(merged, r.merge(n.Jointype, name, left, right, r.usingAt(name, at)))
 	}
+	r.Values[n] = valuesOf(merged)
+	markOptional(n.Jointype, lefts, rights)
 	all := relation{fields: slices.Clone(merged), open: left.open || right.open}
 	leading := fieldNames(left)[:min(len(using), len(left.fields))]
 	all.reordered = left.reordered || right.reordered || !slices.Equal(leading, using) ||
@@ -89,6 +91,7 @@ func (r *resolver) merge(kind ast.JoinType, name string, left, right relation, a
 		merged = fromRight
 	}
 	merged.name = name
+	merged.value = &Value{Name: name, From: []*Value{fromLeft.value, fromRight.value}}
 	merged.direct = merged.direct && kind != ast.JoinType_JOIN_FULL
 	return merged
 }

@@ -23,7 +23,6 @@ func (w *rewriter) respell() {
 		case t.Token == ast.Token_SCONST:
 			w.respellString(i)
 		case !isName:
-			w.checkOperator(i)
 		case using, text[0] == '"':
 			w.replaced[i] = w.dialect.Quote(name)
 		case text == name, t.KeywordKind == ast.KeywordKind_RESERVED_KEYWORD:
@@ -48,16 +47,28 @@ func (w *rewriter) respellString(i int) {
 // mysqlOperators are those that mean something else in MySQL, each with what to write instead.
 var mysqlOperators = map[string]string{"||": "concat(a, b)", "^": "power(a, b)", "&&": "a condition on each value"}
 
-// checkOperator refuses an operator that the target would accept with another meaning.
-func (w *rewriter) checkOperator(i int) {
-	text := w.text(i)
-	instead := mysqlOperators[text]
-	if strings.Contains(text, "#") { // it begins a comment there
-		instead = "a function"
-	}
-	if w.dialect == sqldialect.MySQL && instead != "" {
-		w.problems = append(w.problems, problemf(int(w.tokens[i].Start),
-			"%s means something else in MySQL and MariaDB: write %s, or use PostgreSQL as the target", text, instead))
+// sqliteOperators are those of SQLite that have no token of their own in PostgreSQL's grammar.
+var sqliteOperators = strings.Fields("|| -> ->> == & | << >> ~")
+
+// checkOperators refuses the operators that are not translated, and that the target lacks or takes for others.
+func (w *rewriter) checkOperators() {
+	for i, t := range w.tokens {
+		text := w.text(i)
+		if t.Token != ast.Token_Op && text != "^" && text != "::" || slices.Contains(w.translated, i) {
+			continue
+		}
+		instead := mysqlOperators[text]
+		if strings.Contains(text, "#") { // it begins a comment there
+			instead = "a function"
+		}
+		switch {
+		case w.dialect == sqldialect.MySQL && instead != "":
+			w.problems = append(w.problems, problemf(int(t.Start),
+				"%s means something else in MySQL and MariaDB: write %s, or use PostgreSQL as the target", text, instead))
+		case w.dialect == sqldialect.SQLite && !slices.Contains(sqliteOperators, text):
+			w.problems = append(w.problems, problemf(int(t.Start),
+				"SQLite has no operator %s: write a function or CAST, or use PostgreSQL as the target", text))
+		}
 	}
 }
 

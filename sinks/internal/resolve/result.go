@@ -28,6 +28,10 @@ type Result struct {
 	Tables   []*Table // in the order of the text
 	Problems []Problem
 
+	// Values has what a node of the tree stands for: the column of a ColumnRef, the columns of a SelectStmt, and
+	// those of a JoinExpr's USING.
+	Values map[any][]*Value
+
 	query   *Query
 	outputs relation
 
@@ -95,7 +99,7 @@ type rival struct {
 
 // Resolve finds the tables and columns that the query uses.
 func (q *Query) Resolve(env Environment) *Result {
-	r := &resolver{Environment: env, Result: &Result{query: q, withs: map[string]int{}}}
+	r := &resolver{Environment: env, Result: &Result{Values: map[any][]*Value{}, query: q, withs: map[string]int{}}}
 	r.outputs = r.selectStmt(q.tree, nil, nil)
 	r.useAll(r.outputs, 0)
 	slices.SortFunc(r.Tables, func(a, b *Table) int { return a.At - b.At })

@@ -45,9 +45,8 @@ func (w Rewritten) Original(at int) int {
 // Rewrite returns the query for a database that has mirrors instead of the tables. The result must have no
 // problems, and each mirror must have the columns that are used.
 //
-// All names keep their meaning, and the columns of the result keep their names. Expressions are left as they
-// are, so the database must understand them.
-func (r *Result) Rewrite(d sqldialect.Dialect, mirrors map[capture.TableName]Mirror) (Rewritten, []Problem) {
+// All names keep their meaning, and the columns of the result keep their names. Expressions are left to the edits.
+func (r *Result) Rewrite(d sqldialect.Dialect, mirrors map[capture.TableName]Mirror, edits ...func(Editor)) (Rewritten, []Problem) {
 	w := &rewriter{Result: r, Query: r.query, dialect: d, mirrors: mirrors, replaced: map[int]string{}, appended: map[int]string{}}
 	if d != sqldialect.PostgreSQL {
 		w.respell()
@@ -67,6 +66,10 @@ func (r *Result) Rewrite(d sqldialect.Dialect, mirrors map[capture.TableName]Mir
 		column := d.Quote(w.qualifier(dep.table)) + "." + d.Quote(dep.table.columnName(dep.index))
 		w.appended[w.elementEnd(dep.at)] += ", " + column
 	}
+	for _, edit := range edits {
+		edit(Editor{w})
+	}
+	w.checkOperators()
 	return w.apply(), sorted(w.problems)
 }
 
@@ -74,11 +77,12 @@ func (r *Result) Rewrite(d sqldialect.Dialect, mirrors map[capture.TableName]Mir
 type rewriter struct {
 	*Result
 	*Query
-	dialect  sqldialect.Dialect
-	mirrors  map[capture.TableName]Mirror
-	replaced map[int]string
-	appended map[int]string
-	problems []Problem
+	dialect    sqldialect.Dialect
+	mirrors    map[capture.TableName]Mirror
+	replaced   map[int]string
+	appended   map[int]string
+	translated []int // the operators that an [Editor] has replaced
+	problems   []Problem
 }
 
 // replace replaces the tokens from first to last.

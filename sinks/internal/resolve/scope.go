@@ -20,7 +20,8 @@ func (o origin) column() *capture.Column { return &o.table.Found.Columns[o.index
 
 // field is a column that a name can mean.
 type field struct {
-	name string
+	name  string
+	value *Value
 	origin
 	selectedAt int  // offset of the element of a select list, or of the *, that has selected it
 	direct     bool // it comes from a table in this FROM whose name is visible, not through a subquery

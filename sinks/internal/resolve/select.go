@@ -36,15 +36,18 @@ func (r *resolver) selectStmt(n *ast.SelectStmt, outer *scope, first func(relati
 		if first != nil {
 			first(result)
 		}
-		r.useAll(r.selectStmt(n.Rarg, outer, nil), 0)
+		second := r.selectStmt(n.Rarg, outer, nil)
+		r.useAll(second, 0)
+		result = united(result, second)
 	case len(n.ValuesLists) > 0:
 		r.exprs(s, n.ValuesLists)
 		for i := range n.ValuesLists[0].GetList().GetItems() {
-			result.fields = append(result.fields, field{name: fmt.Sprint("column", i+1)})
+			result.fields = append(result.fields, field{name: fmt.Sprint("column", i+1), value: listed(n.ValuesLists, i)})
 		}
 	default:
 		return r.clauses(s, n)
 	}
+	r.Values[n] = valuesOf(result.fields)
 	s.relations = []relation{result}
 	r.exprs(s, n.SortClause)
 	r.expr(s, n.LimitCount)
@@ -107,6 +110,7 @@ func (r *resolver) clauses(s *scope, n *ast.SelectStmt) relation {
 	r.expr(s, n.WhereClause)
 	s.loose = nil
 	result, selected := r.selectList(s, n.TargetList)
+	r.Values[n] = valuesOf(result.fields)
 	if len(n.GroupClause) > 0 || len(n.DistinctClause) > 0 && n.DistinctClause[0].GetNode() == nil {
 		for _, f := range selected {
 			r.read(s, f, 0)
@@ -188,6 +192,7 @@ func (r *resolver) target(s *scope, target *ast.ResTarget) field {
 		f.name = sqltree.DerivedName(target.Val)
 		r.unnamed = append(r.unnamed, unnamed{at: int(target.Location), name: f.name, plain: ref != nil})
 	}
+	f.value = &Value{Name: f.name, Expr: target.Val}
 	return f
 }
 
@@ -218,6 +223,7 @@ func (r *resolver) output(n *ast.Node, outputs relation) (_ field, is bool) {
 	at := int(n.GetColumnRef().Location)
 	r.references = append(r.references, reference{at: at, parts: 1})
 	r.useAll(relation{fields: found}, at)
+	r.Values[n.GetColumnRef()] = valuesOf(found)
 	return found[0], true
 }
 

@@ -15,12 +15,12 @@ import (
 func TestWhatSQLiteOrMySQLWouldMisreadIsRefused(t *testing.T) {
 	t.Parallel()
 	s := connect(t, servers.PostgreSQL(t).NewDatabase(t))
-	s.exec(`CREATE TYPE state AS ENUM ('new', 'paid', 'done');
+	s.exec(`CREATE TYPE state AS ENUM ('new', 'paid', 'done'); CREATE FUNCTION round(state) RETURNS int RETURN 1;
 		CREATE TABLE t (id int PRIMARY KEY, status state, qty int, big bigint, price numeric(8,2), at timestamptz, local timestamp, day date, span interval)`)
 	// A query with » must be refused at that place with the text, and the others must pass.
 	judge := func(d sqldialect.Dialect, zone, text string, queries ...string) {
 		t.Helper()
-		views := sourcetypes.Views{Database: capture.Database{SearchPath: []string{"public"}, TimeZone: zone}}
+		views := sourcetypes.Views{Strict: true, Database: capture.Database{SearchPath: []string{"public"}, TimeZone: zone}}
 		views.Selects = []sourcetypes.Select{view("earlier", "SELECT status AS s, sum(big) AS total FROM t GROUP BY 1", true)}
 		for i, query := range queries {
 			views.Selects = append(views.Selects, view("v"+strings.Repeat("i", i), strings.Replace(query, "»", "", 1), true))
@@ -43,34 +43,12 @@ func TestWhatSQLiteOrMySQLWouldMisreadIsRefused(t *testing.T) {
 		}
 	}
 	for _, d := range []sqldialect.Dialect{sqldialect.SQLite, sqldialect.MySQL} {
-		judge(d, "UTC", "compares as text",
-			"SELECT id FROM t WHERE status »>= 'paid'",
-			"SELECT id FROM t WHERE »status BETWEEN 'new' AND 'paid'",
-			"SELECT »max(s) FROM earlier",
-			"SELECT rank() OVER (»ORDER BY status) FROM t",
-			"SELECT id FROM t »ORDER BY span",
-			"SELECT status, count(DISTINCT status) FROM t WHERE status IN ('paid', 'done') GROUP BY 1 ORDER BY CASE status WHEN 'new' THEN 1 END",
-			"SELECT ifnull(qty, 0) FROM t",
-			"SELECT id FROM t WHERE at >= '2026-12-01' AND at < '2027-01-01'",
-			"SELECT (qty - qty % 2) * 1.0 / 2 AS a, price / 2 AS b FROM t")
+		judge(d, "UTC", "the source", "SELECT »ifnull(qty, 0) FROM t", "SELECT »round(status) FROM t", "SELECT max(total) FROM earlier")
 		judge(d, "Europe/Lisbon", "Europe/Lisbon in the source",
 			"SELECT id FROM t WHERE at >= »'2026-12-01'",
 			"SELECT »date(at) FROM t",
 			"SELECT id FROM t WHERE day < »current_date",
 			"SELECT max(at) FROM t WHERE local >= '2026-12-01' AND day > '2026-12-01'")
 	}
-	judge(sqldialect.MySQL, "UTC", "divides integers", "SELECT sum(qty »/ 2) FROM t", "SELECT sum(big) / count(*) FROM t")
-	judge(sqldialect.SQLite, "UTC", "SQLite",
-		"SELECT sum(big) »/ count(*) FROM t",
-		"SELECT total »/ 2 FROM earlier",
-		"SELECT CAST(qty AS numeric) »/ 2 FROM t",
-		"SELECT price »% 2 FROM t",
-		"SELECT sum(qty / 2) AS a, sum(price * qty) / count(*) AS b, avg(qty) / 2 AS c, sum(big) / 2.0 AS d FROM t")
-	judge(sqldialect.MySQL, "UTC", "in UTC", "SELECT id FROM t WHERE at > »'2026-12-01 10:00+01'", "SELECT id FROM t WHERE at > '2026-12-01 10:00'")
-	judge(sqldialect.SQLite, "Europe/Lisbon", "in full",
-		"SELECT id FROM t WHERE local > »'2026-12-01 10:00'",
-		"SELECT id FROM t WHERE local <= »'2026-12-01'",
-		"SELECT id FROM t WHERE local IN (»'2026-12-01', '2026-12-02')",
-		"SELECT id FROM t WHERE at > '2026-12-01T00:00:00.000000Z'")
 	assert.Empty(t, s.cells("SELECT FROM pg_class WHERE relname LIKE 'waltz%'"))
 }

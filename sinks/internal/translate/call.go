@@ -1,0 +1,170 @@
+package translate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sqlc-dev/oliphant/ast"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/sinks/internal/resolve"
+)
+
+// call finds the rule for an operator, a function or a cast, and applies it to the expression n.
+func (t *translator) call(n *ast.Node, name string, args ...value) value {
+	i := slices.IndexFunc(table[name], func(r rule) bool { return t.fits(r, args) })
+	if i < 0 {
+		return t.unlisted(n, name, args)
+	}
+	r := table[name][i]
+	args = slices.Clone(args)
+	for i := range args {
+		args[i] = t.convert(r, args, i)
+	}
+	t.compare(n, r.traits, args...)
+	return t.apply(n, r, args)
+}
+
+func (t *translator) template(r rule) string {
+	if t.mysql() {
+		return r.mysql
+	}
+	return r.sqlite
+}
+
+func (t *translator) fits(r rule, args []value) bool {
+	if t.template(r) == none || len(args) < len(r.params) || len(args) > len(r.params) && !r.repeated {
+		return false
+	}
+	for i, arg := range args {
+		if arg.is(r.param(i)) {
+			continue
+		}
+		if c, found := conversion(arg, r.param(i)); !found || arg.node == nil && t.template(c) != same {
+			return false
+		}
+	}
+	// In these, PostgreSQL would round the other values to reals.
+	narrows := hasKind(args, literal) || r.repeated && hasKind(args, numeric)
+	return r.holds(args) && (!narrows || !hasKind(args, single))
+}
+
+func conversion(v value, to kind) (_ rule, found bool) {
+	r := xslices.Find(table["implicit"], func(r rule) bool { return r.params[0] == v.kind && r.result == to && r.holds([]value{v}) })
+	return r, r.result == to
+}
+
+// convert gives an argument the kind that a rule takes.
+func (t *translator) convert(r rule, args []value, i int) value {
+	v, to := args[i], r.param(i)
+	// MySQL compares a time with a date or a string. SQLite has a day just before its midnight.
+	lenient := t.mysql() && r.result == boolean || i == 1 && oneOf(r.name, ">=", "<") || i == 0 && oneOf(r.name, "<=", ">")
+	if v.constant && (v.kind == literal || v.kind.interval()) {
+		v = t.spell(v, to, merged(args).zoned, lenient || t.mysql() && r.name == "::date")
+	}
+	c, found := conversion(v, to)
+	if !found || v.kind == to || v.kind == date && lenient {
+		return v
+	}
+	out := t.apply(v.node, c, []value{v})
+	out.node = v.node
+	return out
+}
+
+// apply notes the edits of a call, and returns its result.
+func (t *translator) apply(n *ast.Node, r rule, args []value) value {
+	v := r.resultOf(args)
+	v.key = t.key(r.name, xslices.Map(args, func(arg value) int { return arg.key }))
+	v.null = v.null || r.traits.has(aggregate) && !r.traits.has(total) && !t.hasRows(n.GetFuncCall())
+	switch {
+	case r.traits.has(chooses), r.traits.has(smooth) && !t.mysql():
+	case t.mysql() && r.name == "round" && v.scale < 4 && unstored(args[0]):
+		v.deferred = nil
+	default:
+		t.need(args...)
+		v.deferred = nil
+	}
+	inexact := v.kind == numeric && (r.traits.has(divides) || r.traits.has(noisy) && v.scale > 0 && !t.mysql())
+	if inexact {
+		v.deferred = []int{v.key}
+	} else if r.traits.has(rounds) {
+		v.deferred = nil
+	}
+	t.Edits = append(t.Edits, func(e resolve.Editor) {
+		exact := inexact && t.needed[v.key]
+		if exact && t.mysql() { // a quotient has 4 digits more than its dividend
+			wrap(e, args[0].node, "((%s) + 0.0000000000000000)")
+		}
+		t.render(e, n, r, args, v.scale)
+		if exact && !t.mysql() {
+			wrap(e, n, fmt.Sprintf("round(%%s, %d)", floatScale(v.scale)))
+		}
+	})
+	return v
+}
+
+// floatScale returns the digits after the point to which SQLite's decimals are rounded.
+func floatScale(scale int) int {
+	if scale > 15 {
+		return 10
+	}
+	return scale
+}
+
+// unstored reports whether a value is a quotient that MySQL has not yet rounded to its declared digits.
+func unstored(v value) bool {
+	return slices.Equal(v.deferred, []int{v.key}) && v.node.GetFuncCall().GetOver() == nil
+}
+
+// hasRows reports whether an aggregate is sure to have a row.
+func (t *translator) hasRows(call *ast.FuncCall) bool {
+	return t.grouped && call.GetOver() == nil && call.GetAggFilter() == nil
+}
+
+// key returns the number of an expression. Equal expressions need the same edits, or GROUP BY would not find them.
+func (t *translator) key(parts ...any) int {
+	identity := fmt.Sprintln(parts...)
+	if t.keys[identity] == 0 {
+		t.keys[identity] = len(t.keys) + 1
+	}
+	return t.keys[identity]
+}
+
+// need notes that the last digits of some values matter.
+func (t *translator) need(values ...value) {
+	for _, key := range merged(values).deferred {
+		t.needed[key] = true
+	}
+}
+
+// shared are calls that PostgreSQL and a target both have, in more forms than the table. Any other call that a
+// target runs, and that has no row, shows that its SELECT is not written for PostgreSQL.
+var shared = strings.Fields(`& | << >> ~ -> ->> % ^ || acos ascii asin atan atan2 bit_and bit_length bit_or bit_xor btrim
+	character_length chr concat concat_ws cos cot cume_dist degrees exp extract greatest lag lead least left like like_escape ln log log10
+	lpad ltrim md5 mod not_like nth_value octet_length percent_rank pi position pow power radians random regexp_instr regexp_like regexp_replace
+	regexp_substr repeat reverse right rpad rtrim sign sin sqrt stddev stddev_pop stddev_samp string_agg substr substring tan to_char
+	var_pop var_samp variance ::int ::bigint ::numeric ::real ::float ::text ::date ::time ::timestamp`)
+
+// unlisted reports a call that has no row.
+func (t *translator) unlisted(n *ast.Node, name string, args []value) value {
+	rules := table[name]
+	explained := slices.Contains(shared, name) || rules != nil && hasKind(args, unknown, other, citext, char, single, unrounded)
+	switch {
+	case rules != nil && rules[0].traits.has(orders) && slices.ContainsFunc(args, unordered):
+		t.compare(n, orders, args...)
+		return value{}
+	case !explained, hasKind(args, seconds, months, duration):
+		t.native = true
+	}
+	if hasKind(args, unknown) && len(t.Problems) > 0 {
+		return value{}
+	}
+	remedy := remedies[name]
+	for _, arg := range args {
+		remedy = cmp.Or(remedy, remedies[string(arg.kind)], remedies[arg.String()])
+	}
+	subject := strings.Replace(name, "::", "a cast to ", 1)
+	return t.refuse(n, fmt.Sprintf("%s (%s)", subject, xslices.Join(args, ", ", value.String)), remedy)
+}

@@ -1,0 +1,194 @@
+package translate
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sqlc-dev/oliphant/ast"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/sinks/internal/resolve"
+)
+
+// query translates a SELECT, and returns its columns.
+func (t *translator) query(s *ast.SelectStmt) []value {
+	defer func(outer bool) { t.grouped = outer }(t.grouped)
+	t.grouped = len(s.GroupClause) > 0
+	whole := &ast.Node{Node: &ast.Node_SelectStmt{SelectStmt: s}}
+	for _, n := range s.WithClause.GetCtes() {
+		if s.WithClause.Recursive {
+			t.refuse(n, "recursion", "write one join for each level")
+		}
+		t.query(n.GetCommonTableExpr().Ctequery.GetSelectStmt())
+	}
+	t.from(s.FromClause...)
+	if s.Larg != nil {
+		t.query(s.Larg)
+		t.query(s.Rarg)
+		if !t.mysql() && s.Rarg.Larg != nil {
+			t.refuse(whole, "the precedence of these set operations", "put the inner one into a subquery in FROM")
+		}
+	}
+	outputs := t.result.Values[s]
+	columns := xslices.Map(outputs, func(c *resolve.Value) value { return t.output(whole, c) })
+	t.conditions(t.list(s.WhereClause, s.HavingClause))
+	t.list(s.LimitCount, s.LimitOffset)
+	for _, n := range s.WindowClause {
+		t.window(n.GetWindowDef())
+	}
+	for _, n := range s.GroupClause {
+		v, _ := t.term(n, outputs)
+		t.compare(n, equates, v)
+	}
+	if on := t.list(s.DistinctClause...); on != nil {
+		t.refuse(on[0].node, "DISTINCT ON", "number the rows with row_number() in a subquery, and take the first")
+	}
+	if s.DistinctClause != nil || s.Larg != nil && (!s.All || s.Op != ast.SetOperation_SETOP_UNION) {
+		for _, v := range columns {
+			t.compare(cmp.Or(v.node, whole), equates, v)
+		}
+	}
+	t.sort(s.SortClause, outputs, s.LimitCount != nil || s.LimitOffset != nil)
+	return columns
+}
+
+func (t *translator) from(items ...*ast.Node) {
+	for _, n := range items {
+		switch join := n.GetJoinExpr(); {
+		case join != nil:
+			t.from(join.Larg, join.Rarg)
+			t.conditions(t.list(join.Quals))
+			for _, using := range t.result.Values[join] {
+				t.compare(join.Rarg, equates, t.output(join.Rarg, using))
+			}
+			if !t.mysql() && n != items[0] && oneOf(join.Jointype, ast.JoinType_JOIN_RIGHT, ast.JoinType_JOIN_FULL) {
+				t.refuse(n, "a right or full join after other tables", "write it first")
+			}
+		case n.GetRangeSubselect() != nil:
+			t.query(n.GetRangeSubselect().Subquery.GetSelectStmt())
+		case n.GetRangeVar() == nil:
+			t.refuse(n, "a function in FROM", "store its rows in a table of the source")
+		}
+	}
+}
+
+// output returns a column as its own query or join sees it, which is n.
+func (t *translator) output(n *ast.Node, c *resolve.Value) value {
+	if v, done := t.columns[c]; done || c == nil {
+		return v
+	}
+	var v value
+	switch {
+	case c.Column != nil:
+		v = ofColumn(c.Column)
+	case c.Expr != nil:
+		v = t.expr(c.Expr)
+	case len(c.From) == 1:
+		v = t.column(c.From[0])
+	default:
+		v = t.call(n, "case", xslices.Map(c.From, func(from *resolve.Value) value { return t.branch(n, from) })...)
+	}
+	v.null = v.null || c.Optional
+	t.columns[c] = v
+	return v
+}
+
+// branch returns a column of an operand of a set operation. Only a constant can be converted there: another
+// expression may give its name to the column, or be repeated in GROUP BY.
+func (t *translator) branch(n *ast.Node, c *resolve.Value) value {
+	v := t.output(n, c)
+	if !v.constant {
+		v.node = nil
+	}
+	return v
+}
+
+// column returns a column as other queries see it.
+func (t *translator) column(c *resolve.Value) value {
+	v := t.output(nil, c)
+	if v.kind == literal {
+		v.kind = text
+	}
+	if v.constant && v.kind.interval() {
+		return t.refuse(v.node, "a column with an interval", oneUnit)
+	}
+	v.node = nil
+	v.constant = false
+	return v
+}
+
+// term translates an element of GROUP BY or ORDER BY. If that means a column of the result, it returns that, too.
+func (t *translator) term(n *ast.Node, outputs []*resolve.Value) (value, *resolve.Value) {
+	i := int(n.GetAConst().GetIval().GetIval()) - 1
+	if named := t.result.Values[n.GetColumnRef()]; named != nil {
+		i = slices.Index(outputs, named[0])
+	}
+	if i < 0 || i >= len(outputs) {
+		return t.expr(n), nil
+	}
+	return t.column(outputs[i]), outputs[i]
+}
+
+func (t *translator) window(w *ast.WindowDef) {
+	if w == nil {
+		return
+	}
+	for _, v := range t.list(w.PartitionClause...) {
+		t.compare(v.node, equates, v)
+	}
+	t.sort(w.OrderClause, nil, true)
+	const byRange = 2 // FRAMEOPTION_RANGE
+	if offset := cmp.Or(w.StartOffset, w.EndOffset); offset != nil && w.FrameOptions&byRange != 0 {
+		t.refuse(offset, "RANGE with a distance", "write ROWS, or a join")
+	}
+}
+
+// sort translates an ORDER BY. Unless it matters, it only sorts the rows of a view, which have no order.
+func (t *translator) sort(terms []*ast.Node, outputs []*resolve.Value, matters bool) {
+	for _, n := range terms {
+		by := n.GetSortBy()
+		v, output := t.term(by.Node, outputs)
+		if matters || unordered(v) {
+			t.compare(n, orders, v)
+		}
+		t.Edits = append(t.Edits, func(e resolve.Editor) { t.placeNulls(e, by, output, matters && v.null) })
+	}
+}
+
+// placeNulls makes null the highest value of a term, unless that says otherwise. In the targets, it is the lowest.
+func (t *translator) placeNulls(e resolve.Editor, by *ast.SortBy, output *resolve.Value, hasNulls bool) {
+	descending := by.SortbyDir == ast.SortByDir_SORTBY_DESC
+	explicit := by.SortbyNulls != ast.SortByNulls_SORTBY_NULLS_DEFAULT
+	first, last := e.Span(by.Node)
+	key := e.Text(first, last)
+	for e.Word(first-1) == "(" && e.Word(last+1) == ")" {
+		first--
+		last++
+	}
+	if by.SortbyDir != ast.SortByDir_SORTBY_DEFAULT {
+		last++
+	}
+	nulls, direction := " NULLS LAST", ""
+	if descending {
+		nulls, direction = " NULLS FIRST", " DESC"
+	}
+	if !t.mysql() {
+		if hasNulls && !explicit {
+			e.Replace(first, last, e.Text(first, last)+nulls)
+		}
+		return
+	}
+	if explicit {
+		e.Replace(last+1, last+2, "")
+		hasNulls = hasNulls && descending == (by.SortbyNulls == ast.SortByNulls_SORTBY_NULLS_FIRST)
+	}
+	switch {
+	case !hasNulls:
+		return
+	case output != nil && output.Expr != nil:
+		key = e.Text(e.Span(output.Expr))
+	case output != nil && by.Node.GetAConst() != nil:
+		key = t.dialect.Quote(output.Name)
+	}
+	e.Replace(first, last, "("+key+") IS NULL"+direction+", "+e.Text(first, last))
+}

@@ -48,13 +48,13 @@ type savedSink struct {
 	path string
 }
 
-// SavedColumnTypes implements viewread.File.
-func (s savedSink) SavedColumnTypes() map[string]map[string]string {
+// SavedDeclarations implements viewread.File.
+func (s savedSink) SavedDeclarations() *sinks.Declarations {
 	saved, err := sinks.Load(s.path, sinkDefaults())
 	if err != nil || saved.Name() != s.Name() {
 		return nil
 	}
-	return saved.ColumnTypes()
+	return saved.Declarations()
 }
 
 // SavedCoverage implements viewread.File.

@@ -32,7 +32,11 @@ func (flags *httpFlags) listenForSinks(ctx context.Context, cmd *invocation, all
 		from.Reports = []string{"all"}
 	}
 	for i, s := range all {
-		from.Sinks = append(from.Sinks, savedSink{s, files[i]})
+		if s.Captured() { // it never reads its file again
+			from.Sinks = append(from.Sinks, s)
+		} else {
+			from.Sinks = append(from.Sinks, savedSink{s, files[i]})
+		}
 	}
 	selected, err := reports.Select(ctx, from)
 	if err != nil {

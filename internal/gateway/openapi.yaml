@@ -303,7 +303,7 @@ paths:
         - { name: limit, in: query, description: "The most rows in the page. A page also ends at 4 MiB.", schema: { type: integer, minimum: 1, maximum: 10000, default: 100 } }
         - name: order
           in: query
-          description: Columns with commas between them, and a minus before a descending one. The list of reports has the possible orders.
+          description: Columns with commas between them, and a minus before a descending one. Up to 10,000 rows can be sorted by any column. The list of reports has the orders for more.
           schema: { type: string, example: "-sold,name" }
         - { name: cursor, in: query, description: "The cursor of the page before. The filters and the order must be the same.", schema: { type: string } }
         - name: "null"
@@ -630,7 +630,7 @@ components:
               type: { type: string, enum: [integer, decimal, float, bool, text, bytes, date, timestamp, uuid, json, other, any] }
         orders:
           type: array
-          description: An order may be the beginning of each of these, in any direction, and may skip the columns of its filters.
+          description: An order of more than 10,000 rows must be the beginning of each of these, in any direction, and may skip the columns of its filters.
           items: { type: array, items: { type: string } }
     ReportMarks:
       type: array

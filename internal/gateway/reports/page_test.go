@@ -71,7 +71,7 @@ func TestFiltersOrdersAndPages(t *testing.T) {
 	require.Empty(t, second.Next)
 	a.refused(totals+"?order=item&null=shelf&cursor="+first.Cursor, "400 invalid", "cursor")
 	a.refused(best+"?cursor="+first.Cursor, "400 invalid", "cursor")
-	a.refused(totals+"?order=shelf", "400 invalid", "no key or index")
+	require.NotEmpty(t, a.get(totals+"?order=shelf&limit=1").Cursor, "a small report needs no index")
 }
 
 func TestParametersThatCannotBeMeantAreRefused(t *testing.T) {

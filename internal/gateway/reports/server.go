@@ -127,7 +127,7 @@ func (s *Server) handle(path string, serve func(http.ResponseWriter, *http.Reque
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
 
 // SetSinks replaces the sinks of its last call. Those of [Sources] stay. The feeds of a sink end if it is
-// gone, or if its database or the types of its columns have changed, and in edition 2 also if its rules have.
+// gone, or if its database, its columns or its SELECTs have changed, and in edition 2 also if its rules have.
 func (s *Server) SetSinks(sinks []Sink) { s.catalog.setSinks(sinks) }
 
 // SetLog gives a sink its own log. nil takes that away again, and ends the sink's reads and feeds.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/ops/viewread/infer"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -40,6 +41,8 @@ type catalog struct {
 	entries     map[string]*entry
 	start       []int64 // the marks before which it lacks all transactions; nil for none
 	captured    bool    // the database has the sink's [viewstate.CaptureTable]
+	sink        string
+	declared    *viewstate.Declarations
 }
 
 // entry is a table or a view of a catalog.
@@ -74,8 +77,8 @@ func (e *entry) remembered() *keyset.Relation {
 	return nil
 }
 
-// relation returns the description of the entry's rows.
-func (e *entry) relation(ctx context.Context, s snapshot) (*keyset.Relation, error) {
+// relation returns the description of an entry's rows.
+func (c *catalog) relation(ctx context.Context, s snapshot, e *entry) (*keyset.Relation, error) {
 	if r := e.remembered(); r != nil {
 		return r, nil
 	}
@@ -84,6 +87,9 @@ func (e *entry) relation(ctx context.Context, s snapshot) (*keyset.Relation, err
 		return nil, err
 	}
 	r.Dialect, r.Name = s.dialect, e.name
+	if err := c.setOrigins(ctx, s, r); err != nil {
+		return nil, err
+	}
 	e.described.Store(&described{r, time.Now()})
 	return r, nil
 }
@@ -163,10 +169,11 @@ func addTable(ctx context.Context, s snapshot, r *keyset.Relation, table, merged
 	return err
 }
 
-// refine gives columns the types that their owner has declared, such as bool or decimal(12,2)?.
-func refine(fields []keyset.Field, types map[string]string) {
-	for i := range fields {
-		name, _, _ := strings.Cut(strings.TrimSuffix(types[fields[i].Name], "?"), "(")
-		fields[i].Refine(keyset.Type(name)) // the types that matter have the same names
+// refine gives the columns of a table the types that their owner has declared.
+func refine(fields []keyset.Field, declared []infer.Column) {
+	for _, c := range declared {
+		if i := slices.IndexFunc(fields, func(f keyset.Field) bool { return f.Name == c.Name }); i >= 0 {
+			fields[i].Refine(c.Origin.Type)
+		}
 	}
 }

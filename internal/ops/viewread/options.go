@@ -16,9 +16,9 @@ type Source struct {
 	Service bool
 	// Captured says that the sink reads a captured database.
 	Captured bool
-	// Types has the types of a sink's columns as its file writes them, by table and column. Without them,
+	// Declared has the columns and SELECTs of a sink's file. Without them,
 	// SQLite shows a bool as a number, and JSON as a string. It may be nil.
-	Types map[string]map[string]string
+	Declared *viewstate.Declarations
 	// File is asked for the types of each version that becomes active, because a rebuild can change them.
 	// It may be nil.
 	File File
@@ -29,8 +29,8 @@ type Source struct {
 
 // File is a sink file that can be read again.
 type File interface {
-	// SavedColumnTypes returns the types that the file has now, or nil if it can't be used.
-	SavedColumnTypes() map[string]map[string]string
+	// SavedDeclarations returns those that the file has now, or nil if it can't be used.
+	SavedDeclarations() *viewstate.Declarations
 	// SavedCoverage returns the coverage that the file has now, or nil.
 	SavedCoverage() *viewstate.Coverage
 }
@@ -40,7 +40,7 @@ type Sink interface {
 	Name() string
 	DB() string
 	Captured() bool
-	ColumnTypes() map[string]map[string]string
+	Declarations() *viewstate.Declarations
 	Coverage() *viewstate.Coverage
 }
 
@@ -48,7 +48,7 @@ type Sink interface {
 // other versions.
 func OfSink[S Sink](s S, versions ...S) Source {
 	file, _ := any(s).(File)
-	source := Source{Name: s.Name(), DB: s.DB(), Captured: s.Captured(), Types: s.ColumnTypes(), File: file}
+	source := Source{Name: s.Name(), DB: s.DB(), Captured: s.Captured(), Declared: s.Declarations(), File: file}
 	for _, version := range append([]S{s}, versions...) {
 		if c := version.Coverage(); c != nil {
 			source.Coverages = append(source.Coverages, *c)

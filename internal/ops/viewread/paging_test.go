@@ -19,6 +19,7 @@ import (
 )
 
 const shop = `
+edition: 2
 sink: shop
 source:
   record: { id: int64, shop: text, price: "decimal(24,2)?", qty: "int32?", weight: "float64?", at: timestamp, paid: bool }
@@ -131,6 +132,9 @@ func TestPagesHaveEachRowOnceAndInOrder(t *testing.T) {
 						q.Order = append(q.Order, viewread.Sort{Column: column, Descending: rng.IntN(2) == 0})
 					}
 				}
+				if round%2 == 1 { // a small view needs no index
+					q.Order = []viewread.Sort{{Column: pick(rng, v.Columns).Name, Descending: rng.IntN(2) == 0}}
+				}
 				want := slices.Clone(whole)
 				if column := pick(rng, v.Columns).Name; rng.IntN(3) == 0 && !folded(column) {
 					value := cells(t, pick(rng, whole))[column]
@@ -215,7 +219,6 @@ func TestValuesFiltersAndLimits(t *testing.T) {
 		for column, value := range map[string]string{"id": "1.5", "text": "\x00", "day": "today", "price": "1e3", "doc": "{}", "id; --": "1", "": ""} {
 			refused(r, viewread.ErrQuery, viewread.Query{View: "thing", Where: where(column, value)})
 		}
-		refused(r, viewread.ErrQuery, viewread.Query{View: "thing", Order: []viewread.Sort{{Column: "day"}}})
 		refused(r, viewread.ErrQuery, viewread.Query{View: "thing", Limit: viewread.LimitMax + 1})
 		refused(r, viewread.ErrQuery, viewread.Query{View: "thing", After: []viewread.Position{{Partition: 1}}})
 		for _, name := range []string{"waltz_sinks", "thing__v1", "waltz_progress_typed"} {
@@ -239,5 +242,23 @@ func TestValuesFiltersAndLimits(t *testing.T) {
 		require.Len(t, read(t, small, viewread.Query{View: "thing"}).Rows, 1)
 		require.Len(t, readAll(t, small, viewread.Query{View: "thing"}), 3)
 		refused(openReader(t, viewread.OfSink(s), viewread.Options{PageBytesMax: 1000}), viewread.ErrTooLarge, viewread.Query{View: "thing"})
+	})
+}
+
+func TestOnlyFewRowsAreSortedWithoutAnIndex(t *testing.T) {
+	onFirst(t, func(t *testing.T, _, db string) {
+		f := newFixture(t, db, 1)
+		for id := range 10_001 {
+			f.add(0, `{"id":%d}`, id)
+		}
+		s := f.parse("sink: many\nsource: { record: { id: int64 } }\nviews: [{ table: t, key: { id: d.id }, set: { n: d.id, later: d.id > 0 } }]")
+		f.run(s)
+		r := f.reader(s)
+		q := viewread.Query{View: "t", After: f.end(), Limit: 1, Order: []viewread.Sort{{Column: "n", Descending: true}}}
+		_, err := r.Read(t.Context(), q)
+		require.ErrorIs(t, err, viewread.ErrQuery)
+		require.ErrorContains(t, err, "more than 10000 rows")
+		q.Where = where("later", "true")
+		require.Equal(t, []string{`{"id":10000,"n":10000,"later":true}`}, texts(read(t, r, q).Rows))
 	})
 }

@@ -36,7 +36,8 @@ type View struct {
 	Columns []Column
 	// Orders has the columns of its own ORDER BY, its key and its indexes. A query may sort by the
 	// beginning of each, in any direction, and may leave out the columns that it filters by. A derived
-	// view has no index, so it takes any order, and lists each column.
+	// view has no index, so it takes any order, and lists each column. So does any view for up to
+	// [keyset.SortedMax] rows, without listing them.
 	Orders [][]string
 }
 

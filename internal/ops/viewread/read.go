@@ -132,7 +132,7 @@ func (r *Reader) read(ctx context.Context, view, key string, request keyset.Requ
 func (r *Reader) fill(ctx context.Context, s snapshot, res *result, key recentKey, request keyset.Request) error {
 	found, known := r.recent.get(key)
 	if !known {
-		relation, err := res.entry.relation(ctx, s)
+		relation, err := res.head.relation(ctx, s, res.entry)
 		if err != nil {
 			return err
 		}

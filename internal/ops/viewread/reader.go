@@ -82,7 +82,7 @@ func (r *Reader) Views(ctx context.Context) ([]View, error) {
 		relation := e.remembered()
 		if relation == nil && e.missing == "" { // each has a transaction of its own, because an error ends that
 			err = r.db.read(ctx, func(ctx context.Context, s snapshot, _ *head) (err error) {
-				relation, err = e.relation(ctx, s)
+				relation, err = active.relation(ctx, s, e)
 				return err
 			})
 			if err != nil && (final(err) || ctx.Err() != nil || sqldb.Transient(r.source.DB, err)) {

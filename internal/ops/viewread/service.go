@@ -13,8 +13,8 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/ops/viewread/infer"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
-	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -102,8 +102,8 @@ func (v *serviceVersion) look(ctx context.Context, s snapshot) (*head, error) {
 		stamp = marks[0].Stamp
 	}
 	c := v.service.known.Load()
-	if identity := fmt.Sprintln(v.Summary.Version, v.Relations, v.Columns, stamp, reports); c == nil || c.identity != identity {
-		c = &catalog{identity: identity, version: v.Summary.Version, entries: map[string]*entry{}}
+	if identity := fmt.Sprintln(v.Summary.Version, v.Relations, v.Declared, stamp, reports); c == nil || c.identity != identity {
+		c = &catalog{identity: identity, version: v.Summary.Version, declared: &v.Declared, entries: map[string]*entry{}}
 		if err := v.load(ctx, s, c, stamp, reports); err != nil {
 			return nil, err
 		}
@@ -127,7 +127,7 @@ func (v *serviceVersion) load(ctx context.Context, s snapshot, c *catalog, stamp
 	}
 	for _, r := range v.Relations {
 		if _, is := reports[r.Name]; !is {
-			c.entries[r.Name] = v.relation(r)
+			c.entries[r.Name] = v.relation(r, c.declaredColumns("", r.Name))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(reports)) {
@@ -159,31 +159,18 @@ func (v *serviceVersion) load(ctx context.Context, s snapshot, c *catalog, stamp
 }
 
 // relation returns the entry for a table of the service, or for an SQL view of its own statements.
-func (v *serviceVersion) relation(relation sqlcatalog.Relation) *entry {
+func (v *serviceVersion) relation(relation sqlcatalog.Relation, declared []infer.Column) *entry {
 	e := &entry{name: relation.Name, kind: Table, private: true, tables: []string{relation.Name}}
 	if relation.View {
 		e.kind, e.outside = Derived, "is a view of the service's own SQL"
 	}
-	types := columnTypes(v.Columns[relation.Name])
 	e.describe = func(ctx context.Context, s snapshot) (_ *keyset.Relation, err error) {
 		r := &keyset.Relation{From: s.dialect.Quote(relation.Name) + " AS " + alias, Computed: relation.View}
 		if r.Fields, err = probeAll(ctx, s, r.From); err != nil || relation.View {
 			return r, err
 		}
-		refine(r.Fields, types)
+		refine(r.Fields, declared)
 		return r, addTable(ctx, s, r, relation.Name, "")
 	}
 	return e
-}
-
-// columnTypes returns the type of each column in a list of the deploy metadata.
-func columnTypes(list string) map[string]string {
-	types := map[string]string{}
-	for _, c := range columnlist.Parse(list) {
-		types[c.Name] = c.Type
-		if c.JSON != "" {
-			types[c.Name] = string(keyset.JSON)
-		}
-	}
-	return types
 }

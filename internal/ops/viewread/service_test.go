@@ -43,10 +43,11 @@ func runShop(t *testing.T, log *waltztest.Log, system, db string, version int) (
 	sold := service.Apply("sold", func(w *service.Writes, s sale) { sales.Insert(w, s.ID, s) }, sales)
 	best := service.NewReport[bestSeller]("best_sellers", reports.Select(`SELECT item, count(*) AS sold FROM sales GROUP BY item ORDER BY sold DESC`))
 	newest := service.NewReport[struct{ Item string }]("newest", reports.Select(`SELECT upper(item) AS item FROM sales ORDER BY id DESC LIMIT 3`))
+	totals := service.NewReport[struct{ Paid bool }]("totals", reports.Select(`SELECT paid, sum(price) AS total, max(at) AS latest FROM sales GROUP BY paid`))
 	at := map[string]func(string) service.Database{"sqlite": sqlite.At, "postgresql": postgres.At, "mariadb": mysql.At}[system]
 	s, err := service.Open(t.Context(), service.Options{
-		Name: "shop", Version: version, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()}, Database: at(db), Logger: slog.New(slog.DiscardHandler),
-	}, sold, best.Event(), newest.Event())
+		Name: "shop", Edition: 2, Version: version, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()}, Database: at(db), Logger: slog.New(slog.DiscardHandler),
+	}, sold, best.Event(), newest.Event(), totals.Event())
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
@@ -86,9 +87,11 @@ func TestService(t *testing.T) {
 		require.Equal(t, []string{`{"item":"C"}`, `{"item":"B"}`, `{"item":"C"}`}, readAll(t, r, viewread.Query{View: "newest", Limit: 1}))
 		cheapest := read(t, r, viewread.Query{View: "sales", Order: []viewread.Sort{{Column: "price"}}, Where: where("paid", "true"), Limit: 1})
 		require.JSONEq(t, `{"id":5,"item":"c","price":"7.50","paid":true,"tags":["new"],"at":"1970-01-01T00:00:00.000000Z"}`, string(cheapest.Rows[0]))
+		totals := viewread.Query{View: "totals", Where: where("latest", "1970-01-01T00:00:00Z"), Order: []viewread.Sort{{Column: "total"}}}
+		require.Equal(t, []string{`{"paid":true,"total":"60.00","latest":"1970-01-01T00:00:00.000000Z"}`}, readAll(t, r, totals))
 		views, err := r.Views(t.Context())
 		require.NoError(t, err)
-		require.Len(t, views, 3)
+		require.Len(t, views, 4)
 		for _, v := range views {
 			require.Equal(t, v.Name == "sales", v.Private)
 		}

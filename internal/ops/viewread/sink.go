@@ -1,14 +1,15 @@
 package viewread
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/ops/viewread/infer"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -113,12 +114,16 @@ func (k *sink) load(ctx context.Context, s snapshot, c *catalog, view viewstate.
 		return err
 	}
 	views := plain.Created(published.Show)
-	types := k.types()
+	c.sink = k.Name
+	if k.File != nil {
+		c.declared = k.File.SavedDeclarations()
+	}
+	c.declared = cmp.Or(c.declared, k.Declared, &viewstate.Declarations{})
 	clock := ""
 	for i, v := range views {
 		switch query := ivm.ParseSelect(s.dialect, c.store.Prefix, v.SQL); {
 		case slices.Contains(published.Tables, v.Name):
-			c.entries[v.Name] = k.table(v, viewstate.SinkTable(v.Name, view.Version), types[v.Name])
+			c.entries[v.Name] = k.table(v, viewstate.SinkTable(v.Name, view.Version), c.declaredColumns("", v.Name))
 		case query.Step != "":
 			c.entries[v.Name] = c.materialized(v.Name, query)
 		case c.plan.Clock() != "" && v.SQL == c.store.SelectClock(c.plan):
@@ -132,18 +137,10 @@ func (k *sink) load(ctx context.Context, s snapshot, c *catalog, view viewstate.
 	return nil
 }
 
-// types returns the types of the columns, by table.
-func (k *sink) types() map[string]map[string]string {
-	if k.File != nil {
-		if saved := k.File.SavedColumnTypes(); saved != nil {
-			return saved
-		}
-	}
-	return k.Types
-}
-
 // table returns the entry for a table. v is its SQL view.
-func (k *sink) table(v plain.View, table string, types map[string]string) *entry {
+func (k *sink) table(v plain.View, table string, declared []infer.Column) *entry {
+	// They may be those of another version, and the database tells decimals itself.
+	declared = slices.DeleteFunc(declared, func(c infer.Column) bool { return c.Origin.Type == keyset.Decimal })
 	e := &entry{name: v.Name, kind: Table, private: k.Captured, tables: []string{table}}
 	e.describe = func(ctx context.Context, s snapshot) (*keyset.Relation, error) {
 		d := s.dialect
@@ -163,8 +160,6 @@ func (k *sink) table(v plain.View, table string, types map[string]string) *entry
 		if r.Fields, err = keyset.Probe(ctx, s.tx, d, strings.Join(list, ", "), r.From); err != nil {
 			return nil, err
 		}
-		declared := maps.Clone(types) // they may be those of another version, and the database tells decimals itself
-		maps.DeleteFunc(declared, func(_, t string) bool { return strings.HasPrefix(t, string(keyset.Decimal)) })
 		refine(r.Fields, declared)
 		for i := range r.Fields {
 			f := &r.Fields[i]

@@ -29,3 +29,10 @@ func (s Store) CaptureState(ctx context.Context, sink string) (c CaptureState, e
 	err = s.each(ctx, table, query, nil, []any{&c.Stopped, &c.CapturerFails, &c.Silent}, nil)
 	return c, err
 }
+
+// CaptureManifest returns the last manifest that a version of a captured sink has applied, as JSON.
+func (s Store) CaptureManifest(ctx context.Context, sink string, version int) (manifest string, err error) {
+	table := CaptureTable(sink) + "_versions"
+	err = s.each(ctx, table, "SELECT manifest FROM "+table+" WHERE version = ?", []any{version}, []any{&manifest}, nil)
+	return manifest, err
+}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/sql/columnlist"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 )
 
 // Summary is what operators need of a service's deploy metadata. The service itself owns the format.
@@ -21,6 +23,8 @@ type Summary struct {
 	Indexes  []string // that may have entries, such as users.email
 	// Columns has the columns of each table with their types, such as "key (id int64), paid bool".
 	Columns map[string]string
+	// Declared has the edition and the reports of the last release that has served.
+	Declared Declarations
 	// Kinds has the kinds that the service has ever declared. Those that it still applies are true.
 	Kinds   map[txn.Header]bool
 	Partial bool // the tables are older than the metadata, or there were too many kinds to record
@@ -35,6 +39,8 @@ func Summarize(metadata string) (Summary, error) {
 		Tables   map[string]struct{ Columns string }
 		Indexes  map[string]struct{}
 		Partial  bool
+		Reports  []plain.View
+		Releases []struct{ Edition int }
 		Kinds    map[txn.Header]struct {
 			Name, State string
 			Changes     map[string]struct{}
@@ -61,12 +67,17 @@ func Summarize(metadata string) (Summary, error) {
 	}
 	slices.Sort(indexes)
 	columns := map[string]string{}
+	declared := Declarations{Tables: map[string][]columnlist.Column{}, Views: stored.Reports}
+	for _, r := range stored.Releases {
+		declared.Edition = r.Edition
+	}
 	for name, table := range stored.Tables {
 		columns[name] = table.Columns
+		declared.Tables[name] = columnlist.Parse(table.Columns)
 	}
 	return Summary{
 		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted, Columns: columns, Kinds: kinds, Partial: stored.Partial,
-		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)), Indexes: slices.Compact(indexes),
+		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)), Indexes: slices.Compact(indexes), Declared: declared,
 	}, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 )
 
 // Release returns the program as the metadata remembers it.
@@ -80,6 +81,10 @@ func (m *Metadata) Remember(ctx context.Context, tables *store.Store, r *release
 	return tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
 		return m.update(ctx, tx, func(p *registry.Passage) {
 			p.Releases = p.Releases.With(r)
+			p.Reports = nil
+			for _, report := range m.Program.Reports {
+				p.Reports = append(p.Reports, plain.View{Name: report.Name, SQL: report.Query.SQL()})
+			}
 			p.Changed = true
 		})
 	})

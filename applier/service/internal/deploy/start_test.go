@@ -192,5 +192,7 @@ func TestOperatorsReadTheStoredFormat(t *testing.T) {
 	summary.Columns = nil
 	require.Equal(t, map[waltz.Header]bool{sold.Header: true}, summary.Kinds)
 	summary.Kinds = nil
+	require.Contains(t, summary.Declared.Tables, "seats")
+	summary.Declared = viewstate.Declarations{}
 	require.Equal(t, viewstate.Summary{Version: 1, Served: true, Tables: []string{"seats"}, Entities: []string{"hall"}}, summary)
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -74,6 +75,8 @@ type Record struct {
 	Functions Functions `json:"functions,omitzero"`
 	// Releases are the last programs that have served on these tables.
 	Releases release.List `json:"releases,omitempty"`
+	// Reports are those of the last release. A gateway finds the types of their columns from them.
+	Reports []plain.View `json:"reports,omitempty"`
 }
 
 // Kind is the record of a kind of transaction.

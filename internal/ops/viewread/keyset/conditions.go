@@ -39,15 +39,21 @@ func (s *statement) equals(f *Field, filter Filter) (string, error) {
 	if !utf8.ValidString(text) || strings.IndexByte(text, 0) >= 0 {
 		return "", errors.New("a string of UTF-8 without the character 0")
 	}
+	if condition, err := s.equalsOrigin(f, text); condition != "" || err != nil {
+		return condition, err
+	}
+	if f.class == Any && f.Type != JSON {
+		return s.equalsAny(f, text), nil
+	}
 	switch f.Type {
 	case Integer, Decimal:
 		return s.equalsNumber(f, text)
-	case Any:
-		return s.equalsAny(f, text), nil
 	case JSON:
 		return "", errors.New("null: JSON can't be compared")
 	case Other:
-		return selected(s.dialect, f) + " = " + s.bind(text), nil
+		if f.class == Other {
+			return selected(s.dialect, f) + " = " + s.bind(text), nil
+		}
 	default:
 	}
 	arg, err := s.argument(f.Type, text)
@@ -129,7 +135,7 @@ func (s *statement) equalsNumber(f *Field, text string) (string, error) {
 		return f.SQL + " = CAST(" + s.bind(exact) + " AS numeric)", nil
 	case s.dialect == sqldialect.SQLite && !small:
 		return "1 = 0", nil
-	case f.class == Integer && small:
+	case f.class != Decimal && small:
 		return f.SQL + " = " + s.bind(n), nil
 	case int64(len(fraction)) > f.scale:
 		return "1 = 0", nil

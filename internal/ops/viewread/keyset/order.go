@@ -9,7 +9,10 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
-// Orders returns the lists of columns along which a request may sort.
+// SortedMax is the largest number of rows that are sorted without an index. Each page sorts them again.
+const SortedMax = 10_000
+
+// Orders returns the lists of columns along which a request may sort any number of rows.
 func (r *Relation) Orders() [][]string {
 	var all [][]string
 	for _, fields := range r.orders() {
@@ -47,19 +50,25 @@ func (r *Relation) freely(i int) bool {
 
 // keys returns the order that a request asks for. It continues with the rest of the index, so that the
 // database need not sort. fixed has the columns that it filters by.
-func (r *Relation) keys(order []Sort, fixed []int) ([]Key, error) {
+func (r *Relation) keys(order []Sort, fixed []int) (keys []Key, indexed bool, _ error) {
 	if len(order) == 0 {
-		return r.Order, nil
+		return r.Order, true, nil
 	}
-	var keys []Key
+	var wrong error // edition 1 keeps the orders that it has always had
 	var asked []int
 	for i, s := range order {
 		field, err := r.column(s.Column)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		if slices.ContainsFunc(order[:i], func(other Sort) bool { return other.Column == s.Column }) {
-			return nil, fmt.Errorf("%w: the order has the column %s twice", ErrQuery, s.Column)
+			return nil, false, fmt.Errorf("%w: the order has the column %s twice", ErrQuery, s.Column)
+		}
+		if f := &r.Fields[field]; f.origin.sortsWrongly(r.Dialect) {
+			wrong = fmt.Errorf("%w: %s has the column %s as text, which has another order: sort by another column, or use PostgreSQL as the target", ErrQuery, r.Dialect, s.Column)
+			if f.showsOrigin {
+				return nil, false, wrong
+			}
 		}
 		keys = append(keys, Key{Field: field, Descending: s.Descending})
 		if !slices.Contains(fixed, field) {
@@ -67,7 +76,7 @@ func (r *Relation) keys(order []Sort, fixed []int) ([]Key, error) {
 		}
 	}
 	if !slices.ContainsFunc(asked, func(i int) bool { return !r.freely(i) }) {
-		return keys, nil
+		return keys, true, nil
 	}
 	for _, index := range r.orders() {
 		index = slices.DeleteFunc(slices.Clone(index), func(i int) bool { return slices.Contains(fixed, i) })
@@ -77,17 +86,9 @@ func (r *Relation) keys(order []Sort, fixed []int) ([]Key, error) {
 		for _, field := range index[len(asked):] {
 			keys = append(keys, Key{Field: field, Descending: keys[len(keys)-1].Descending})
 		}
-		return keys, nil
+		return keys, true, nil
 	}
-	offered := "none"
-	for i, names := range r.Orders() {
-		if i == 0 {
-			offered = ""
-		}
-		offered += " (" + strings.Join(names, ", ") + ")"
-	}
-	return nil, fmt.Errorf("%w: %s has no key or index for this order: add an index, or sort by the first columns of one that it has: %s",
-		ErrQuery, r.Name, strings.TrimSpace(offered))
+	return keys, false, wrong
 }
 
 // term is an element of the ORDER BY of a page.
@@ -116,6 +117,7 @@ func (r *Relation) terms(keys []Key, fixed []int) []term {
 	}
 	for _, last = range keys {
 		if !slices.Contains(fixed, last.Field) {
+			add(last, r.rank(r.Fields[last.Field]), false)
 			add(last, r.comparable(r.Fields[last.Field]), false)
 		}
 	}
@@ -145,6 +147,21 @@ func (r *Relation) terms(keys []Key, fixed []int) []term {
 	return all
 }
 
+// rank returns what sorts a field as its source does, if the database has it as a plain string.
+func (r *Relation) rank(f Field) []Field {
+	if f.origin.Name == "citext" && r.Dialect != sqldialect.PostgreSQL {
+		return []Field{{SQL: "lower(" + f.SQL + ")", class: Text}}
+	}
+	if len(f.origin.Labels) == 0 {
+		return nil
+	}
+	var cases strings.Builder
+	for i, label := range f.origin.Labels {
+		fmt.Fprintf(&cases, " WHEN %s THEN %d", r.Dialect.QuoteText(label), i)
+	}
+	return []Field{{SQL: "(CASE " + f.SQL + cases.String() + " END)", class: Integer}}
+}
+
 // comparable returns what sorts a field as ORDER BY does, and compares with a value of a cursor in the same way.
 func (r *Relation) comparable(f Field) []Field {
 	as := func(class Type, format string, args ...any) Field {
@@ -165,7 +182,7 @@ func (r *Relation) comparable(f Field) []Field {
 		return []Field{as(Float, "(%s + 0e0)")}
 	case mysql && slices.Contains([]string{"ENUM", "SET", "BIT", "YEAR"}, f.declared):
 		return []Field{as(Integer, "CAST(%s AS UNSIGNED)")}
-	case mysql && f.class == JSON:
+	case mysql && f.class == JSON, f.origin.unordered():
 		return []Field{r.bytewise(f)}
 	}
 	return []Field{f}

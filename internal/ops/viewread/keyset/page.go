@@ -1,6 +1,7 @@
 package keyset
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -43,6 +45,9 @@ func (r *Relation) Read(ctx context.Context, tx *sql.Tx, q Request) (Page, error
 			return Page{}, err
 		}
 	}
+	if err := p.checkSmall(ctx, tx); err != nil {
+		return Page{}, err
+	}
 	for _, condition := range p.ranges() {
 		if err := p.query(ctx, tx, condition); err != nil {
 			return Page{}, err
@@ -51,7 +56,27 @@ func (r *Relation) Read(ctx context.Context, tx *sql.Tx, q Request) (Page, error
 			return p.cut()
 		}
 	}
+	if p.opaque != "" && len(p.page.Rows) == 0 && q.Cursor == "" {
+		return Page{}, fmt.Errorf("%w: no row matches, but the column %s is compared as text, so a row may have its value in another spelling: "+
+			"write it exactly as PostgreSQL prints it, or cast it to text in the view", ErrQuery, p.opaque)
+	}
 	return p.page, nil
+}
+
+// checkSmall refuses an order without an index for more than [SortedMax] rows. It reads no more than that.
+func (p *pager) checkSmall(ctx context.Context, tx *sql.Tx) error {
+	if p.indexed {
+		return nil
+	}
+	where := cmp.Or(strings.Join(p.where, " AND "), "1 = 1")
+	query := fmt.Sprintf("%s count(*) FROM (SELECT 1 AS n FROM %s WHERE %s LIMIT %d) AS waltz_few", p.selectWord(), p.From, where, SortedMax+1)
+	var rows int
+	if err := tx.QueryRowContext(ctx, query, p.filters.args...).Scan(&rows); err != nil || rows <= SortedMax {
+		return err
+	}
+	offered := xslices.Map(p.Orders(), func(names []string) string { return "(" + strings.Join(names, ", ") + ")" })
+	return fmt.Errorf("%w: %s has no key or index for this order, and more than %d rows to sort: add a filter or an index, or sort by the first columns of one that it has: %s",
+		ErrQuery, p.Name, SortedMax, cmp.Or(strings.Join(offered, " "), "none"))
 }
 
 // pager reads one page.
@@ -61,7 +86,9 @@ type pager struct {
 	filters statement // has the arguments of where
 	where   []string
 	terms   []term
-	onePage bool // no cursor can continue the order
+	opaque  string // a filtered column whose values have several spellings
+	indexed bool   // the order is allowed for any number of rows
+	onePage bool   // no cursor can continue the order
 	scope   []byte
 	from    cursor
 
@@ -94,13 +121,17 @@ func (r *Relation) pager(q Request) (*pager, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: the filter of the column %s must be %w", ErrQuery, filter.Column, err)
 		}
+		if !filter.Null && r.Fields[i].origin.opaque() {
+			p.opaque = filter.Column
+		}
 		fixed = append(fixed, i)
 		p.where = append(p.where, condition)
 	}
-	keys, err := r.keys(q.Order, fixed)
+	keys, indexed, err := r.keys(q.Order, fixed)
 	if err != nil {
 		return nil, err
 	}
+	p.indexed = indexed
 	if p.onePage = r.Presorted && len(q.Order) == 0; !p.onePage {
 		p.terms = r.terms(keys, fixed)
 	}
@@ -222,7 +253,13 @@ func (p *pager) add(row []value) {
 	p.copies++
 	object := []byte{'{'}
 	for i := range p.columns {
-		object = append(row[i].appendJSON(append(object, p.names[i]...), p.outputs[i].Type), ',')
+		object = append(object, p.names[i]...)
+		if f := &p.outputs[i]; f.showsOrigin {
+			object = f.origin.appendJSON(object, row[i])
+		} else {
+			object = row[i].appendJSON(object, f.Type)
+		}
+		object = append(object, ',')
 	}
 	object[len(object)-1] = '}'
 	p.bytes += len(object) + 1

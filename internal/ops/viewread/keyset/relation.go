@@ -29,6 +29,9 @@ type Field struct {
 	class    Type   // as the database compares it; Type may say more
 	declared string // the driver's name of its type
 	scale    int64  // of a decimal on MySQL
+
+	origin      Origin
+	showsOrigin bool // its JSON has the type of origin
 }
 
 // Key is an element of a relation's own ORDER BY.
@@ -81,7 +84,7 @@ func Probe(ctx context.Context, tx *sql.Tx, d sqldialect.Dialect, list, from str
 	return fields, rows.Err()
 }
 
-// classes has the types by the names that the drivers have for them.
+// classes has the types by the names that the drivers and Waltz have for them.
 var classes = map[string]Type{
 	"INT2": Integer, "INT4": Integer, "INT8": Integer, "INT": Integer, "INTEGER": Integer,
 	"TINYINT": Integer, "SMALLINT": Integer, "MEDIUMINT": Integer, "BIGINT": Integer,
@@ -91,6 +94,7 @@ var classes = map[string]Type{
 	"BYTEA": Bytes, "BLOB": Bytes, "TINYBLOB": Bytes, "MEDIUMBLOB": Bytes, "LONGBLOB": Bytes, "BINARY": Bytes, "VARBINARY": Bytes,
 	"TIMESTAMPTZ": Timestamp, "TIMESTAMP": Timestamp, "DATETIME": Timestamp,
 	"BOOL": Bool, "DATE": Date, "UUID": UUID, "JSON": JSON, "JSONB": JSON,
+	"INT32": Integer, "INT64": Integer, "FLOAT64": Float, "BYTES": Bytes,
 }
 
 func classOf(d sqldialect.Dialect, declared string) Type {

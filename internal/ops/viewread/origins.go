@@ -1,0 +1,65 @@
+package viewread
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/ops/viewread/infer"
+	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
+	"github.com/waltz-log/waltz/internal/sql/columnlist"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// setOrigins gives the columns of a relation the types that they have in the source.
+func (c *catalog) setOrigins(ctx context.Context, s snapshot, r *keyset.Relation) error {
+	shown := c.declared.Edition >= edition.Second
+	tables := c.declaredColumns
+	if c.captured && (shown || s.dialect != sqldialect.PostgreSQL) {
+		var manifest capture.Manifest
+		text, err := s.state().CaptureManifest(ctx, c.sink, c.version)
+		if err == nil {
+			err = json.Unmarshal([]byte(text), &manifest)
+		}
+		if err != nil && shown { // edition 1 must work without the privilege
+			return err
+		}
+		tables = func(schema, name string) []infer.Column {
+			return capturedColumns(manifest.Find(capture.TableName{Schema: schema, Name: name}))
+		}
+	}
+	origins := map[string]keyset.Origin{}
+	for _, column := range infer.Columns(s.dialect, tables, c.declared.Views, r.Name) {
+		origins[strings.ToLower(column.Name)] = column.Origin
+	}
+	return r.SetOrigins(ctx, s.tx, origins, shown)
+}
+
+func (c *catalog) declaredColumns(_, table string) []infer.Column {
+	return xslices.Map(c.declared.Tables[table], func(column columnlist.Column) infer.Column {
+		if column.JSON != "" {
+			column.Type = string(keyset.JSON)
+		}
+		return infer.Column{Name: column.Name, Origin: keyset.OriginOf(column.Type)}
+	})
+}
+
+func capturedColumns(table *capture.Table) []infer.Column {
+	if table == nil {
+		return nil
+	}
+	return xslices.Map(table.Columns, func(column capture.Column) infer.Column {
+		t := column.Type
+		o := keyset.OriginOf(t.Name)
+		if t.Labels != nil {
+			o = keyset.Origin{Type: keyset.Other, Name: keyset.Enum, Labels: t.Labels}
+		} else if o.Type == keyset.Decimal {
+			o = keyset.OriginOf(t.SQL)
+		}
+		o.Array = t.Array
+		return infer.Column{Name: column.Name, Origin: o}
+	})
+}

@@ -45,7 +45,9 @@ func (s *Sink) EditionChanges() (changes []string) {
 	if d, err := s.spec.db.dialect(); err == nil && d != sqldialect.PostgreSQL && s.Captured() {
 		changes = append(changes, "a SELECT that may have another result than on the source is refused")
 	}
-	if !s.Captured() {
+	if s.Captured() {
+		changes = append(changes, "new columns of mirrors have room for wider types")
+	} else {
 		changes = append(changes, "for=decision is refused after a skipped kind with locks, or if the gateway's file is outdated")
 	}
 	return changes

@@ -21,6 +21,8 @@ type Log interface {
 type Reader struct {
 	Log  Log
 	Name Name
+	// Progress is called for each record that [Reader.Changes] reads. It may be nil.
+	Progress func(waltz.ID) error
 }
 
 // Changes calls each for the changes of the commit with an ID. It reads the parts from the log, one at a time.
@@ -29,6 +31,9 @@ func (r Reader) Changes(ctx context.Context, id waltz.ID, c *Commit, d *Decoder,
 	if c.FirstPart != waltz.None {
 		part := r.Name.Header(KindPart)
 		for record, err := range r.Log.Read(ctx, Partition, c.FirstPart, id-1) {
+			if err == nil && r.Progress != nil {
+				err = r.Progress(record.ID)
+			}
 			if err == nil && record.Header == part {
 				err = d.Write(record.Data, each)
 			}

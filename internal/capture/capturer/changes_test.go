@@ -60,9 +60,9 @@ func TestChanges(t *testing.T) {
 	}
 	status := r.capturer.Status()
 	require.EqualValues(t, 4, status.CopiesStarted)
-	require.EqualValues(t, 10, status.Transactions)
+	require.EqualValues(t, 9, status.Transactions)
 	require.Zero(t, status.Retries)
-	require.Zero(t, r.merged)
+	require.Equal(t, 1, r.merged, "only for the new partition")
 	require.Equal(t, 2, r.ops[capture.Patch])
 	require.GreaterOrEqual(t, r.parts, 4, "a row of 1.3 MB")
 }

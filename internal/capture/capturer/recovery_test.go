@@ -158,6 +158,8 @@ func TestACommitWaitsUntilItIsVisible(t *testing.T) {
 	r := rigAt(t, dbtest.PostgreSQL(t).URL("postgres"), two, map[string][]string{"t": {"v"}})
 	r.start()
 	r.agree()
+	r.exec("UPDATE t SET v = v") // the source describes the table
+	r.agree()
 	before := r.id("t")
 	r.check = func() error {
 		if r.id("t") == before && r.mirror("t").rows["1"][2] != "10" {
@@ -176,7 +178,7 @@ func TestACommitWaitsUntilItIsVisible(t *testing.T) {
 	go func() {
 		committed <- writer.PgConn().Exec(r.ctx(), "UPDATE t SET v = 1 WHERE id = 1; ALTER TABLE t ALTER v TYPE int USING v + 1").Close()
 	}()
-	r.until("the capturer has the transaction", func() bool { return r.capturer.Status().Transactions == 1 })
+	r.until("the capturer has the transaction", func() bool { return r.capturer.Status().Transactions == 2 })
 	r.until("it has waited", func() bool { return r.capturer.Status().Lag > time.Second })
 	standbys("")
 	require.NoError(t, <-committed)

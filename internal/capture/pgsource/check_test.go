@@ -99,8 +99,6 @@ func TestPrintedSQLSetsUpTheServer(t *testing.T) {
 	}
 	d.exec("CREATE TABLE t (id int PRIMARY KEY) PARTITION BY LIST (id)")
 	d.publish(d.connect(d.url), "t")
-	was := stored(t, &d.inspect(d.connect(d.url), "t").Tables[0])
-	d.exec("CREATE TABLE a PARTITION OF t DEFAULT")
 
 	restart("ALTER SYSTEM SET wal_level = minimal", "ALTER SYSTEM SET max_wal_senders = 0", "ALTER SYSTEM SET max_replication_slots = 0")
 	report := d.check(d.connect(d.url), need("t"))
@@ -110,9 +108,6 @@ func TestPrintedSQLSetsUpTheServer(t *testing.T) {
 	report = d.check(conn, need("t"))
 	require.Empty(t, report.Problems)
 	require.Empty(t, report.Warnings)
-
-	now := d.inspect(conn, "t").Find(name("t"))
-	require.Contains(t, pgsource.Changed(was, now, nil), "new partition", "a recovery loses how a partition was made")
 
 	restart("ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (a, *)'")
 	require.ErrorContains(t, d.check(d.connect(d.url), need("t")).Err(), "synchronous_standby_names")

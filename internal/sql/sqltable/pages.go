@@ -14,6 +14,7 @@ type Page struct {
 	After      []schema.Value // the key of the row before it; nil: it begins at the end of the table
 	Descending bool
 	Limit      int
+	Where      string // a further condition, or ""
 }
 
 // LoadPage calls each with the rows of a page, in their order. The slice is used again for the next
@@ -33,6 +34,9 @@ func (t *Table) LoadPage(ctx context.Context, c Conn, p Page, each func(cells []
 	var args []any
 	if p.After != nil {
 		conditions[0], args = t.beyond(key, beyond, p.After)
+	}
+	if p.Where != "" {
+		conditions = append(conditions, p.Where)
 	}
 	from := t.Dialect.Quote(t.Name) + " AS t"
 	switch t.Dialect {

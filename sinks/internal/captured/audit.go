@@ -88,7 +88,7 @@ func (a *auditor) mayHaveDeleted(ctx context.Context, gone tables.Sample, last w
 	explain := func(c *capture.Change) error {
 		switch {
 		case c.Table != a.mirror.Table:
-		case c.Op == capture.Truncate:
+		case c.Op == capture.Truncate, c.Op == capture.Clear:
 			clear(gone)
 		case c.Op == capture.Delete:
 			change, _, err := a.mirror.decode(c, &rows)

@@ -82,6 +82,7 @@ func (f *follower) open(ctx context.Context) error {
 	f.gate.endsBatch = func(m *capture.Manifest) bool { return len(v.changedColumns(m, hasNewLabels)) > 0 }
 	f.gate.applied = func(ctx context.Context, id waltz.ID) error { return f.applier.WaitFor(ctx, capture.Partition, id) }
 	f.writer = &writer{store: f.store, reader: f.reader, version: v, mirrors: mirrors, refused: func() { (*f.cancel.Load())() }}
+	f.writer.progress = func(text string) { f.Monitor.showApplying(f.Logger, text) }
 	f.applier, err = f.openApplier(ctx, f.writer)
 	if err != nil || v.Seeded {
 		return err

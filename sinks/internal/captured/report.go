@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // report is what a running sink tells the commands. It is stored as JSON.
@@ -97,6 +98,7 @@ func (r *Runner) keepReporting(ctx context.Context) {
 	tick := time.NewTicker(reportEvery)
 	defer tick.Stop()
 	logged := time.Now()
+	end := waltz.None
 	for reported := false; ; {
 		select {
 		case <-r.news:
@@ -112,6 +114,9 @@ func (r *Runner) keepReporting(ctx context.Context) {
 			continue
 		}
 		latest.CapturerProblem = cmp.Or(r.CapturerProblem(), latest.CapturerProblem)
+		if latest.State == Following {
+			latest.Detail = cmp.Or(r.Monitor.Status().Detail, r.arriving(ctx, &end))
+		}
 		latest.Views = r.store.Views
 		reported = true
 		_ = r.store.setReport(ctx, latest)

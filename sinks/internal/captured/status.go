@@ -33,7 +33,7 @@ const (
 // Status describes a captured sink.
 type Status struct {
 	State   State  `json:"state"`
-	Detail  string `json:"detail,omitempty"`  // what it waits for
+	Detail  string `json:"detail,omitempty"`  // what it waits for, or how far a large transaction is
 	Problem string `json:"problem,omitempty"` // why it has stopped, with a remedy
 	// CapturerProblem says why the sink's own capturer can't continue. A stored status also has that of a shared
 	// capturer, if it stops the sink.
@@ -107,6 +107,9 @@ func (s *Store) Status(ctx context.Context) (_ Status, found bool, err error) {
 	if st.running {
 		status = Status{State: st.report.State, Detail: st.report.Detail, Problem: st.report.Problem, CapturerProblem: st.report.CapturerProblem}
 	}
+	if st.busy && status.State == Following {
+		status.Detail = "applying a large transaction; the sink's log output has the progress"
+	}
 	if s.hasOtherViews(st) {
 		status.OtherViews = st.running
 		status.dropProblem()
@@ -140,6 +143,9 @@ type Monitor struct {
 	progress Progress
 	rebuilds int64 // as last read
 	applier  tables.Applier
+
+	applying       string // the progress of a large transaction, or ""
+	applyingLogged time.Time
 }
 
 // Needed returns the lowest ID in [capture.Partition] that the sink needs. It is 0 until that is known.
@@ -151,6 +157,9 @@ func (m *Monitor) Status() Status {
 	defer m.mu.Unlock()
 	status := Status{State: m.report.State, Detail: m.report.Detail, Problem: m.report.Problem, Progress: m.progress}
 	status.State = cmp.Or(status.State, NotRunning)
+	if status.State == Following {
+		status.Detail = cmp.Or(m.applying, status.Detail)
+	}
 	return status
 }
 

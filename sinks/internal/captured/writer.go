@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
@@ -57,11 +58,12 @@ func (e dataError) FaultCode() (code, text string) { return rules.CodeValue, e.E
 
 // writer applies the records of a capture to the mirrors of a version.
 type writer struct {
-	store   *Store
-	reader  capture.Reader
-	version *version
-	mirrors map[int64]*decoder // by the IDs of their tables
-	refused func()             // ends the applier's run
+	store    *Store
+	reader   capture.Reader
+	version  *version
+	mirrors  map[int64]*decoder // by the IDs of their tables
+	refused  func()             // ends the applier's run
+	progress func(string)       // see [Monitor.showApplying]
 }
 
 // handler returns a writer as the handler of an applier. in gives it the applier's SQL transaction.
@@ -94,9 +96,11 @@ type batch struct {
 	pending     []int64 // see [position.Pending]
 	pendingRead bool
 	unlimited   bool
+	pinged      time.Time
 }
 
 func (b *batch) apply(ctx context.Context, records []record) error {
+	defer b.progress("")
 	allowed, err := b.store.advance(ctx, b.tx.Conn(), &b.version.position, records)
 	if err != nil {
 		return err
@@ -138,7 +142,12 @@ func (b *batch) commit(ctx context.Context, r *record, changes *capture.Decoder)
 		}
 	}
 	var failed error
-	err := b.reader.Changes(ctx, r.id, &r.commit, changes, func(c *capture.Change) error {
+	reader := b.reader
+	reader.Progress = func(part waltz.ID) error {
+		failed = b.working(ctx, fmt.Sprintf("%d%% done", int64(100*(part-r.commit.FirstPart)/(r.id-r.commit.FirstPart))))
+		return failed
+	}
+	err := reader.Changes(ctx, r.id, &r.commit, changes, func(c *capture.Change) error {
 		failed = b.add(ctx, r.id, c)
 		return failed
 	})
@@ -172,6 +181,8 @@ func (b *batch) add(ctx context.Context, id waltz.ID, c *capture.Change) error {
 			return err
 		}
 		b.copied++
+	case capture.Clear:
+		return b.clear(ctx, m, c)
 	case capture.Truncate:
 		if err := b.unlimit(ctx); err != nil {
 			return err

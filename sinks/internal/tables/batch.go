@@ -88,6 +88,7 @@ func (b *Batch) applyPiece(ctx context.Context, changes []rules.Change) error {
 	if err != nil {
 		return err
 	}
+	changes = b.withoutRepeats(changes, known)
 	work := b.viewWork(changes, known)
 	if b.dryRun == nil {
 		return b.Keeper.Apply(ctx, work, write)
@@ -145,7 +146,7 @@ func (b *Batch) applyInOrder(ctx context.Context, changes []rules.Change) error 
 			return err
 		}
 		if c.Op() == rules.Truncate {
-			if err := b.truncate(ctx, c); err != nil {
+			if err := b.truncate(ctx, c, "", func(int) error { return nil }); err != nil {
 				return err
 			}
 			from = i + 1
@@ -201,13 +202,23 @@ func (b *Batch) row(ctx context.Context, v *rules.View, key []rules.Value) (row 
 
 var errTruncateOrder = errors.New("a truncate has no order with the changes in other partitions: use a log with one partition, or let the source send a delete for each row")
 
-// truncate deletes all rows of a table, in bounded memory.
-func (b *Batch) truncate(ctx context.Context, c *rules.Change) error {
+// DeleteWhere deletes the rows of a mirror that meet a condition. It calls progress now and then.
+func (b Batch) DeleteWhere(ctx context.Context, m *rules.Mirror, where string, progress func(deleted int) error) (err error) {
+	b.views, err = b.program(ctx, b.w)
+	if err != nil {
+		return err
+	}
+	c := m.Truncate()
+	return b.truncate(ctx, &c, where, progress)
+}
+
+// truncate deletes the rows of a table that meet a condition, or all for "", in bounded memory.
+func (b *Batch) truncate(ctx context.Context, c *rules.Change, where string, progress func(deleted int) error) error {
 	v := c.View
 	if b.Spread(v) != rules.Shared {
 		return failure(c, rules.CodeData, "", errTruncateOrder)
 	}
-	if !b.watched(v) {
+	if !b.watched(v) && where == "" {
 		if err := b.w.Exec(ctx, "DELETE FROM "+b.Dialect.Quote(b.Table(v))); err != nil {
 			return b.blame(v, []rules.Change{*c}, err)
 		}
@@ -215,8 +226,11 @@ func (b *Batch) truncate(ctx context.Context, c *rules.Change) error {
 	}
 	keys := b.described(v)
 	keys.Columns = keys.Columns[:v.Keys]
-	page := sqltable.Page{Limit: truncatePage}
-	for {
+	page := sqltable.Page{Limit: truncatePage, Where: where}
+	for deleted := 0; ; deleted += page.Limit {
+		if err := progress(deleted); err != nil {
+			return err
+		}
 		var deletes []rules.Change
 		err := keys.LoadPage(ctx, b.w, page, func(key []rules.Value) error {
 			deletes = append(deletes, c.Deletion(key))

@@ -275,6 +275,9 @@ func (e *entry) merge(c *rules.Change) error {
 		if !c.Has.Contains(i) || column.Role == rules.RoleOnce {
 			continue
 		}
+		if e.state == stored && c.View.Mirror() != nil && e.Cells[i] == c.Cells[i] {
+			continue
+		}
 		e.changed = e.changed.With(i)
 		if !e.has(i) {
 			e.set(i, c.Cells[i])

@@ -17,7 +17,9 @@ func (b *Batch) withoutSuperseded(ctx context.Context, changes []rules.Change) (
 		view *rules.View
 		key  string
 	}
-	rowOf := func(v *rules.View, cells []rules.Value) row { return row{v, string(appendKey(b.Dialect, nil, v, cells))} }
+	rowOf := func(v *rules.View, cells []rules.Value) row {
+		return row{v, string(appendKey(b.Dialect, nil, v, cells))}
+	}
 	arrivals := map[*rules.View][]Row{}
 	for i := range changes {
 		if c := &changes[i]; c.Arrives() {

@@ -138,11 +138,25 @@ func (w *writerBase) changes(v *rules.View, columns []int) string {
 	if len(all) == 0 {
 		return "DO NOTHING"
 	}
+	if v.Mirror() != nil {
+		conditions = append(conditions, w.differs(table, w.names(v, columns[v.Keys:])))
+	}
 	set := "DO UPDATE SET " + strings.Join(all, ", ")
 	if len(conditions) > 0 {
 		set += " WHERE " + strings.Join(conditions, " AND ")
 	}
 	return set
+}
+
+// differs returns the condition that an upsert gives some columns other bytes. MySQL checks that by itself.
+func (w *writerBase) differs(table string, names []string) string {
+	row := func(of string) string {
+		return "(" + of + "." + strings.Join(w.Dialect.QuoteAll(names), ", "+of+".") + ")"
+	}
+	if w.Dialect == sqldialect.SQLite {
+		return row(table) + " IS NOT " + row("excluded")
+	}
+	return "record_image_ne(ROW" + row(table) + ", ROW" + row("excluded") + ")"
 }
 
 // names returns the names of columns, with the one of the partition if the table has it.

@@ -50,7 +50,7 @@ func (s scope) typeOf(e *sqltree.Expr) origin {
 		return first(slices.DeleteFunc(slices.Clone(s.columns), func(c Column) bool { return !c.in(e.Table) || !strings.EqualFold(c.Name, e.Name) }))
 	case e.Kind == sqltree.Subquery && e.Name == "scalar":
 		return first(s.query(e.Query))
-	case e.Kind == sqltree.Subquery:
+	case e.Kind == sqltree.Subquery && e.Name != "array":
 		return keyset.OriginOf("bool")
 	case e.Kind == sqltree.Cast:
 		return s.cast(e, keyset.OriginOf(e.Name+typeSize.FindString(text)))
@@ -95,9 +95,10 @@ func first(columns []Column) origin {
 
 func (s scope) cast(e *sqltree.Expr, to origin) origin {
 	switch from := s.typeOf(e.Args[0]); {
-	case to.Type == keyset.Other && from.Type == keyset.Text && to.Name != "interval": // perhaps a label
+	case among(to.Name, "interval time inet"):
+	case to.Type == keyset.Other && from.Type == keyset.Text: // perhaps a label
 		return from
-	case to.Type == keyset.Other && to.Name != "interval":
+	case to.Type == keyset.Other:
 		return origin{}
 	case to.Name == "float4": // SQLite's REAL is a double
 		return keyset.OriginOf("float8")
@@ -126,9 +127,11 @@ func computed(e *sqltree.Expr, args []origin) origin {
 	case !number(a):
 	case among(e.Name, "+ - abs sum"):
 		return a
-	case a.Type == keyset.Float && among(e.Name, "avg round trunc floor ceil ceiling sqrt"):
+	case a.Type == keyset.Float && among(e.Name, "avg round"),
+		a.Type != keyset.Decimal && len(args) == 1 && among(e.Name, "round trunc floor ceil ceiling sqrt ln exp"),
+		common(args...).Type != keyset.Decimal && among(e.Name, "^ power pow"):
 		return keyset.OriginOf("float8")
-	case e.Name == "avg":
+	case among(e.Name, "avg sqrt ln exp ^ power pow"):
 		return decimal(keyset.AnyScale)
 	case among(e.Name, "round trunc floor ceil ceiling") && len(args) == 1:
 		return decimal(0)
@@ -152,8 +155,10 @@ func arithmetic(operator string, a, b origin) origin {
 		return keyset.OriginOf("int8")
 	case a.Type == keyset.Date && b.Type == keyset.Integer:
 		return a
-	case moment(a) && b.Name == "interval":
+	case moment(a) && (b.Name == "interval" || operator == "+" && !number(b)):
 		return keyset.OriginOf("timestamp")
+	case operator == "*" && (a.Name == "interval" || b.Name == "interval"):
+		return keyset.OriginOf("interval")
 	case !number(t):
 		return origin{}
 	case t.Type == keyset.Float && a.Name != b.Name:

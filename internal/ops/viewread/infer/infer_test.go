@@ -27,6 +27,8 @@ func TestColumns(t *testing.T) {
 		"CASE n WHEN 1 THEN b END":           "bool 0",
 		"n FROM t UNION SELECT p":            "decimal 2",
 		"d - d":                              "integer 0",
+		"at - n * interval '1 day'":          "timestamp 0",
+		"round(n) / 2":                       "float 0",
 		"1 + d":                              "date 0",
 		"d + interval '1 day'":               "timestamp 0",
 		"coalesce(at, '2026-01-01')":         "timestamp 0",

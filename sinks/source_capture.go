@@ -117,11 +117,16 @@ func (src *captureSource) shownVersion(ctx context.Context) (shown boundVersion,
 	if src.previewed != nil {
 		return *src.previewed, nil
 	}
-	err = src.inStore(func(store *captured.Store, _ *registry.Registry) error {
+	err = src.inStore(func(store *captured.Store, r *registry.Registry) error {
 		catalog, version, err := store.Shown(ctx, src.bind)
 		if err == nil {
 			shown, err = src.boundTo(catalog, version)
 		}
+		if err != nil {
+			return err
+		}
+		v, err := r.Find(ctx, src.rules.Name, version)
+		shown.layout(shown.dialect, 1).Keep(v.Kept)
 		return err
 	})
 	return shown, err

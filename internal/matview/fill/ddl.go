@@ -24,7 +24,15 @@ type Objects map[string]string
 func (f *Filler) Objects(ctx context.Context) (Objects, error) { return f.objectsIn(ctx, f.DB) }
 
 func (f *Filler) objectsIn(ctx context.Context, h sqltable.Handle) (Objects, error) {
-	return sqlcatalog.On(sqltable.Standard(h), f.Dialect).Prefixed(ctx, f.Prefix, jobPrefix(f.Prefix))
+	all := Objects{}
+	for _, prefix := range slices.Compact([]string{f.Prefix, f.StepPrefix()}) {
+		found, err := sqlcatalog.On(sqltable.Standard(h), f.Dialect).Prefixed(ctx, prefix, jobPrefix(f.Prefix))
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(all, found)
+	}
+	return all, nil
 }
 
 // requireObjects returns [ErrOvertaken] if one of some tables and indexes was lost after its creation.

@@ -222,6 +222,9 @@ func (f *Filler) compute(ctx context.Context, c sqltable.Conn, steps []*ivm.Step
 		return nil
 	}
 	for _, table := range slices.Sorted(maps.Keys(f.Plan.Reads)) {
+		if !slices.ContainsFunc(steps, func(s *ivm.Step) bool { return strings.Contains(s.Fill, table) }) {
+			continue
+		}
 		if err := f.analyze(ctx, c, table); err != nil {
 			return err
 		}

@@ -212,7 +212,7 @@ func (j *Job) choose(ctx context.Context) error {
 			j.addSource(f.On)
 		}
 	}
-	j.steps = j.copies.redirect(j.Dialect, j.Prefix, needed)
+	j.steps = j.copies.redirect(j.Dialect, j.StepPrefix(), needed)
 	for table, l := range j.logs {
 		l.columns, err = sqlcatalog.On(sqltable.Standard(j.conn), j.Dialect).CopiedColumns(ctx, table)
 		if err != nil {

@@ -145,3 +145,12 @@ func (s Store) saveSettings(ctx context.Context, c sqltable.Conn, all map[string
 func (s Store) ForgetSettings(ctx context.Context, c sqltable.Conn) error {
 	return sqltable.ExecAll(ctx, c, fmt.Sprintf("DELETE FROM %s WHERE id = %d", s.Dialect.Quote(s.Prefix), settingsRow))
 }
+
+// CopySettings continues the warnings of a [Drift] for the steps that are kept of another set of views.
+func (s Store) CopySettings(ctx context.Context, c sqltable.Conn, from Store) error {
+	all, err := from.loadSettings(ctx, c)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	return s.saveSettings(ctx, c, all)
+}

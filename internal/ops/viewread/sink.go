@@ -121,9 +121,9 @@ func (k *sink) load(ctx context.Context, s snapshot, c *catalog, view viewstate.
 	c.declared = cmp.Or(c.declared, k.Declared, &viewstate.Declarations{})
 	clock := ""
 	for i, v := range views {
-		switch query := ivm.ParseSelect(s.dialect, c.store.Prefix, v.SQL); {
+		switch query := ivm.ParseSelect(s.dialect, published.Kept.StepPrefix(view), v.SQL); {
 		case slices.Contains(published.Tables, v.Name):
-			c.entries[v.Name] = k.table(v, viewstate.SinkTable(v.Name, view.Version), c.declaredColumns("", v.Name))
+			c.entries[v.Name] = k.table(v, published.Kept.Table(v.Name, view.Version), c.declaredColumns("", v.Name))
 		case query.Step != "":
 			c.entries[v.Name] = c.materialized(v.Name, query)
 		case c.plan.Clock() != "" && v.SQL == c.store.SelectClock(c.plan):

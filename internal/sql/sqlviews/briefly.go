@@ -36,14 +36,7 @@ func Briefly(ctx context.Context, db *sql.DB, d sqldialect.Dialect, statements [
 	case d == sqldialect.MySQL:
 		return brieflyMySQL(ctx, db, statements, guards...)
 	case d == sqldialect.PostgreSQL: // statements that are sent together are one transaction
-		_, err := db.ExecContext(ctx, fmt.Sprintf(limitLocks, LockWait.Milliseconds())+requirePostgreSQL(guards)+strings.Join(statements, ";\n"))
-		if sqltable.SQLState(err) == codeChanged {
-			return ErrChanged
-		}
-		if state := sqltable.SQLState(err); state == "55P03" || state == "40P01" {
-			return fmt.Errorf("%w: %w", ErrInUse, err)
-		}
-		return err
+		return brieflyPostgreSQL(ctx, sqltable.Standard(db), statements, guards)
 	}
 	return Execute(ctx, db, statements, guards...) // readers don't wait on SQLite
 }
@@ -65,6 +58,17 @@ func executeIn(ctx context.Context, tx sqltable.Conn, statements []string) error
 		}
 	}
 	return nil
+}
+
+func brieflyPostgreSQL(ctx context.Context, c sqltable.Conn, statements []string, guards []Guard) error {
+	err := c.Exec(ctx, fmt.Sprintf(limitLocks, LockWait.Milliseconds())+requirePostgreSQL(guards)+strings.Join(statements, ";\n"))
+	if sqltable.SQLState(err) == codeChanged {
+		return ErrChanged
+	}
+	if state := sqltable.SQLState(err); state == "55P03" || state == "40P01" {
+		return fmt.Errorf("%w: %w", ErrInUse, err)
+	}
+	return err
 }
 
 func brieflyMySQL(ctx context.Context, db *sql.DB, statements []string, guards ...Guard) error {

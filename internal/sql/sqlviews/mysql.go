@@ -41,7 +41,7 @@ func (s Staging) name(prefix string, i int, view string) string {
 
 func (p Publisher) publishMySQL(ctx context.Context, c *Change) error {
 	if len(c.Stale)+len(c.Gone) == 0 { // this needs no privileges for views
-		if err := Execute(ctx, p.DB, c.Record, c.Guards...); err != nil {
+		if err := c.beforeCommit(ctx, func() error { return Execute(ctx, p.DB, c.Record, c.Guards...) }); err != nil {
 			return err
 		}
 		return Briefly(ctx, p.DB, p.Dialect, c.Then)
@@ -103,7 +103,8 @@ func (p Publisher) stageAndSwap(ctx context.Context, c *Change) error {
 	if err := brieflyMySQL(ctx, p.DB, append(slices.Clone(c.Claim), marker), c.Guards...); err != nil {
 		return err
 	}
-	err = swap(ctx, p.DB, used, append(staged, rename{p.Staging.Marker, c.Marker.Name}))
+	staged = append(staged, rename{p.Staging.Marker, c.Marker.Name})
+	err = c.beforeCommit(ctx, func() error { return swap(ctx, p.DB, used, staged) })
 	if errors.Is(err, ErrInUse) {
 		return errors.Join(err, Execute(ctx, p.DB, c.Unclaim, viewExists(p.Staging.Marker)))
 	}

@@ -27,7 +27,14 @@ const (
 func publishPostgreSQL(ctx context.Context, db *sql.DB, c *Change) error {
 	text, _ := json.Marshal(Change{Version: c.Version, Own: c.Own, Stale: c.Stale, Gone: c.Gone, Locks: c.Locks}) // its types can't fail
 	views := []string{"SELECT set_config('waltz.change', " + sqldialect.PostgreSQL.QuoteText(string(text)) + ", true)", block}
-	err := Briefly(ctx, db, sqldialect.PostgreSQL, slices.Concat(c.Record, views, c.Then), c.Guards...)
+	script := slices.Concat(c.Record, views, c.Then)
+	var err error
+	if c.Within == nil {
+		err = brieflyPostgreSQL(ctx, sqltable.Standard(db), script, c.Guards)
+	} else {
+		script = append(script, "COMMIT AND CHAIN")
+		err = c.Within(ctx, func(tx sqltable.Conn) error { return brieflyPostgreSQL(ctx, tx, script, c.Guards) })
+	}
 	switch sqltable.SQLState(err) {
 	case codeWrongSQL:
 		return WrongSQL(raised(err))

@@ -84,12 +84,27 @@ type Change struct {
 	Followers []string // views that may break, because the owner updates them afterwards
 	Version   int      // PostgreSQL: a view gets the comments of the table NAME__vVERSION, if that exists
 
+	// Within is a transaction that writes rows which readers must see together with the change. It may be nil.
+	// MySQL swaps the views just before its commit, so there the new views must fail without those rows.
+	Within Transaction `json:"-"`
+
 	// Only MySQL uses these fields. See [Staging] for its steps.
 	Claim    []string // statements that record the change as pending
 	Unclaim  []string // statements that undo Claim if readers prevent the swap
 	Marker   View     // optional: a marker that stays after a crash, until [Publisher.Finish]
 	Recorded []Guard  // true after Record; only then is the marker dropped
 	InPlace  bool     // without the privileges for a swap, the views may change one by one
+}
+
+// Transaction calls publish as the last step of a transaction, and commits if that succeeds.
+type Transaction func(ctx context.Context, publish func(sqltable.Conn) error) error
+
+// beforeCommit calls do just before the commit of [Change.Within], if there is one.
+func (c *Change) beforeCommit(ctx context.Context, do func() error) error {
+	if c.Within == nil {
+		return do()
+	}
+	return c.Within(ctx, func(sqltable.Conn) error { return do() })
 }
 
 // Compare returns the change from the views that the owner has to the views that it wants. In both
@@ -131,7 +146,11 @@ func (p Publisher) Publish(ctx context.Context, c *Change) error {
 	case sqldialect.MySQL:
 		return p.publishMySQL(ctx, c)
 	}
-	return sqltable.InTransaction(ctx, p.DB, func(tx sqltable.Conn) error { return p.publishSQLite(ctx, tx, c) })
+	publish := func(tx sqltable.Conn) error { return p.publishSQLite(ctx, tx, c) }
+	if c.Within != nil {
+		return c.Within(ctx, publish)
+	}
+	return sqltable.InTransaction(ctx, p.DB, publish)
 }
 
 // breaks warns that a change breaks a reader's view, or returns the [ErrNeeded] that refuses the change.

@@ -107,6 +107,7 @@ type Publication struct {
 	Tables []string // without the version
 	Show   []string // the statements that create its SQL views
 	Start  []int64  // the high-water marks from which it began, by partition
+	Kept   Kept
 }
 
 // Publication returns what a version of a sink shows to readers.
@@ -116,7 +117,8 @@ func (s Store) Publication(ctx context.Context, v View) (Publication, error) {
 	if err := s.each(ctx, SinksTable, query, []any{v.Name, v.Version}, []any{&tables, &show, &start}, nil); err != nil {
 		return Publication{}, err
 	}
-	p := Publication{Tables: strings.Fields(tables)}
+	var p Publication
+	p.Tables, p.Kept = SplitTables(tables)
 	if err := errors.Join(json.Unmarshal([]byte(show), &p.Show), json.Unmarshal([]byte(start), &p.Start)); err != nil {
 		return p, fmt.Errorf("read %s: sink %s version %d: %w", SinksTable, v.Name, v.Version, err)
 	}

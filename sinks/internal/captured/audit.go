@@ -63,7 +63,7 @@ func (a *auditor) lostRows(ctx context.Context) bool {
 	defer func() { _ = tx.Rollback() }() // it has only read
 	all, err := a.store.readPositions(ctx, sqltable.Standard(tx))
 	p := xslices.Find(all, func(p position) bool { return p.ID == a.version.ID })
-	if err != nil || !a.version.exactAt(&p) || p.Ended {
+	if err != nil || !a.version.exactAt(&p) || p.Ended || p.Standing {
 		return false
 	}
 	next, gone, err := a.layout.Resample(ctx, sqltable.Standard(tx), a.mirror.changes.View, a.sample)

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
@@ -41,6 +42,7 @@ type follower struct {
 
 // follow follows a version until it can't continue, or until something has changed.
 func (r *Runner) follow(ctx context.Context, v *version, b *Bound) error {
+	b.Layout.Keep(v.kept())
 	f := &follower{Runner: r, version: v, bound: b, batches: make(chan struct{}, 1)}
 	f.promotion.Name = "publish its new version"
 	f.sweep.Name = "drop an old version"
@@ -87,7 +89,7 @@ func (f *follower) open(ctx context.Context) error {
 	if err != nil || v.Seeded {
 		return err
 	}
-	if err := f.store.seed(ctx, &v.position, seeding(v, f.bound)); err != nil {
+	if err := f.store.seed(ctx, v, f.bound); err != nil {
 		return errors.Join(err, f.applier.Close())
 	}
 	return nil
@@ -178,7 +180,7 @@ func (f *follower) checkMark(ctx context.Context, p *position) (string, error) {
 }
 
 func (f *follower) promotable(p *position) bool {
-	return !p.Shown && f.version.exactAt(p) && !time.Now().Before(f.retryAt)
+	return !p.live() && f.version.exactAt(p) && !time.Now().Before(f.retryAt)
 }
 
 // Pauses after a promotion or a sweep has failed, in polls. Meanwhile the version is applied.
@@ -198,7 +200,14 @@ func (f *follower) promote(ctx context.Context, p *position) error {
 	}
 	if err == nil {
 		f.checked = f.version.ID
-		err = viewhost.New(f.store.registry, f.bound.Layout).Promote(ctx, true, f.store.reached(p))
+		host := viewhost.New(f.store.registry, f.bound.Layout)
+		guards := []sqlviews.Guard{f.store.reached(p)}
+		if p.Standing {
+			host.Within = f.withCatchUp
+		} else {
+			guards = append(guards, f.store.hasPosition(p, stageIs(false))) // a failover may lose the catch-up
+		}
+		err = host.Promote(ctx, true, guards...)
 	}
 	f.blocked = nil
 	switch {
@@ -209,7 +218,7 @@ func (f *follower) promote(ctx context.Context, p *position) error {
 			f.promotion.Failed(ctx, err)
 		}
 		f.retryAt = time.Now().Add(readersPolls * f.poll)
-	case f.Transient(err), ctx.Err() != nil:
+	case f.Transient(err), ctx.Err() != nil, whyUnfit(err) != "":
 		return err
 	default:
 		// Another instance may have dropped the version, or a failover has taken it back.
@@ -233,6 +242,7 @@ func (f *follower) run(ctx context.Context, st *state) error {
 		return err
 	}
 	f.started = true
+	f.writer.standing = p.Standing
 	stops := make(chan stop, 1)
 	f.gate.run.Store(&gateRun{hold: p.Hold, stops: stops})
 	running, cancel := context.WithCancel(ctx)
@@ -250,7 +260,7 @@ func (f *follower) run(ctx context.Context, st *state) error {
 
 // work returns what runs beside the watch. If readers see the version, its views are edited and maintained.
 func (f *follower) work(ctx context.Context, p *position) (func(context.Context) error, error) {
-	if !p.Shown {
+	if !p.live() {
 		return f.applier.Run, nil
 	}
 	m := f.Maintainer(f.bound.Layout)
@@ -285,7 +295,7 @@ func (f *follower) watch(ctx, running context.Context, st *state, stops <-chan s
 	defer poll.Stop()
 	for {
 		p := st.newest()
-		if !f.current(st) || p.Shown != began.Shown || !p.Hold.same(began.Hold) || f.promotable(p) {
+		if !f.current(st) || p.live() != began.live() || !p.Hold.same(began.Hold) || f.promotable(p) {
 			return nil
 		}
 		if err := f.observe(ctx, st); err != nil {
@@ -326,7 +336,7 @@ func (f *follower) askPosition(ctx context.Context, p *position) error {
 // observe reports the state of a version that is being applied, and drops the versions that it has replaced.
 func (f *follower) observe(ctx context.Context, st *state) error {
 	p := st.newest()
-	f.release(ctx, p.Record)
+	f.release(ctx, f.version.appliedAt(p))
 	f.target.Reset()
 	if p.Shown {
 		f.promotion.Reset()
@@ -340,7 +350,7 @@ func (f *follower) observe(ctx context.Context, st *state) error {
 		f.fail(f.blocked)
 	case p.Hold.Active:
 		f.tell(Held, "")
-	case p.Shown:
+	case p.live():
 		f.tell(Following, "")
 	case f.version.exactAt(p):
 		f.tell(Publishing, "")
@@ -359,7 +369,7 @@ func (f *follower) observe(ctx context.Context, st *state) error {
 			f.sweepAt = time.Now().Add(stuckWait)
 		}
 	}
-	if f.done != nil && p.Shown && f.done(p) {
+	if f.done != nil && p.live() && f.done(p) {
 		return errDone
 	}
 	return nil

@@ -109,7 +109,7 @@ func (s *state) following() error {
 		return errPaused
 	case s.report.Problem != "":
 		return errors.New("the sink can't continue: " + s.report.Problem)
-	case shown.Ended:
+	case shown.Ended, shown.Standing:
 		return fmt.Errorf("%w: it is making a new version", ErrHoldLost)
 	}
 	return nil

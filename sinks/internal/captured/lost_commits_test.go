@@ -119,6 +119,7 @@ func TestFailoverDuringAReplacement(t *testing.T) {
 		r.source.book(7, 2, 3)
 		r.source.beginCopy(debits, true)
 		r.source.writeManifest()
+		r.source.book(8, 1)
 		r.source.finishCopies()
 		target, store := r.lossy()
 		target.Check = func() {

@@ -1,11 +1,13 @@
 package captured
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // plan is a new version, or what the log lacks for it.
@@ -31,6 +33,7 @@ func planVersion(b *Bound, head *capture.Head, parent *version) plan {
 		m, table := &v.Mirrors[i], &b.Mirrors[i].Table
 		if parent != nil && m.inherit(parent, manifest) {
 			v.Parent = parent.Version
+			v.keep(m, parent)
 			if slices.Contains(parent.Damaged, m.Name) {
 				v.Damaged = append(v.Damaged, m.Name)
 			}
@@ -67,7 +70,7 @@ func (m *mirror) inherit(parent *version, manifest *capture.Manifest) bool {
 		}
 	}
 	m.FilledBy = old.FilledBy
-	m.After = max(old.After, parent.Record)
+	m.After = old.appliedAt(&parent.position)
 	m.Inherited = m.continues(manifest)
 	return m.Inherited
 }
@@ -81,11 +84,11 @@ func uncaptured(table *capture.Table, columns []column) string {
 	return fmt.Sprintf("table %q", table.TableName)
 }
 
-// seeding returns the statements that copy the inherited mirrors.
-func seeding(v *version, b *Bound) (statements []string) {
+// seeding returns the statements that copy the inherited mirrors that are not kept. parent is what the parent has kept.
+func seeding(v *version, b *Bound, parent viewstate.Kept) (statements []string) {
 	for i, m := range v.Mirrors {
-		if m.Inherited {
-			statements = append(statements, b.Layout.CopyFrom(b.Layout.Sink.Views[i], v.Parent))
+		if m.Inherited && m.KeptFrom == 0 {
+			statements = append(statements, b.Layout.CopyFrom(b.Layout.Sink.Views[i], cmp.Or(parent.Tables[m.Name], v.Parent)))
 		}
 	}
 	return statements

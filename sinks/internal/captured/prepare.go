@@ -63,6 +63,7 @@ func (r *Runner) knowsFile(ctx context.Context, st *state) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	b.Layout.Keep(v.kept())
 	return stored.Publishes(b.Layout), nil
 }
 

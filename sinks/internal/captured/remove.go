@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -34,7 +35,7 @@ func (s *Store) sweep(ctx context.Context, st *state) error {
 		if err := s.registry.Discard(ctx, s.sink, number); err != nil {
 			return err
 		}
-		if err := s.forget(ctx, number); err != nil {
+		if err := s.forget(ctx, st, number); err != nil {
 			return err
 		}
 	}
@@ -42,9 +43,10 @@ func (s *Store) sweep(ctx context.Context, st *state) error {
 }
 
 // forget removes a version that the registry does not have.
-func (s *Store) forget(ctx context.Context, number int) error {
+func (s *Store) forget(ctx context.Context, st *state, number int) error {
+	p := xslices.Find(st.positions, func(p position) bool { return p.Version == number })
 	var statements []string
-	if s.dialect == sqldialect.MySQL { // it keeps the tables if a process dies while it creates them
+	if s.dialect == sqldialect.MySQL && !p.Seeded { // it keeps the tables if a process dies while it creates them
 		v, err := s.load(ctx, &position{Version: number})
 		switch {
 		case err == nil:
@@ -88,7 +90,7 @@ func (s *Store) DropAll(ctx context.Context) error {
 		}
 	}
 	for i := 0; st != nil && i < len(st.positions); i++ {
-		if err := s.forget(ctx, st.positions[i].Version); err != nil {
+		if err := s.forget(ctx, st, st.positions[i].Version); err != nil {
 			return err
 		}
 	}

@@ -205,10 +205,14 @@ func (r *Runner) parent(ctx context.Context, st *state, head *capture.Head) (*ve
 		if err != nil {
 			return nil, err
 		}
-		if settled, err := r.reader.Settled(ctx, p.Record); err != nil || settled+1 < head.Bounds.First {
+		v, err := r.store.load(ctx, &p)
+		if err != nil {
 			return nil, err
 		}
-		return r.store.load(ctx, &p)
+		if settled, err := r.reader.Settled(ctx, v.appliedAt(&p)); err != nil || settled+1 < head.Bounds.First {
+			return nil, err
+		}
+		return v, nil
 	}
 	return nil, nil
 }

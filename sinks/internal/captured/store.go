@@ -168,6 +168,8 @@ func (s *Store) readPositions(ctx context.Context, c sqltable.Conn) (all []posit
 				return err
 			}
 			p.Seeded = seeded != 0
+			p.Standing = seeded >= stageStanding
+			p.Behind = seeded == stageBehind
 			p.Ended = ended != 0
 			p.LSN = capture.LSN(lsn)
 			p.Hold.Limit = capture.LSN(limit)
@@ -224,7 +226,7 @@ func (s *Store) load(ctx context.Context, p *position) (*version, error) {
 	if err := errors.Join(s.decode(defined, &v.definition), s.decode(manifest, v.catalog)); err != nil {
 		return nil, err
 	}
-	if v.Format != format || len(v.Mirrors) == 0 {
+	if v.Format != format && v.Format != formatKept || len(v.Mirrors) == 0 {
 		return nil, fmt.Errorf("version %d of sink %s %w", p.Version, s.sink, errStored)
 	}
 	return v, nil
@@ -268,12 +270,22 @@ func (s *Store) endBelow(ctx context.Context, version int) error {
 	return err
 }
 
-// seed executes statements, unless that was done before for the version. If its mark is beyond its start,
+// seed copies the inherited mirrors, unless that was done before for the version. If its mark is beyond its start,
 // it ends the version instead. Such a mark is that of one with the same number, which a failover has lost.
-func (s *Store) seed(ctx context.Context, p *position, statements []string) error {
+func (s *Store) seed(ctx context.Context, v *version, b *Bound) error {
+	all, err := s.registry.Versions(ctx)
+	if err != nil {
+		return err
+	}
+	parent := xslices.Find(all, func(r registry.Version) bool { return r.Sink == s.sink && r.Version == v.Parent })
+	p := &v.position
+	stage := stageApplying
+	if v.StepsFrom != 0 {
+		stage = stageStanding
+	}
 	return s.registry.Transaction(ctx, func(tx *sql.Tx) error {
 		c := sqltable.Standard(tx)
-		first, err := s.exec(ctx, c, "UPDATE "+s.positions+" SET seeded = 1 WHERE version = ? AND id = ? AND seeded = 0 AND ended = 0", p.Version, p.ID)
+		first, err := s.exec(ctx, c, "UPDATE "+s.positions+" SET seeded = ? WHERE version = ? AND id = ? AND seeded = 0 AND ended = 0", stage, p.Version, p.ID)
 		if err != nil || !first {
 			return err
 		}
@@ -285,13 +297,13 @@ func (s *Store) seed(ctx context.Context, p *position, statements []string) erro
 			_, err := s.exec(ctx, c, "UPDATE "+s.positions+" SET seeded = 0, ended = 1 WHERE version = ?", p.Version)
 			return err
 		}
-		return sqltable.ExecAll(ctx, c, statements...)
+		return sqltable.ExecAll(ctx, c, seeding(v, b, parent.Kept)...)
 	})
 }
 
 // advance moves the position of a version over some records, within their batch. It reports false if the batch
 // must not be applied.
-func (s *Store) advance(ctx context.Context, c sqltable.Conn, p *position, records []record) (bool, error) {
+func (s *Store) advance(ctx context.Context, c sqltable.Conn, p *position, standing bool, records []record) (bool, error) {
 	last := &records[len(records)-1]
 	var at any // of the last commit, or null
 	for i := len(records) - 1; i >= 0 && at == nil; i-- {
@@ -300,7 +312,7 @@ func (s *Store) advance(ctx context.Context, c sqltable.Conn, p *position, recor
 		}
 	}
 	statement := fmt.Sprintf(`UPDATE %s SET record_id = ?, lsn = ?, committed_at = coalesce(?, committed_at)
-		WHERE version = ? AND id = ? AND seeded = 1 AND ended = 0 AND record_id < ? AND (hold_lsn >= ? OR hold_until <= %s)`, s.positions, s.dialect.Now())
+		WHERE version = ? AND id = ? AND %s AND ended = 0 AND record_id < ? AND (hold_lsn >= ? OR hold_until <= %s)`, s.positions, stageIs(standing), s.dialect.Now())
 	return s.exec(ctx, c, statement, int64(last.id), int64(last.lsn()), at, p.Version, p.ID, int64(records[0].id), int64(last.lsn()))
 }
 

@@ -35,6 +35,8 @@ type definition struct {
 	Reason  string   `json:"reason"`
 	Mirrors []mirror `json:"mirrors"`
 	Parent  int      `json:"parent,omitempty"` // the version from which some mirrors take their rows
+	// StepsFrom is the version whose prefix the steps have, if this one keeps mirrors. Otherwise it is 0.
+	StepsFrom int `json:"steps_from,omitempty"`
 	// Manifest is the ID of the manifest from which it was planned. That one vouches for all records before it.
 	Manifest waltz.ID `json:"manifest"`
 	// Goal is the position that the log had then.
@@ -43,8 +45,11 @@ type definition struct {
 	Damaged []string `json:"damaged,omitempty"`
 }
 
-// format is the version of a stored definition.
-const format = 1
+// The formats of a stored definition.
+const (
+	format     = 1
+	formatKept = 2 // it keeps mirrors, which release 0.4.0 would not find
+)
 
 // mirror is a table of a version.
 type mirror struct {
@@ -55,6 +60,7 @@ type mirror struct {
 	FilledBy  int64    `json:"filled_by"` // the number of a copy
 	After     waltz.ID `json:"after"`     // it needs the commits above this ID
 	Inherited bool     `json:"inherited,omitempty"`
+	KeptFrom  int      `json:"kept_from,omitempty"` // the earlier version that has created its table, or 0
 }
 
 type column struct {
@@ -69,6 +75,8 @@ type position struct {
 	ID       string // random, because a failover can make a number recur
 	Rebuilds int64  // the number of requests for a rebuild that it answers
 	Seeded   bool
+	Standing bool // its kept mirrors wait for the publication
+	Behind   bool // and lack changes
 	Ended    bool
 
 	Record  waltz.ID // the last commit or manifest that it has applied
@@ -81,6 +89,9 @@ type position struct {
 	// These come from the registry.
 	Installed, Shown bool
 }
+
+// live reports whether readers see each batch. In MySQL, a process can die between the swap and the catch-up's commit.
+func (p *position) live() bool { return p.Shown && !p.Standing }
 
 // version is all that the target has about a version.
 type version struct {

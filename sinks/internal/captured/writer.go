@@ -64,6 +64,8 @@ type writer struct {
 	mirrors  map[int64]*decoder // by the IDs of their tables
 	refused  func()             // ends the applier's run
 	progress func(string)       // see [Monitor.showApplying]
+
+	standing bool // see [position.Standing]; it changes only between the applier's runs
 }
 
 // handler returns a writer as the handler of an applier. in gives it the applier's SQL transaction.
@@ -96,12 +98,13 @@ type batch struct {
 	pending     []int64 // see [position.Pending]
 	pendingRead bool
 	unlimited   bool
+	postponed   bool
 	pinged      time.Time
 }
 
 func (b *batch) apply(ctx context.Context, records []record) error {
 	defer b.progress("")
-	allowed, err := b.store.advance(ctx, b.tx.Conn(), &b.version.position, records)
+	allowed, err := b.store.advance(ctx, b.tx.Conn(), &b.version.position, b.standing, records)
 	if err != nil {
 		return err
 	}
@@ -173,6 +176,9 @@ func (b *batch) add(ctx context.Context, id waltz.ID, c *capture.Change) error {
 	m := b.mirrors[c.Table]
 	if m == nil || id <= m.After {
 		return nil
+	}
+	if b.standing && m.KeptFrom != 0 {
+		return b.postpone(ctx, c)
 	}
 	switch c.Op {
 	case capture.Copied:

@@ -135,7 +135,7 @@ func (in Installer) Rights(ctx context.Context) ([]string, error) {
 			warnings = append(warnings, fmt.Sprintf("table %s: SINK043 this user may drop the table: run the sink as a user that has only SELECT, INSERT, UPDATE and DELETE", table))
 		}
 	}
-	steps, err := in.Registry.stepTables(ctx, in.Sink.Name, in.Sink.Version)
+	steps, err := in.Registry.stepTables(ctx, in.Store())
 	if err != nil {
 		return nil, err
 	}

@@ -4,30 +4,36 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // Drop removes the tables of a version that readers don't see, with its marks and dead letters.
 func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
-	return r.WithVersion(ctx, sink, version, func(ctx context.Context, _ []Version, v Version) error {
+	return r.WithVersion(ctx, sink, version, func(ctx context.Context, all []Version, v Version) error {
 		if v.Shown {
 			return fmt.Errorf("readers see version %d of sink %s: promote another version first, or remove the whole sink with --all", version, sink)
 		}
-		removal, err := r.removal(ctx, v)
+		others := slices.DeleteFunc(all, func(o Version) bool { return o.Sink != sink || o.Version == version })
+		removal, err := r.removal(ctx, v, others)
 		if err != nil {
 			return err
 		}
 		r.forgetHeartbeats(ctx, sink, version)
 		hidden := "NOT " + hasVersion(sink, version, "shown <> 0") // a failover may lose the promotion of its successor
-		return r.Briefly(ctx, v.tables(), removal, hidden)
+		guards := []sqlviews.Guard{hidden}
+		for _, o := range others {
+			guards = append(guards, hasVersion(sink, o.Version, "1 = 1")) // or a version to which it leaves tables
+		}
+		return r.Briefly(ctx, v.TableNames(), removal, guards...)
 	})
 }
 
@@ -46,12 +52,12 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 			if v.Sink != sink {
 				continue
 			}
-			removal, err := r.removal(ctx, v)
+			removal, err := r.removal(ctx, v, nil)
 			if err != nil {
 				return err
 			}
 			r.forgetHeartbeats(ctx, sink, v.Version)
-			p.Then, p.tables = append(p.Then, removal...), append(p.tables, v.tables()...)
+			p.Then, p.tables = append(p.Then, removal...), append(p.tables, v.TableNames()...)
 		}
 		if p.Then == nil {
 			return fmt.Errorf("the database has no sink %s", sink)
@@ -72,22 +78,30 @@ func (r *Registry) forgetHeartbeats(ctx context.Context, sink string, version in
 	_ = heartbeat.Forget(ctx, sqltable.Standard(r.DB), r.Dialect, heartbeat.Subject{Kind: heartbeat.Sink, Name: sink, Version: version})
 }
 
-// tables returns the names that the tables of a version have in the database.
-func (v *Version) tables() []string {
-	return xslices.Map(v.Tables, func(table string) string { return viewstate.SinkTable(table, v.Version) })
+// TableNames returns the names that the tables of a version have in the database.
+func (v *Version) TableNames() []string {
+	return xslices.Map(v.Tables, func(table string) string { return v.Kept.Table(table, v.Version) })
 }
 
-// removal returns the statements that remove a version. Its row in the registry is the last to go,
-// so they can be run again.
-func (r *Registry) removal(ctx context.Context, v Version) ([]string, error) {
-	steps, err := r.stepTables(ctx, v.Sink, v.Version)
-	names := append(v.tables(), steps...)
+// removal returns the statements that remove a version, except what others use. Its row in the registry is
+// the last to go, so they can be run again.
+func (r *Registry) removal(ctx context.Context, v Version, others []Version) ([]string, error) {
+	store := v.Store(r.Dialect)
+	steps, err := r.stepTables(ctx, store)
+	names := append(v.TableNames(), steps...)
+	for _, o := range others {
+		used := o.TableNames()
+		shared := o.Store(r.Dialect).StepPrefix()
+		names = slices.DeleteFunc(names, func(name string) bool {
+			return slices.Contains(used, name) || strings.HasPrefix(name, shared) && !slices.Contains(store.PlanTables(), name)
+		})
+	}
 	slices.Reverse(names)
 	return append(dropTables(r.Dialect, names), forget(r.Dialect, v.Sink, v.Version)...), err
 }
 
 func dropTables(d sqldialect.Dialect, names []string) (statements []string) {
-	if d != sqldialect.SQLite { // one statement drops all tables or none
+	if d != sqldialect.SQLite && len(names) > 0 { // one statement drops all tables or none
 		return []string{"DROP TABLE IF EXISTS " + d.List(names...)}
 	}
 	for _, name := range names {
@@ -126,8 +140,8 @@ func (r *Registry) DropTables(ctx context.Context, names ...string) error {
 }
 
 // stepTables returns the tables that the database has for the materialized views of a version.
-func (r *Registry) stepTables(ctx context.Context, sink string, version int) ([]string, error) {
-	f := &fill.Filler{Store: tables.StoreOf(r.Dialect, sink, version), DB: r.DB}
+func (r *Registry) stepTables(ctx context.Context, store upkeep.Store) ([]string, error) {
+	f := &fill.Filler{Store: store, DB: r.DB}
 	found, err := f.Objects(ctx)
 	return found.Tables(), err
 }

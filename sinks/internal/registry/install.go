@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -62,7 +61,8 @@ func (in Installer) installed(ctx context.Context) ([]Version, *Version, error) 
 func VersionOf(l tables.Layout) Version {
 	v := Version{Sink: l.Sink.Name, Version: l.Sink.Version, Fingerprint: l.Sink.Fingerprint(), show: l.Show(), copied: l.Automatic}
 	v.Tables = l.Sink.TableNames()
-	if l.ViewPlan() != nil {
+	v.Kept = l.Sink.Kept
+	if l.ViewPlan() != nil || v.Kept.Steps != 0 { // the steps of earlier versions need a sweep
 		v.Stamp = noPlan
 	}
 	return v
@@ -120,11 +120,11 @@ func (in Installer) create(ctx context.Context, start func(context.Context) ([]i
 // the right columns is free: MySQL keeps it if a process dies before the version is in the registry.
 func (in Installer) freeTables(ctx context.Context) error {
 	v := VersionOf(in.Layout)
-	found, err := in.Registry.publisher().Objects(ctx, v.tables())
+	found, err := in.Registry.publisher().Objects(ctx, v.TableNames())
 	if err != nil {
 		return err
 	}
-	for _, view := range in.Sink.Views {
+	for _, view := range in.NewTables() {
 		name := in.Table(view)
 		o, exists := found[name]
 		if !exists {
@@ -157,7 +157,7 @@ func (in Installer) insertion(v Version) string {
 	}
 	return fmt.Sprintf(
 		"INSERT INTO waltz_sinks (name, version, fingerprint, tables, show_sql, start_marks, shown, shown_at, paused, created_at) VALUES ('%s', %d, '%s', '%s', %s, %s, %d, %d, %d, %d)",
-		v.Sink, v.Version, viewstate.JoinStamp(v.Fingerprint, v.Stamp), strings.Join(v.Tables, " "), in.Registry.asJSON(v.show), in.Registry.asJSON(v.Start), asInt(v.Shown), int64(asInt(v.Shown))*now, paused, now,
+		v.Sink, v.Version, viewstate.JoinStamp(v.Fingerprint, v.Stamp), viewstate.JoinTables(v.Tables, v.Kept), in.Registry.asJSON(v.show), in.Registry.asJSON(v.Start), asInt(v.Shown), int64(asInt(v.Shown))*now, paused, now,
 	)
 }
 

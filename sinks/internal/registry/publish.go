@@ -187,10 +187,10 @@ func (p *Publication) planReaders(shown Version) {
 	if p.registry.Dialect != sqldialect.PostgreSQL || len(p.Stale) == 0 || len(shown.Tables) == 0 {
 		return
 	}
-	old := append(shown.tables(), viewstate.SinksTable)
-	store := tables.StoreOf(p.registry.Dialect, p.to.Sink, p.to.Version)
-	names := strings.NewReplacer("{old}", textList(old), "{new}", textList(p.to.tables()), "{views}", textList(sqlviews.Names(p.views)),
-		"{prefix}", store.Prefix, "{state}", textList(store.StateTables()))
+	old := append(shown.TableNames(), viewstate.SinksTable)
+	store := p.to.Store(p.registry.Dialect)
+	names := strings.NewReplacer("{old}", textList(old), "{new}", textList(p.to.TableNames()), "{views}", textList(sqlviews.Names(p.views)),
+		"{prefix}", store.StepPrefix(), "{state}", textList(store.StateTables()))
 	p.Then = append(p.Then, names.Replace(passOnTables))
 }
 

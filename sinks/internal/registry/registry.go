@@ -104,6 +104,7 @@ type Version struct {
 	Version     int
 	Fingerprint string
 	Tables      []string
+	Kept        viewstate.Kept
 	Shown       bool      // readers see this version
 	ShownAt     time.Time // when it was last shown; zero if never
 	Paused      bool      // nobody applies it
@@ -117,6 +118,11 @@ type Version struct {
 
 // Views returns the SQL views that the version had last.
 func (v *Version) Views() []plain.View { return viewsOf(v.show) }
+
+// Store returns where the version has its materialized views.
+func (v *Version) Store(d sqldialect.Dialect) upkeep.Store {
+	return tables.StoreOf(d, v.Sink, v.Version, v.Kept)
+}
 
 // Fits returns a [*MeaningError] unless the tables of the version come from the rules of a layout.
 func (v *Version) Fits(l tables.Layout) error {
@@ -177,7 +183,8 @@ func (r *Registry) stored(ctx context.Context) ([]Version, error) {
 		if err := errors.Join(json.Unmarshal([]byte(show), &v.show), json.Unmarshal([]byte(start), &v.Start)); err != nil {
 			return nil, fmt.Errorf("read waltz_sinks: sink %s version %d: %w", v.Sink, v.Version, err)
 		}
-		v.Tables, v.Shown, v.Paused, v.Created = strings.Fields(tables), shown != 0, viewstate.Paused.In(paused), time.UnixMilli(created).UTC()
+		v.Tables, v.Kept = viewstate.SplitTables(tables)
+		v.Shown, v.Paused, v.Created = shown != 0, viewstate.Paused.In(paused), time.UnixMilli(created).UTC()
 		v.Fingerprint, v.Stamp = viewstate.SplitStamp(v.Fingerprint)
 		if shownAt > 0 {
 			v.ShownAt = time.UnixMilli(shownAt).UTC()

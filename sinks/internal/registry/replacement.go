@@ -70,6 +70,6 @@ func Replaced(all []Presence, version int) bool {
 
 // Whole reports whether a version has all its tables. In MySQL, a process can die while it drops one.
 func (r *Registry) Whole(ctx context.Context, v Version) (bool, error) {
-	found, err := r.publisher().Objects(ctx, v.tables())
+	found, err := r.publisher().Objects(ctx, v.TableNames())
 	return len(found) == len(v.Tables), err
 }

@@ -122,3 +122,10 @@ func Published(ctx context.Context, tx *sql.Tx, l tables.Layout) (bool, error) {
 	err := json.Unmarshal([]byte(show), &v.show)
 	return v.Publishes(l), err
 }
+
+// Superseded reports whether the registry has a higher version than that of a layout.
+func Superseded(ctx context.Context, c sqltable.Conn, l tables.Layout) (is bool, err error) {
+	query := fmt.Sprintf("SELECT count(*) > 0 FROM waltz_sinks WHERE name = '%s' AND version > %d", l.Sink.Name, l.Sink.Version)
+	err = sqltable.First(ctx, c, query, &is)
+	return is, err
+}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/protobuf"
 )
@@ -117,6 +118,8 @@ type Sink struct {
 	Views   []*View
 	Derived []Derived
 	Verify  []Check
+	// Kept has the tables that the version shares with earlier ones.
+	Kept viewstate.Kept
 	// MarkBroken says that a materialized view whose SELECT fails does not fail the batch.
 	MarkBroken bool
 	// Tick is how often the clock of the materialized views advances.

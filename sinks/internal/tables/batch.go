@@ -26,17 +26,29 @@ type Batch struct {
 
 // InSQLite returns the batch of a transaction.
 func (l Layout) InSQLite(tx sqlite.Tx, partition int32) Batch {
-	return Batch{Layout: l, w: &sqliteWriter{writerBase{l, sqltable.Standard(tx), partition}, tx}}
+	return Batch{Layout: l, w: &sqliteWriter{writerBase{l, sqltable.Standard(tx), partition}}}
 }
 
 // InPostgreSQL returns the batch of a transaction.
 func (l Layout) InPostgreSQL(tx *postgres.Tx, partition int32) Batch {
-	return Batch{Layout: l, w: &postgresWriter{writerBase{l, postgresConn{tx}, partition}, tx}}
+	return Batch{Layout: l, w: &postgresWriter{writerBase{l, postgresConn{tx}, partition}, tx.Queue}}
 }
 
 // InMySQL returns the batch of a transaction.
 func (l Layout) InMySQL(tx *mysql.Tx, partition int32) Batch {
 	return Batch{Layout: l, w: &mysqlWriter{writerBase{l, sqltable.Standard(tx), partition}, tx}}
+}
+
+// InTransaction returns a batch for mirrors, in a transaction that is not an applier's. It must have locked the marks.
+func (l Layout) InTransaction(tx sqltable.Handle) Batch {
+	base := writerBase{Layout: l, Conn: sqltable.Standard(tx)}
+	switch l.Dialect {
+	case sqldialect.PostgreSQL:
+		return Batch{Layout: l, w: &postgresWriter{base, base.Exec}}
+	case sqldialect.MySQL:
+		return Batch{Layout: l, w: mysqlMirrorWriter{&mysqlWriter{writerBase: base}}}
+	}
+	return Batch{Layout: l, w: &sqliteWriter{base}}
 }
 
 // Apply writes changes, also to the materialized views. It may be called again for further ones.

@@ -8,6 +8,7 @@ package tables
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/plain"
@@ -52,12 +53,25 @@ func (l Layout) Spread(v *rules.View) rules.Spread {
 }
 
 // Table returns the name of a table in the database.
-func (l Layout) Table(v *rules.View) string { return viewstate.SinkTable(v.Table, l.Sink.Version) }
+func (l Layout) Table(v *rules.View) string { return l.Sink.Kept.Table(v.Table, l.Sink.Version) }
+
+// Keep makes the version use tables of earlier ones. It changes all copies of the layout, so call it before they are used.
+func (l Layout) Keep(k viewstate.Kept) {
+	if k.Steps != 0 {
+		l.Sink.Kept = k
+		*l.Plans = Plans{}
+	}
+}
+
+// NewTables returns the tables that the version creates itself.
+func (l Layout) NewTables() []*rules.View {
+	return slices.DeleteFunc(slices.Clone(l.Sink.Views), func(v *rules.View) bool { return l.Sink.Kept.Tables[v.Table] != 0 })
+}
 
 // Create returns the statements that create the tables, one after the other.
 func (l Layout) Create() []string {
 	all := typeStatements(l.Sink.Views, func(n *schema.NativeType) []string { return n.Create })
-	for _, v := range l.Sink.Views {
+	for _, v := range l.NewTables() {
 		all = append(all, l.createTable(v))
 		for i, columns := range v.Indexes {
 			name := fmt.Sprintf("%s_%d", l.Table(v), i+1)
@@ -90,10 +104,10 @@ func (l Layout) primaryKey(v *rules.View) []string {
 // Drop returns the statements that remove the tables of this version.
 func (l Layout) Drop() []string {
 	var all []string
-	for i := len(l.Sink.Views) - 1; i >= 0; i-- {
-		all = append(all, "DROP TABLE IF EXISTS "+l.Dialect.Quote(l.Table(l.Sink.Views[i])))
+	for _, v := range slices.Backward(l.NewTables()) {
+		all = append(all, "DROP TABLE IF EXISTS "+l.Dialect.Quote(l.Table(v)))
 	}
-	return append(all, typeStatements(l.Sink.Views, func(n *schema.NativeType) []string { return n.Drop })...)
+	return append(all, typeStatements(l.NewTables(), func(n *schema.NativeType) []string { return n.Drop })...)
 }
 
 // Show returns the statements that make the SQL views show this version. The registry stores them, and

@@ -86,18 +86,21 @@ func (l Layout) Plain() Layout {
 }
 
 // StoreOf returns where a version keeps the plan and the state of its materialized views.
-func StoreOf(d sqldialect.Dialect, sink string, version int) upkeep.Store {
+func StoreOf(d sqldialect.Dialect, sink string, version int, kept viewstate.Kept) upkeep.Store {
+	view := viewstate.View{Name: sink, Version: version}
 	fault := func(err error) (driver.Fault, bool) { return sqldb.Fault(d, err) }
-	return upkeep.Store{Dialect: d, Prefix: viewstate.SinkPrefix(viewstate.View{Name: sink, Version: version}), Fault: fault}
+	return upkeep.Store{Dialect: d, Prefix: viewstate.SinkPrefix(view), Shared: kept.StepPrefix(view), Fault: fault}
 }
 
 // Store is [StoreOf] for the layout's version.
-func (l Layout) Store() upkeep.Store { return StoreOf(l.Dialect, l.Sink.Name, l.Sink.Version) }
+func (l Layout) Store() upkeep.Store {
+	return StoreOf(l.Dialect, l.Sink.Name, l.Sink.Version, l.Sink.Kept)
+}
 
 // Catalog describes the sink to the compiler. A view reads a table as readers do, so the rows of a split table
 // are a GROUP BY like any other.
 func (l Layout) Catalog() *ivm.Catalog {
-	c := &ivm.Catalog{Dialect: l.Dialect, Prefix: l.Store().Prefix, Foreign: l.Untried, Eager: l.Sink.MarkBroken}
+	c := &ivm.Catalog{Dialect: l.Dialect, Prefix: l.Store().StepPrefix(), Foreign: l.Untried, Eager: l.Sink.MarkBroken}
 	for _, v := range l.Sink.Views {
 		t := ivm.Table{Name: l.Table(v), Label: v.Table, Key: l.primaryKey(v), Named: v.Keys, Indexes: v.Indexes}
 		for i := range v.Columns {

@@ -92,3 +92,13 @@ func (w *mysqlWriter) put(ctx context.Context, v *rules.View, set *mysql.Set, co
 	}
 	return set.Exec(ctx)
 }
+
+// mysqlMirrorWriter writes mirrors, whose new rows have all columns. It needs no transaction of an applier.
+type mysqlMirrorWriter struct{ *mysqlWriter }
+
+func (w mysqlMirrorWriter) write(ctx context.Context, f *Folded) error {
+	put := func(ctx context.Context, v *rules.View, rows []Row) error {
+		return w.described(v).Put(ctx, w.Conn, cellsOf(rows))
+	}
+	return f.each(ctx, w.update, put, put)
+}

@@ -14,7 +14,7 @@ import (
 // column.
 type postgresWriter struct {
 	writerBase
-	tx *postgres.Tx
+	queue func(ctx context.Context, query string, args ...any) error // need not wait for the answer
 }
 
 // given returns some columns of rows as a table k, with its arguments, and the condition that joins it
@@ -52,7 +52,7 @@ func (w *postgresWriter) write(ctx context.Context, f *Folded) error {
 		return func(ctx context.Context, v *rules.View, rows []Row) error {
 			query, args := build(v, rows)
 			if left--; left > 0 {
-				return w.tx.Queue(ctx, query, args...)
+				return w.queue(ctx, query, args...)
 			}
 			return w.Exec(ctx, query, args...)
 		}

@@ -6,16 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
 // sqliteWriter writes row by row, which is as fast as large statements there: nothing goes over
 // a network, and each text is prepared only once.
-type sqliteWriter struct {
-	writerBase
-	tx sqlite.Tx
-}
+type sqliteWriter struct{ writerBase }
 
 func (w *sqliteWriter) load(ctx context.Context, v *rules.View, keys []Row, read func(scanner) error) error {
 	selected, own := w.loaded(v)
@@ -88,11 +84,7 @@ func (w *sqliteWriter) inserter(v *rules.View, columns []int, conflict string) f
 		for i, c := range columns {
 			args[i] = w.Dialect.Argument(r.Cells[c], &v.Columns[c].Type)
 		}
-		result, err := w.tx.ExecContext(ctx, query, args...)
-		if err != nil {
-			return false, err
-		}
-		n, err := result.RowsAffected()
+		n, err := w.Affected(ctx, query, args...)
 		return n > 0, err
 	}
 }

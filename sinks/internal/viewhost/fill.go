@@ -65,6 +65,9 @@ func (c change) withFills(ctx context.Context, do func(change) error) error {
 // fill makes the database keep the views of the file, beside those that it keeps already. If readers
 // see the version, it leaves long work to a job, and returns a [*claimedError].
 func (c change) fill(ctx context.Context, v registry.Version) error {
+	if err := c.vacateOthers(ctx); err != nil {
+		return err
+	}
 	f := c.filler(v)
 	if err := f.Vacate(ctx); err != nil && (!c.External || !registry.Refused(err)) {
 		return err
@@ -127,6 +130,9 @@ func (c change) prune(ctx context.Context, v registry.Version) error {
 	f := c.filler(v)
 	if v.Stamp == upkeep.Stamp(f.Plan) && (f.Plan == nil || !c.options.Refill && !c.options.Repair) {
 		return nil
+	}
+	if f.Shared != f.Prefix { // these are dropped with their version
+		f.HostTables = upkeep.Store{Prefix: f.Shared}.PlanTables()
 	}
 	pruned, err := f.Prune(ctx)
 	if err != nil {

@@ -29,11 +29,15 @@ import (
 // Host hosts the views of one version.
 type Host struct {
 	tables.Layout
+	// Within is the transaction of a promotion, or nil. See [sqlviews.Change].
+	Within sqlviews.Transaction
+
 	registry *registry.Registry
+	before   *owner // during a promotion, the version of which steps are kept, or nil
 }
 
 // New returns the host of the file's version. It does not connect.
-func New(r *registry.Registry, l tables.Layout) Host { return Host{l, r} }
+func New(r *registry.Registry, l tables.Layout) Host { return Host{Layout: l, registry: r} }
 
 // Installer returns the installer of the version. It also checks what the materialized views need.
 func (h Host) Installer(guards ...sqlviews.Guard) registry.Installer {
@@ -94,7 +98,14 @@ func (h Host) Tick(ctx context.Context, to time.Time) (next time.Duration, err e
 		return 0, err
 	}
 	lock := func(ctx context.Context, tx *sql.Tx) (*ivm.Plan, error) {
-		return owner{h, v}.lock(ctx, tx, viewstate.Store.LockFirstMark)
+		stored, err := owner{h, v}.lock(ctx, tx, viewstate.Store.LockFirstMark)
+		if err != nil {
+			return nil, err
+		}
+		if superseded, err := h.superseded(ctx, sqltable.Standard(tx)); superseded || err != nil {
+			return nil, err
+		}
+		return stored, nil
 	}
 	return h.filler(v).Tick(ctx, fill.Ticker{Keeper: h.Keeper, Lock: lock, Concurrent: len(v.Start) > 1}, to)
 }

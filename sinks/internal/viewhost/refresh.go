@@ -122,6 +122,7 @@ func (c change) promoteOrClaim(ctx context.Context, acceptBroken bool, guards []
 		if err := errors.Join(v.Fits(c.Layout), c.RefusalIn(ctx, c.registry.Catalog())); err != nil {
 			return err
 		}
+		c.before = c.predecessor(all)
 		p, err := c.registry.Plan(ctx, all, registry.VersionOf(c.Layout))
 		if err == nil && c.Automatic {
 			err = c.beforePromotion(ctx, all)
@@ -136,6 +137,10 @@ func (c change) promoteOrClaim(ctx context.Context, acceptBroken bool, guards []
 			err = unbroken(ctx, c.Layout, sqltable.Standard(c.registry.DB))
 		}
 		if err == nil {
+			err = c.dropOldIndexes(ctx, v)
+		}
+		if err == nil {
+			p.Within = c.Within
 			p.Guards = append(p.Guards, guards...)
 			err = c.publishFilled(ctx, p)
 		}
@@ -156,7 +161,7 @@ func (c change) beforePromotion(ctx context.Context, all []registry.Version) err
 		return nil
 	}
 	var statements []string
-	for _, v := range c.Sink.Views {
+	for _, v := range c.NewTables() {
 		if plan := c.ViewPlan(); plan != nil {
 			if _, read := plan.Reads[c.Table(v)]; read {
 				continue

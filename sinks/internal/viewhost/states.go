@@ -22,7 +22,7 @@ func States(ctx context.Context, r *registry.Registry, v registry.Version, keepe
 		return states, nil
 	}
 	c := sqltable.Standard(r.DB)
-	store := tables.StoreOf(r.Dialect, v.Sink, v.Version)
+	store := v.Store(r.Dialect)
 	program, err := keeper.Program(ctx, store, c, tables.ReadStamp(ctx, c, v.Sink, v.Version))
 	if program == nil {
 		return states, err

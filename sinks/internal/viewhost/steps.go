@@ -28,9 +28,13 @@ type owner struct {
 	version registry.Version
 }
 
-// Lock locks the marks of the version.
+// Lock locks the marks of the version. Before its first fill, its plan has the steps that it keeps.
 func (o owner) Lock(ctx context.Context, tx *sql.Tx) (*ivm.Plan, error) {
-	return o.lock(ctx, tx, viewstate.Store.LockMarks)
+	stored, err := o.lock(ctx, tx, viewstate.Store.LockMarks)
+	if err == nil && stored == nil && o.before != nil {
+		return o.keptSteps(ctx, tx)
+	}
+	return stored, err
 }
 
 // Hold locks the first high-water mark. The plan then stays as it is, because a change of the plan locks all marks.

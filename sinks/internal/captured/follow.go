@@ -120,7 +120,11 @@ func (f *follower) obstacles() func(*capture.Manifest) string {
 		if changed := v.changedColumns(m, comparesOtherwise); len(changed) > 0 { // the SELECTs must be checked again
 			return fmt.Sprintf("column %q has another collation or type", changed[0].Name)
 		}
-		if b, err := f.Bind(&m.Catalog, v.Version); err != nil || !v.fits(b) || !sameMeaning(f.bound, b) {
+		b, err := f.Bind(&m.Catalog, v.Version)
+		if err == nil {
+			b.Layout.Keep(v.kept())
+		}
+		if err != nil || !v.fits(b) || !sameMeaning(f.bound, b) {
 			return "the source's schema has changed"
 		}
 		good = m

@@ -1,13 +1,12 @@
 package captured
 
 import (
-	"cmp"
 	"crypto/rand"
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // plan is a new version, or what the log lacks for it.
@@ -58,13 +57,13 @@ func planVersion(b *Bound, head *capture.Head, parent *version) plan {
 
 // inherit makes a mirror take its rows from another version, if that has them all.
 func (m *mirror) inherit(parent *version, manifest *capture.Manifest) bool {
-	i := slices.IndexFunc(parent.Mirrors, func(old mirror) bool { return old.Name == m.Name && old.Table == m.Table })
+	i := slices.IndexFunc(parent.Mirrors, func(old mirror) bool { return old.Table == m.Table })
 	if i < 0 || slices.Contains(parent.Pending, m.Table) {
 		return false
 	}
 	old := &parent.Mirrors[i]
 	for _, c := range m.Columns {
-		j := slices.IndexFunc(old.Columns, func(o column) bool { return o.Number == c.Number && o.Name == c.Name })
+		j := slices.IndexFunc(old.Columns, func(o column) bool { return o.Number == c.Number })
 		if j < 0 || old.Columns[j].Type != c.Type && !parent.converts(tableOf(manifest, m.Table), c.Number) {
 			return false
 		}
@@ -84,12 +83,18 @@ func uncaptured(table *capture.Table, columns []column) string {
 	return fmt.Sprintf("table %q", table.TableName)
 }
 
-// seeding returns the statements that copy the inherited mirrors that are not kept. parent is what the parent has kept.
-func seeding(v *version, b *Bound, parent viewstate.Kept) (statements []string) {
+// seeding returns the statements that copy the inherited mirrors that are not kept. Their names may have changed.
+func seeding(v, parent *version, b *Bound) (statements []string) {
 	for i, m := range v.Mirrors {
-		if m.Inherited && m.KeptFrom == 0 {
-			statements = append(statements, b.Layout.CopyFrom(b.Layout.Sink.Views[i], cmp.Or(parent.Tables[m.Name], v.Parent)))
+		if !m.Inherited || m.KeptFrom != 0 {
+			continue
 		}
+		old := xslices.Find(parent.Mirrors, func(old mirror) bool { return old.Table == m.Table })
+		columns := xslices.Map(m.Columns, func(c column) string {
+			return xslices.Find(old.Columns, func(o column) bool { return o.Number == c.Number }).Name
+		})
+		table := parent.kept().Table(old.Name, parent.Version)
+		statements = append(statements, b.Layout.CopyFrom(b.Layout.Sink.Views[i], table, columns))
 	}
 	return statements
 }

@@ -273,11 +273,14 @@ func (s *Store) endBelow(ctx context.Context, version int) error {
 // seed copies the inherited mirrors, unless that was done before for the version. If its mark is beyond its start,
 // it ends the version instead. Such a mark is that of one with the same number, which a failover has lost.
 func (s *Store) seed(ctx context.Context, v *version, b *Bound) error {
-	all, err := s.registry.Versions(ctx)
-	if err != nil {
-		return err
+	var statements []string
+	if v.Parent != 0 {
+		parent, err := s.load(ctx, &position{Version: v.Parent})
+		if err != nil {
+			return err
+		}
+		statements = seeding(v, parent, b)
 	}
-	parent := xslices.Find(all, func(r registry.Version) bool { return r.Sink == s.sink && r.Version == v.Parent })
 	p := &v.position
 	stage := stageApplying
 	if v.StepsFrom != 0 {
@@ -297,7 +300,7 @@ func (s *Store) seed(ctx context.Context, v *version, b *Bound) error {
 			_, err := s.exec(ctx, c, "UPDATE "+s.positions+" SET seeded = 0, ended = 1 WHERE version = ?", p.Version)
 			return err
 		}
-		return sqltable.ExecAll(ctx, c, seeding(v, b, parent.Kept)...)
+		return sqltable.ExecAll(ctx, c, statements...)
 	})
 }
 

@@ -166,8 +166,8 @@ func (l Layout) Explain() string {
 	return "one prepared INSERT ... ON CONFLICT for each row of a batch"
 }
 
-// CopyFrom returns the statement that fills a table from that of another version, which has all its columns.
-func (l Layout) CopyFrom(v *rules.View, version int) string {
-	columns := l.Dialect.List(v.Names()...)
-	return fmt.Sprintf("INSERT INTO %s (%s) SELECT %[2]s FROM %s", l.Dialect.Quote(l.Table(v)), columns, l.Dialect.Quote(viewstate.SinkTable(v.Table, version)))
+// CopyFrom returns the statement that fills a table from some columns of another one.
+func (l Layout) CopyFrom(v *rules.View, table string, columns []string) string {
+	d := l.Dialect
+	return fmt.Sprintf("INSERT INTO %s (%s) SELECT %s FROM %s", d.Quote(l.Table(v)), d.List(v.Names()...), d.List(columns...), d.Quote(table))
 }

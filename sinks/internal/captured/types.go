@@ -2,6 +2,7 @@ package captured
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/capture"
@@ -31,7 +32,8 @@ func (s *Store) carryNewest(ctx context.Context, st *state, m *capture.Manifest)
 	return s.carry(v.catalog, m), nil
 }
 
-// addLabels gives the target's enums the labels of a carried manifest. They can be used only after the commit.
+// addLabels gives the target's enums the labels of a carried manifest. A batch allows no DDL, so this uses
+// another connection. The batch of the manifest is open meanwhile, so a failover can't lose only the labels.
 func (s *Store) addLabels(ctx context.Context, c sqltable.Conn, v *version, m *capture.Manifest) error {
 	if s.dialect != sqldialect.PostgreSQL {
 		return nil
@@ -41,8 +43,8 @@ func (s *Store) addLabels(ctx context.Context, c sqltable.Conn, v *version, m *c
 		if err != nil {
 			return err
 		}
-		if err := sqltable.ExecAll(ctx, c, typed.Type.Native.Create...); err != nil {
-			return err
+		if err := sqltable.ExecAll(ctx, s.pool(), typed.Type.Native.Create...); err != nil {
+			return fmt.Errorf("add labels to the copy of enum %s: %w", changed.Type.Name, err)
 		}
 	}
 	return nil

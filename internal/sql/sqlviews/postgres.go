@@ -25,8 +25,8 @@ const (
 // publishPostgreSQL makes a change in one transaction. The server runs it without the client, so readers
 // never wait for the network, or for a frozen process.
 func publishPostgreSQL(ctx context.Context, db *sql.DB, c *Change) error {
-	text, _ := json.Marshal(Change{Version: c.Version, Own: c.Own, Stale: c.Stale, Gone: c.Gone, Locks: c.Locks}) // its types can't fail
-	views := []string{"SELECT set_config('waltz.change', " + sqldialect.PostgreSQL.QuoteText(string(text)) + ", true)", block}
+	text, _ := json.Marshal(Change{Version: c.Version, Own: c.Own, Stale: c.Stale, Gone: c.Gone, Locks: c.Locks, AnyType: c.AnyType}) // its types can't fail
+	views := []string{"SELECT set_config('waltz.change', " + sqldialect.PostgreSQL.QuoteText(string(text)) + ", true)", prepareRetyping(), block}
 	script := slices.Concat(c.Record, views, c.Then)
 	var err error
 	if c.Within == nil {

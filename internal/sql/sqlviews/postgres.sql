@@ -130,6 +130,11 @@ BEGIN
     EXECUTE format('SELECT * FROM %I LIMIT 0', v.name); -- fails if the owner lacks a privilege
   END LOOP;
 
+  IF cardinality(retired) > 0 THEN
+    PERFORM set_config('waltz.retired', retired::text, true);
+    EXECUTE current_setting('waltz.retype');
+    retired := current_setting('waltz.retired')::oid[];
+  END IF;
   IF cardinality(retired) = 0 THEN
     RETURN;
   END IF;

@@ -82,6 +82,7 @@ type Change struct {
 	Then      []string // statements that follow, in the same transaction where the database can do that
 	Force     bool     // readers' own views may break; PostgreSQL never allows that
 	Followers []string // views that may break, because the owner updates them afterwards
+	AnyType   bool     // PostgreSQL: readers' views outlast any change of a type, and not only one to a related type
 	Version   int      // PostgreSQL: a view gets the comments of the table NAME__vVERSION, if that exists
 
 	// Within is a transaction that writes rows which readers must see together with the change. It may be nil.

@@ -48,7 +48,7 @@ func (p Publisher) CheckReaders(ctx context.Context, c *Change, future []View) e
 			if slices.Contains(c.Own, reader.Name) || slices.Contains(c.Followers, reader.Name) || strings.HasPrefix(reader.Name, "waltz_") {
 				continue
 			}
-			cause := p.whyBroken(ctx, schema, reader, known)
+			cause := p.whyBroken(ctx, schema, reader, known, c.AnyType)
 			if cause == "" {
 				continue
 			}
@@ -62,7 +62,7 @@ func (p Publisher) CheckReaders(ctx context.Context, c *Change, future []View) e
 }
 
 // whyBroken says why a reader's view, as the catalog has it, would not work with some views. Otherwise it returns "".
-func (p Publisher) whyBroken(ctx context.Context, schema string, reader View, future []View) string {
+func (p Publisher) whyBroken(ctx context.Context, schema string, reader View, future []View, anyType bool) string {
 	if p.Dialect == sqldialect.SQLite { // it stores the whole statement
 		tokens := sqllex.Scan(p.Dialect, reader.SQL)
 		if i := slices.IndexFunc(tokens, func(t sqllex.Token) bool { return t.Is("as") }); i >= 0 {
@@ -80,8 +80,8 @@ func (p Publisher) whyBroken(ctx context.Context, schema string, reader View, fu
 	if err != nil {
 		return err.Error()
 	}
-	sameType := func(a, b *sql.ColumnType) bool { return a.DatabaseTypeName() == b.DatabaseTypeName() }
-	if p.Dialect == sqldialect.PostgreSQL && !slices.EqualFunc(before, after, sameType) {
+	accepted := func(a, b *sql.ColumnType) bool { return anyType || p.related(ctx, a, b) }
+	if p.Dialect == sqldialect.PostgreSQL && !slices.EqualFunc(before, after, accepted) {
 		return "one of its columns would get another type"
 	}
 	return ""

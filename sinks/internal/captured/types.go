@@ -34,7 +34,7 @@ func (s *Store) carryNewest(ctx context.Context, st *state, m *capture.Manifest)
 
 // addLabels gives the target's enums the labels of a carried manifest. A batch allows no DDL, so this uses
 // another connection. The batch of the manifest is open meanwhile, so a failover can't lose only the labels.
-func (s *Store) addLabels(ctx context.Context, c sqltable.Conn, v *version, m *capture.Manifest) error {
+func (s *Store) addLabels(ctx context.Context, v *version, m *capture.Manifest) error {
 	if s.dialect != sqldialect.PostgreSQL {
 		return nil
 	}

@@ -74,6 +74,7 @@ func (r *Registry) Plan(ctx context.Context, all []Version, to Version) (*Public
 	p.Change = *change
 	p.Version = to.Version
 	p.Force = to.Version == 0
+	p.AnyType = to.copied // the source decides the types
 	if shown.Version != 0 {
 		p.Guards = append(p.Guards, shown.samePublication())
 	}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -106,15 +107,20 @@ func (s *Session) present(ctx context.Context, v View) (now time.Time, err error
 	return time.Now(), nil
 }
 
+// longFraction finds a decimal that a mirror may have rounded to its 30 digits after the point.
+var longFraction = regexp.MustCompile(`^-?\d+\.\d{25,}[1-9]`)
+
 // findPrecisions decides how exact the columns must be. SQLite and MySQL may compute with floating-point numbers
 // where the source has decimals, and in SQLite only the values show that.
 func (c *comparison) findPrecisions(ctx context.Context, target side, types []*sql.ColumnType, traits verify.Traits) (err error) {
 	floats := make([]bool, len(types))
+	cut := make([]bool, len(types))
 	if target.dialect != postgres {
 		err = target.each(ctx, len(types), func(values []any) error {
 			for i, value := range values {
 				_, is := value.(float64)
 				floats[i] = floats[i] || is
+				cut[i] = cut[i] || longFraction.MatchString(textOf(value))
 			}
 			return nil
 		})
@@ -123,7 +129,7 @@ func (c *comparison) findPrecisions(ctx context.Context, target side, types []*s
 		return slices.ContainsFunc(m.Columns, func(c *capture.Column) bool { return c.Type.Collation != nil && c.Type.Collation.Nondeterministic })
 	})
 	for i, t := range types {
-		c.columns[i].precision = precisionOf(t.DatabaseTypeName(), floats[i], traits.Divides, collated)
+		c.columns[i].precision = precisionOf(t.DatabaseTypeName(), floats[i], traits.Divides || cut[i], collated)
 	}
 	return err
 }

@@ -32,6 +32,7 @@ func TestOnlyASmallDifferenceIsRounding(t *testing.T) {
 	for _, c := range []struct{ selected, near, far string }{
 		{"avg(n)", "2.0000000000001", "2.01"},
 		{"avg(n)", "'2.000000000001'", "'4471.0000'"},
+		{"sum(0.33333333333333333333333333333333333)", "'0.666666666666666666666666666666'", "'0.6666'"},
 		{"sum(n::real)", "4.0002", "4.1"},
 		{"max(n * interval '1 day')", "'72:00:00'", "'3'"},
 		{"sum(n * interval '1 hour')", "'04:00:00'", "'four'"},

@@ -120,7 +120,7 @@ func unstored(v value) bool {
 
 // hasRows reports whether an aggregate is sure to have a row.
 func (t *translator) hasRows(call *ast.FuncCall) bool {
-	return t.grouped && call.GetOver() == nil && call.GetAggFilter() == nil
+	return t.current.GroupClause != nil && call.GetOver() == nil && call.GetAggFilter() == nil
 }
 
 // key returns the number of an expression. Equal expressions need the same edits, or GROUP BY would not find them.
@@ -147,6 +147,9 @@ var shared = strings.Fields(`& | << >> ~ -> ->> % ^ || acos ascii asin atan atan
 	regexp_substr repeat reverse right rpad rtrim sign sin sqrt stddev stddev_pop stddev_samp string_agg substr substring tan to_char
 	var_pop var_samp variance ::int ::bigint ::numeric ::real ::float ::text ::date ::time ::timestamp`)
 
+// onStrings are those among them to which only a target gives a time or a number.
+var onStrings = strings.Fields("left right like not_like lpad rpad md5 substr substring")
+
 // unlisted reports a call that has no row.
 func (t *translator) unlisted(n *ast.Node, name string, args []value) value {
 	rules := table[name]
@@ -155,7 +158,8 @@ func (t *translator) unlisted(n *ast.Node, name string, args []value) value {
 	case rules != nil && rules[0].traits.has(orders) && slices.ContainsFunc(args, unordered):
 		t.compare(n, orders, args...)
 		return value{}
-	case !explained, hasKind(args, seconds, months, duration):
+	case slices.Contains(onStrings, name) && len(args) > 0 && oneOf(args[0].kind, date, timestamp, integer, bigint, numeric),
+		!explained, hasKind(args, seconds, months, duration):
 		t.native = true
 	}
 	if hasKind(args, unknown) && len(t.Problems) > 0 {

@@ -12,8 +12,6 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/resolve"
 )
 
-const operator = ast.A_Expr_Kind_AEXPR_OP
-
 // operators has the table's names for the operators that are keywords.
 var (
 	operators = map[ast.A_Expr_Kind]string{
@@ -120,7 +118,7 @@ func (t *translator) reference(n *ast.Node) value {
 func (t *translator) operator(n *ast.Node, e *ast.A_Expr) value {
 	name := nameOf(e.Name)
 	args := t.list(e.Lexpr, e.Rexpr)
-	if e.Kind != operator {
+	if e.Kind != ast.A_Expr_Kind_AEXPR_OP {
 		name = cmp.Or(operators[e.Kind], likes[name], name)
 	}
 	if right := e.Rexpr.GetTypeCast(); t.mysql() && oneOf(name, "+", "-") && oneOf(args[0].kind, date, timestamp) &&

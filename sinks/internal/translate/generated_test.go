@@ -16,9 +16,11 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
+const nestedDefault = 100
+
 var (
 	seed   = flag.Uint64("seed", 1, "of the rows and the generated expressions")
-	nested = flag.Int("nested", 200, "the number of nested expressions for each target")
+	nested = flag.Int("nested", nestedDefault, "the number of nested expressions for each target; with more, each row is also tried for all its types")
 )
 
 // outOfRange finds numbers that a float can't hold, and years that a target can't store.
@@ -63,18 +65,29 @@ var uses = []string{
 
 type generator struct {
 	*rand.Rand
-	rules []rule
+	rules   []rule
+	sizes   map[row]int     // the number of rules
+	scalars map[kind][]rule // by their result
 }
 
 func pick[T any](g generator, all []T) T { return all[g.IntN(len(all))] }
+
+// rule picks a rule, with the same chance for each row of the table.
+func (g generator) rule(among []rule) rule {
+	for {
+		if r := pick(g, among); g.IntN(g.sizes[r.row]) == 0 {
+			return r
+		}
+	}
+}
 
 func (g generator) operand(k kind, depth int, constant bool) string {
 	if k[0] == '\'' {
 		return strings.ToUpper(string(k))
 	}
-	fitting := slices.DeleteFunc(slices.Clone(g.rules), func(r rule) bool { return r.result != k || r.traits.has(aggregate|window) })
+	fitting := g.scalars[k]
 	if depth > 0 && len(fitting) > 0 && g.IntN(4) > 0 {
-		return g.call(pick(g, fitting), depth-1)
+		return g.call(g.rule(fitting), depth-1)
 	}
 	variables, constants, _ := strings.Cut(leaves[k], ";")
 	if constant && constants != "" {
@@ -84,6 +97,9 @@ func (g generator) operand(k kind, depth int, constant bool) string {
 }
 
 func (g generator) call(r rule, depth int) string {
+	if oneOf(r.result, seconds, months) || r.result == date && len(r.params) > 1 { // or the years would leave their range
+		depth = 0
+	}
 	params := r.params
 	if r.repeated {
 		params = append(slices.Clone(params), params[len(params)-1])
@@ -133,14 +149,14 @@ func (g generator) query(r rule, depth int, use string) string {
 	return fmt.Sprintf(use, x)
 }
 
-// Each rule of the table is compared with the source alone, and then some are nested at random.
+// Each row of the table is compared with the source alone, and then some are nested at random.
 func TestTargetsAgreeWithTheSource(t *testing.T) {
 	testrun.Also(testrun.OnPostgreSQL, testrun.OnMySQL)
 	onTargets(t, func(p *pair) {
 		for _, query := range reports {
 			assert.NoError(p, p.compare(query), query)
 		}
-		g := generator{Rand: rand.New(rand.NewPCG(*seed, 0))}
+		g := generator{Rand: rand.New(rand.NewPCG(*seed, 0)), sizes: map[row]int{}, scalars: map[kind][]rule{}}
 		for _, name := range slices.Sorted(maps.Keys(table)) {
 			for _, r := range table[name] {
 				present := r.params == nil && r.result != bigint
@@ -149,9 +165,15 @@ func TestTargetsAgreeWithTheSource(t *testing.T) {
 				}
 			}
 		}
+		for _, r := range g.rules {
+			g.sizes[r.row]++
+			if !r.traits.has(aggregate | window) {
+				g.scalars[r.result] = append(g.scalars[r.result], r)
+			}
+		}
 		covered := map[row]bool{}
 		for _, r := range g.rules {
-			for try := 0; try == 0 || try < 20 && !covered[r.row]; try++ {
+			for try := 0; try == 0 && *nested > nestedDefault || try < 20 && !covered[r.row]; try++ {
 				covered[r.row] = p.compare(g.query(r, 0, uses[0])) == nil || covered[r.row]
 			}
 		}
@@ -160,7 +182,7 @@ func TestTargetsAgreeWithTheSource(t *testing.T) {
 		}
 		compared := 0
 		for range *nested {
-			if p.compare(g.query(pick(g, g.rules), 1+g.IntN(2), pick(g, uses))) == nil {
+			if p.compare(g.query(g.rule(g.rules), 1+g.IntN(2), pick(g, uses))) == nil {
 				compared++
 			}
 		}

@@ -12,8 +12,8 @@ import (
 
 // query translates a SELECT, and returns its columns.
 func (t *translator) query(s *ast.SelectStmt) []value {
-	defer func(outer bool) { t.grouped = outer }(t.grouped)
-	t.grouped = len(s.GroupClause) > 0
+	defer func(outer *ast.SelectStmt) { t.current = outer }(t.current)
+	t.current = s
 	whole := &ast.Node{Node: &ast.Node_SelectStmt{SelectStmt: s}}
 	for _, n := range s.WithClause.GetCtes() {
 		if s.WithClause.Recursive {
@@ -137,10 +137,20 @@ func (t *translator) window(w *ast.WindowDef) {
 		t.compare(v.node, equates, v)
 	}
 	t.sort(w.OrderClause, nil, true)
+	for _, n := range slices.Concat(w.PartitionClause, w.OrderClause) {
+		if key := cmp.Or(n.GetSortBy().GetNode(), n); t.mysql() && t.isAlias(nameOf(key.GetColumnRef().GetFields())) {
+			t.refuse(key, "a column in a window that has the name of an alias", "write its table before it")
+		}
+	}
 	const byRange = 2 // FRAMEOPTION_RANGE
 	if offset := cmp.Or(w.StartOffset, w.EndOffset); offset != nil && w.FrameOptions&byRange != 0 {
 		t.refuse(offset, "RANGE with a distance", "write ROWS, or a join")
 	}
+}
+
+// isAlias reports whether the select list gives a name with AS.
+func (t *translator) isAlias(name string) bool {
+	return name != "" && slices.ContainsFunc(t.current.TargetList, func(n *ast.Node) bool { return n.GetResTarget().Name == name })
 }
 
 // sort translates an ORDER BY. Unless it matters, it only sorts the rows of a view, which have no order.

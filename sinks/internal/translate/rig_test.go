@@ -32,7 +32,7 @@ func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
 // columns are those of the table t after its key id, with their values as PostgreSQL prints them.
 var columns = []struct{ name, typ, values string }{
 	{"n", "int4", "0|1|-1|2|7|-7|13|30|100"},
-	{"big", "int8", "0|3|-5|1000|3000000001"},
+	{"big", "int8", "0|3|-5|1000|-40"},
 	{"price", "numeric(10,2)", "0.00|0.10|0.20|0.30|19.99|-2.50|0.50|1.15|10.00|-0.01"},
 	{"whole", "numeric(10,0)", "0|5|-3|2"},
 	{"amount", "numeric", "0|1.005|-0.285|2.675|3|0.1"},

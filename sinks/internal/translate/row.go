@@ -113,7 +113,7 @@ func (r rule) holds(args []value) bool {
 	case r.traits.has(ifNoDecimal):
 		return !hasKind(args, numeric) || hasKind(args, float)
 	case r.traits.has(ifDifference):
-		return args[1].node.GetAExpr().GetKind() == operator
+		return nameOf(args[1].node.GetAExpr().GetName()) == "-"
 	}
 	return true
 }

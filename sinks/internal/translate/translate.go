@@ -49,7 +49,7 @@ type translator struct {
 	// These describe the query that is being read.
 	*Query
 	result  *resolve.Result
-	grouped bool // the innermost SELECT has GROUP BY
+	current *ast.SelectStmt // the innermost one
 }
 
 // Queries translates some SELECTs, of which each may read those before it. It changes nothing for PostgreSQL, and

@@ -35,7 +35,7 @@ func (w *waiter) waits(err error) bool {
 		w.remind(slog.LevelInfo, "waiting for another process's fill of materialized views")
 		return true
 	}
-	if errors.Is(err, sqlviews.ErrChanged) {
+	if errors.Is(err, sqlviews.ErrChanged) || errors.Is(err, sqlviews.ErrInUse) {
 		w.remind(slog.LevelWarn, "a change is tried again", "reason", err)
 		return true
 	}

@@ -63,7 +63,7 @@ func (j *Job) createCopies(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := j.private(ctx, statements...); err != nil {
+		if err := j.private(ctx, j.restricted(statements, original, j.copies[original])...); err != nil {
 			return fmt.Errorf("create a copy of table %s: %w", original, err)
 		}
 	}

@@ -142,7 +142,7 @@ func (f *Filler) create(ctx context.Context, online bool, made *[]string) error 
 		if !slices.ContainsFunc(s.Tables, func(name string) bool { return found[name] == "" }) {
 			continue
 		}
-		if err := f.createFor(s.Views, func() error { return f.long(ctx, s.Name, s.Create) }); err != nil {
+		if err := f.createFor(s.Views, func() error { return f.long(ctx, s.Name, f.restricted(s.Create, s.Name, s.Tables...)) }); err != nil {
 			return err
 		}
 		*made = append(*made, s.Tables...)
@@ -179,7 +179,7 @@ func (f *Filler) long(ctx context.Context, table string, statements []string) er
 	var before []string
 	switch f.Dialect {
 	case sqldialect.PostgreSQL:
-		before = []string{"SET LOCAL statement_timeout = 0"}
+		before = []string{"SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')"}
 	case sqldialect.MySQL:
 		before = upkeep.Unlimited(f.Dialect)
 	}
@@ -199,7 +199,7 @@ func (f *Filler) createIndex(ctx context.Context, index *ivm.Index, concurrently
 	if !large {
 		return f.long(ctx, index.Table, append([]string{"DROP INDEX IF EXISTS " + f.Dialect.Quote(index.Name)}, index.Create...))
 	}
-	return f.Host.BuildIndex(ctx, index)
+	return f.buildLarge(ctx, index)
 }
 
 // smallRows is the largest number of rows in a table whose index or copy is made in a moment.
@@ -258,10 +258,28 @@ func (f *Filler) dropTable(ctx context.Context, name string, guard sqlviews.Guar
 	return f.Host.Briefly(ctx, name, []string{"DROP TABLE IF EXISTS " + f.Dialect.Quote(name)}, guard)
 }
 
-func (f *Filler) dropIndex(ctx context.Context, table, name string, guard sqlviews.Guard) error {
-	drop := "DROP INDEX " + f.Dialect.Quote(name)
-	if f.Dialect == sqldialect.MySQL {
-		drop += " ON " + f.Dialect.Quote(table)
+func (f *Filler) dropIndex(ctx context.Context, table, name string, guards ...sqlviews.Guard) error {
+	return sqlviews.RemoveIndex(ctx, f.DB, f.Dialect, table, name, guards...)
+}
+
+// PrivateTables returns [Filler.Private], and the tables of the steps that are computed from them.
+func (f *Filler) PrivateTables() []string {
+	all := slices.Clone(f.Private)
+	if f.Plan == nil {
+		return all
 	}
-	return f.Host.Briefly(ctx, table, []string{drop}, guard)
+	for _, s := range f.Plan.Steps {
+		if slices.ContainsFunc(s.Feeds, func(feed ivm.Feed) bool { return slices.Contains(all, feed.On) }) {
+			all = append(append(all, s.Name), s.Tables...)
+		}
+	}
+	return all
+}
+
+// restricted extends the statements that create some tables, if their rows come from a private table or step.
+func (f *Filler) restricted(create []string, source string, tables ...string) []string {
+	if !slices.Contains(f.PrivateTables(), source) {
+		return create
+	}
+	return slices.Concat(create, sqlviews.Restrict(f.Dialect, tables...))
 }

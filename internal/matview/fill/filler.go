@@ -53,6 +53,7 @@ type Filler struct {
 	Tables []ivm.Table // that they may read
 
 	HostTables []string // have the prefix, but belong to the host
+	Private    []string // tables whose rows default privileges must not open
 }
 
 // Stale returns the steps of the plan that a stored one, which may be nil, lacks or skips.

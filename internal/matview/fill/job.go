@@ -219,7 +219,7 @@ func (j *Job) choose(ctx context.Context) error {
 			return err
 		}
 		j.logs[table] = l
-		if err := j.Host.Briefly(ctx, l.table.Name, l.create()); err != nil {
+		if err := j.Host.Briefly(ctx, l.table.Name, j.restricted(l.create(), table, l.name)); err != nil {
 			return fmt.Errorf("create a log of table %s: %w", l.table.Name, err)
 		}
 	}

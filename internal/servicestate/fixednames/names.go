@@ -296,6 +296,7 @@ func (n Names) apply(ctx context.Context, c *change) error {
 	views.Claim = viewstate.SetNames(n.Dialect, n.Service, c.pending())
 	views.Unclaim = viewstate.SetNames(n.Dialect, n.Service, c.was)
 	views.Record = viewstate.SetNames(n.Dialect, n.Service, c.rows(c.version, 0))
+	views.Direct = c.names
 	views.Force = c.version == 0
 	views.InPlace = c.version == 0
 	return n.publisher(n.DB).Publish(ctx, views)

@@ -2,8 +2,12 @@ package sqlviews
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -22,6 +26,35 @@ func DropIndex(name string) string {
 
 // queryCanceled is the code for a statement that has reached statement_timeout.
 const queryCanceled = "57014"
+
+// TimedOut reports whether PostgreSQL has ended a statement at statement_timeout, lock_timeout or transaction_timeout.
+func TimedOut(err error) bool {
+	return slices.Contains([]string{queryCanceled, "55P03", "25P04"}, sqltable.SQLState(err))
+}
+
+// removeWaitMax is how long [RemoveIndex] waits for the transactions that use a table. Nobody queues behind it.
+const removeWaitMax = 5 * time.Second
+
+// RemoveIndex drops an index of a table that others use. If the error is an [ErrInUse], a later call may succeed.
+// On PostgreSQL it locks nobody out, and checks the guards in a transaction before.
+func RemoveIndex(ctx context.Context, db *sql.DB, d sqldialect.Dialect, table, name string, guards ...Guard) error {
+	switch drop := "DROP INDEX " + d.Quote(name); d {
+	case sqldialect.SQLite:
+		return Briefly(ctx, db, d, []string{drop}, guards...)
+	case sqldialect.MySQL:
+		return Briefly(ctx, db, d, []string{drop + " ON " + d.Quote(table)}, guards...)
+	}
+	if err := Require(ctx, sqltable.Standard(db), guards...); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, removeWaitMax, ErrInUse)
+	defer cancel()
+	_, err := db.ExecContext(ctx, DropIndex(name))
+	if TimedOut(err) || err != nil && errors.Is(context.Cause(ctx), ErrInUse) {
+		return fmt.Errorf("drop an index of table %s: %w", table, ErrInUse)
+	}
+	return err
+}
 
 // BuildIndex builds an index on PostgreSQL while others write its table, unless a valid index exists.
 // create is an ordinary CREATE INDEX. If the error is an [ErrInUse], a later call may succeed.

@@ -89,6 +89,9 @@ type Change struct {
 	// MySQL swaps the views just before its commit, so there the new views must fail without those rows.
 	Within Transaction `json:"-"`
 
+	// Direct has the views that Waltz has written to read one table each. They fail in an older snapshot.
+	Direct []string
+
 	// Only MySQL uses these fields. See [Staging] for its steps.
 	Claim    []string // statements that record the change as pending
 	Unclaim  []string // statements that undo Claim if readers prevent the swap
@@ -141,6 +144,9 @@ func (p Publisher) Compare(ctx context.Context, owned []string, wanted []View, c
 // Publish makes a change. Readers see all of it or nothing, also if the process dies. Privileges and
 // readers' own views stay. Expected errors are [ErrInUse], [ErrNeeded] and [ErrChanged].
 func (p Publisher) Publish(ctx context.Context, c *Change) error {
+	if err := p.refuseOldSnapshots(ctx, c); err != nil {
+		return err
+	}
 	switch p.Dialect {
 	case sqldialect.PostgreSQL:
 		return publishPostgreSQL(ctx, p.DB, c)

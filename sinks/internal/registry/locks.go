@@ -19,7 +19,11 @@ import (
 type InUseError struct {
 	Names []string // the tables and views that it has to lock
 	By    string   // who uses them
+	cause error
 }
+
+// SQLState returns the code with which PostgreSQL has ended the change, or "".
+func (e *InUseError) SQLState() string { return sqltable.SQLState(e.cause) }
 
 func (e *InUseError) Error() string {
 	return fmt.Sprintf("can't change %s while in use by %s", strings.Join(e.Names, ", "), e.By)
@@ -60,10 +64,10 @@ func (r *Registry) InUse(ctx context.Context, err error, names []string) error {
 		return err
 	}
 	if sessions := r.Catalog().LockHolders(ctx, names); len(sessions) > 0 {
-		return &InUseError{names, strings.Join(sessions, ", ")}
+		return &InUseError{names, strings.Join(sessions, ", "), err}
 	}
 	if r.Dialect == sqldialect.MySQL {
-		return &InUseError{names, "another transaction (with the privilege PROCESS, this user could see whose)"}
+		return &InUseError{names, "another transaction (with the privilege PROCESS, this user could see whose)", err}
 	}
-	return &InUseError{names, "another transaction"}
+	return &InUseError{names, "another transaction", err}
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -82,9 +84,25 @@ func (r *Registry) Plan(ctx context.Context, all []Version, to Version) (*Public
 		return !p.Found[v.Name].View || !slices.Contains(p.old, v) && !slices.Contains(to.Tables, v.Name)
 	}
 	p.Upkeep = shown.Version == to.Version && len(p.Gone) == 0 && !slices.ContainsFunc(p.views, edited)
+	p.planSnapshots(shown)
 	p.planReaders(shown)
 	return p, p.planProgress(ctx, all)
 }
+
+// planSnapshots finds the views that read a table or a step. The first version of a sink over a log needs no
+// check of snapshots, because readers see it from its beginning.
+func (p *Publication) planSnapshots(shown Version) {
+	if shown.Version == 0 && !p.to.copied {
+		return
+	}
+	for _, v := range p.views {
+		if slices.Contains(p.to.Tables, v.Name) || ivm.ParseSelect(p.registry.Dialect, "waltz_", v.SQL).Step != "" || selectsClock.MatchString(v.SQL) {
+			p.Direct = append(p.Direct, v.Name)
+		}
+	}
+}
+
+var selectsClock = regexp.MustCompile(`^SELECT .now. FROM .waltz_\w+.$`)
 
 // unclaimed returns an error if a sink wants a new name that a version of another sink has.
 func unclaimed(all []Version, sink string, views []sqlView) error {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -81,7 +80,7 @@ func (s *Site) inspect(ctx context.Context, db *sql.DB) (has, used bool, _ error
 }
 
 // drop drops the SQL views first, so that nobody reads a part. The marks are next, and take the stamp of
-// the plan with them. Each later statement drops them again, because a failover may have brought them back.
+// the plan with them. Each drop of a table drops them again, because a failover may have brought them back.
 // The table that [Site.HasReports] looks for is the last.
 func (s *Site) drop(ctx context.Context, db *sql.DB) error {
 	conn := sqltable.Standard(db)
@@ -97,6 +96,9 @@ func (s *Site) drop(ctx context.Context, db *sql.DB) error {
 		}
 	}
 	dropTable := func(name string) string { return "DROP TABLE IF EXISTS " + s.Dialect.Quote(name) }
+	if err := sqlviews.Briefly(ctx, db, s.Dialect, []string{dropTable(state.MarksTable)}); err != nil {
+		return err
+	}
 	var statements []string
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		switch table := found[name]; {
@@ -104,10 +106,10 @@ func (s *Site) drop(ctx context.Context, db *sql.DB) error {
 		case name == table:
 			statements = append(statements, dropTable(name))
 		case found[table] != "": // the index goes with its table
-		case s.Dialect == sqldialect.MySQL:
-			statements = append(statements, "DROP INDEX "+s.Dialect.Quote(name)+" ON "+s.Dialect.Quote(table))
 		default:
-			statements = append(statements, "DROP INDEX "+s.Dialect.Quote(name))
+			if err := sqlviews.RemoveIndex(ctx, db, s.Dialect, table, name); err != nil {
+				return err
+			}
 		}
 	}
 	for _, statement := range append(statements, dropTable(state.InstancesTable)) {

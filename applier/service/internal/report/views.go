@@ -70,6 +70,7 @@ func (s *Site) Publish(ctx context.Context, db *sql.DB, views []sqlviews.View, g
 		return fmt.Errorf("change the SQL views of the reports: %w", err)
 	}
 	c.Guards = guards
+	c.Direct = sqlviews.Names(views)
 	c.InPlace = true // reports don't require the privilege ALTER
 	for _, v := range c.Stale {
 		c.Claim = append(c.Claim, state.SetView(v.Name, ""))

@@ -1,0 +1,34 @@
+package plain
+
+import (
+	"fmt"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
+)
+
+// Guarded returns a SELECT that fails whenever a guard does, even if it finds no rows. The SELECT must be one
+// that Waltz has written. The guard is an aggregate query with the column waltz_guard, which is otherwise null.
+func Guarded(d sqldialect.Dialect, query, guard, alias string) string {
+	tokens := sqllex.Scan(d, query)
+	from := clauseStart(tokens, []string{"distinct"}, "from")
+	end := tokens[tokens.Index("group", "order")-1].End()
+	head := query[:tokens[from].End()]
+	tables := query[len(head):end]
+	keyword := "WHERE"
+	if tokens.Index("where") < len(tokens) {
+		keyword = "AND"
+	}
+	if d == sqldialect.PostgreSQL {
+		return fmt.Sprintf("%s %s (%s) IS NULL%s", query[:end], keyword, guard, query[end:])
+	}
+	// The other databases evaluate a condition only for rows that they find. So the guard comes first in a join.
+	if tokens.At(1).Is("*") {
+		head = "SELECT" + tables + ".* FROM"
+	}
+	join := "CROSS JOIN"
+	if d == sqldialect.MySQL {
+		join = "STRAIGHT_JOIN"
+	}
+	return fmt.Sprintf("%s (%s) AS %s %s%s %s %[3]s.waltz_guard IS NULL%[7]s", head, guard, alias, join, tables, keyword, query[end:])
+}

@@ -1,0 +1,28 @@
+package sqlviews
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// Grants returns a query for the roles that have a privilege on some tables or views of PostgreSQL, apart from
+// their owners. Its columns are relation and grantee, as GRANT writes them, and the role's ID.
+func Grants(names []string) string {
+	return fmt.Sprintf(`SELECT DISTINCT c.oid::regclass::text AS relation, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END AS grantee, a.grantee AS id
+		FROM unnest(ARRAY[%s]::text[]) AS name JOIN pg_class AS c ON c.oid = to_regclass(quote_ident(name))
+		JOIN pg_attribute ON attrelid = c.oid, aclexplode(c.relacl || attacl) AS a WHERE a.grantee <> c.relowner`,
+		strings.Join(xslices.Map(names, sqldialect.PostgreSQL.QuoteText), ", "))
+}
+
+// Restrict returns the statements that take back what default privileges have granted on new tables or views.
+// Run them in the transaction that creates those. Only PostgreSQL needs any.
+func Restrict(d sqldialect.Dialect, names ...string) []string {
+	if d != sqldialect.PostgreSQL || len(names) == 0 {
+		return nil
+	}
+	return []string{"DO $$ DECLARE g record; BEGIN FOR g IN " + Grants(names) +
+		" LOOP EXECUTE 'REVOKE ALL ON ' || g.relation || ' FROM ' || g.grantee; END LOOP; END $$"}
+}

@@ -1,0 +1,54 @@
+package publishing
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+)
+
+func TestOlderSnapshotGetsAnError(t *testing.T) {
+	forEach(t, owners, []string{"postgresql", "mariadb"}, func(s *site) {
+		s.publish(s.address, first)
+		_, asReader := s.user("SELECT ON pub_main")
+		// MySQL itself refuses tables that are newer than a snapshot, so they come first.
+		switch s.owner.name {
+		case ofSink.name:
+			_, err := s.startSink(s.Context(), s.address, second.number, second)
+			require.NoError(s, err)
+		case ofNames.name:
+			s.versionOf(second)
+		}
+		s.exec("CREATE TABLE other (n int)")
+		tx, err := sqltable.BeginSnapshot(s.Context(), s.open(s.address), s.dialect)
+		require.NoError(s, err)
+		defer tx.Rollback()
+		require.NoError(s, tx.QueryRow("SELECT count(*) FROM other").Scan(new(int)))
+
+		s.publish(s.address, second)
+		err = tx.QueryRow("SELECT max(n) FROM (SELECT 1 AS one) AS o LEFT JOIN pub_main ON n > one").Scan(new(any))
+		require.Regexp(s, "view.is.newer.than|Table definition has changed", err)
+		require.Equal(s, []string{"2"}, s.read(asReader, "SELECT n FROM pub_main"))
+	})
+}
+
+func TestDroppedIndexKeepsNoReaderWaiting(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "postgresql", ofSink)
+	s.exec("CREATE TABLE t (n int)", "CREATE INDEX i ON t (n)")
+	db := s.open(s.address)
+	slow, err := db.Begin()
+	require.NoError(t, err)
+	defer slow.Rollback()
+	_, err = slow.Exec("SELECT * FROM t")
+	require.NoError(t, err)
+	impatient := s.open(s.address + "&options=-clock_timeout%3D20")
+	require.ErrorIs(t, sqlviews.RemoveIndex(t.Context(), impatient, sqldialect.PostgreSQL, "t", "i"), sqlviews.ErrInUse)
+	// Only a concurrent drop gets this far beside a reader.
+	require.Equal(t, []string{"false"}, s.read(s.address, "SELECT indisvalid::text FROM pg_index WHERE indexrelid = 'i'::regclass"))
+	require.NoError(t, slow.Rollback())
+	require.NoError(t, sqlviews.RemoveIndex(t.Context(), db, sqldialect.PostgreSQL, "t", "i"))
+}

@@ -3,6 +3,7 @@ package binding_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,8 +52,20 @@ func onlyMistake(t *testing.T, err error) mistake.Mistake {
 	t.Helper()
 	found, is := errors.AsType[mistake.Error](err)
 	require.True(t, is, "%v", err)
+	found = slices.DeleteFunc(found, func(m mistake.Mistake) bool { return m.Warning })
 	require.Len(t, found, 1)
 	return found[0]
+}
+
+func TestOnlyTheSecondEditionRefusesWhatIsNotKnownToAgree(t *testing.T) {
+	text := fileOf("SELECT ifnull(total, 0) AS n FROM orders", "SELECT n, 5 / 2 AS half FROM v1")
+	_, s, err := compile(text, sqldialect.MySQL)
+	require.NoError(t, err)
+	assert.Len(t, s.Warnings.All(), 2)
+	assert.Contains(t, s.Rules.Derived[1].SQL, "5 / 2", "it reads a view in the target's dialect")
+
+	_, _, err = compile(text+"edition: 2\n", sqldialect.MySQL)
+	assert.ErrorContains(t, err, "f.yaml:6:14: SINK073 ifnull")
 }
 
 // A ‸ marks the place of the mistake.
@@ -85,10 +98,11 @@ func TestSelectsAreRefusedAtTheirPlace(t *testing.T) {
 		},
 		sqldialect.SQLite: {
 			`SELECT ‸* FROM sales.orders NATURAL JOIN regions`: "list them instead of *",
+			`SELECT ifnull(id, 0)‸^2 FROM orders`:              "SQLite has no operator ^",
 		},
 		sqldialect.MySQL: {
 			`SELECT ifnull(note, '') ‸|| 'x' FROM orders`: "write concat",
-			`SELECT ‸cash FROM sums`:          "change it to numeric",
+			`SELECT ‸cash FROM sums`:                      "change it to numeric",
 		},
 	} {
 		for marked, want := range cases {

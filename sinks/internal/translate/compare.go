@@ -14,9 +14,6 @@ import (
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
-// collationC is that of COLLATE "C".
-var collationC = capture.Collation{Provider: "libc", Locale: "C"}
-
 var (
 	bytewise       = regexp.MustCompile(`(?i)^(?:C|POSIX|C\.UTF-?8|PG_UNICODE_FAST)$`)
 	specialCasing  = regexp.MustCompile(`^(?:tr|az|PG)_`)

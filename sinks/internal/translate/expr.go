@@ -9,6 +9,7 @@ import (
 	"github.com/sqlc-dev/oliphant/ast"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/sinks/internal/resolve"
 )
 
@@ -95,7 +96,7 @@ func (t *translator) translate(n *ast.Node) value {
 		}
 		arg := t.expr(e.CollateClause.Arg)
 		v := t.call(n, "::text", arg)
-		v.collation = &collationC
+		v.collation = &capture.Collation{Provider: "libc", Locale: "C"}
 		if oneOf(arg.kind, char, citext) {
 			v.kind = arg.kind
 		}

@@ -125,7 +125,7 @@ func merged(all []value) value {
 		out.ragged = out.ragged || v.ragged
 		out.float = out.float && (v.float || v.kind == null)
 		out.deferred = xslices.AppendNew(out.deferred, v.deferred...)
-		if out.collation == nil || v.collation == &collationC {
+		if out.collation == nil || v.collation != nil && v.collation.Name == "" { // that of COLLATE has no name, and wins
 			out.collation = v.collation
 		}
 		out.numerals = out.numerals && v.numerals

@@ -28,13 +28,16 @@ func (src *captureSource) preview(ctx context.Context, log *waltz.Client) (*Sink
 
 // bindNow compiles the file for the source's present catalog.
 func (src *captureSource) bindNow(ctx context.Context, log *waltz.Client) (boundVersion, error) {
-	catalog, err := src.sourceCatalog(ctx, log)
+	catalog, missing, err := src.sourceCatalog(ctx, log, nil)
+	if err == nil {
+		err = src.selects.CheckMissing(missing)
+	}
 	if err != nil {
 		return boundVersion{}, err
 	}
 	b, err := src.selects.Bind(catalog)
 	if err == nil && src.postgres == "" {
-		err = src.selects.CheckCaptured(catalog)
+		err = src.selects.CheckCaptured(catalog, binding.Recapture)
 	}
 	if err != nil {
 		return boundVersion{}, err
@@ -43,9 +46,9 @@ func (src *captureSource) bindNow(ctx context.Context, log *waltz.Client) (bound
 }
 
 // boundTo resolves the file against a catalog, and compiles it for a version.
-func (src *captureSource) boundTo(c *capture.Catalog, version int) (boundVersion, error) {
+func (src *captureSource) boundTo(c *capture.Catalog, version int, invalid ...binding.Invalid) (boundVersion, error) {
 	c = sourcetypes.ForSelects(c, xslices.Map(src.rules.Derived, func(d rules.Derived) string { return d.SQL }))
-	b, err := src.selects.Bind(c)
+	b, err := src.selects.With(invalid).Bind(c)
 	if err != nil {
 		return boundVersion{}, err
 	}
@@ -72,43 +75,48 @@ func (src *captureSource) bound(b *binding.Binding, version int) (boundVersion, 
 }
 
 // bind is boundTo for package captured.
-func (src *captureSource) bind(c *capture.Catalog, version int) (*captured.Bound, error) {
-	bound, err := src.boundTo(c, version)
+func (src *captureSource) bind(c *capture.Catalog, version int, invalid ...binding.Invalid) (*captured.Bound, error) {
+	bound, err := src.boundTo(c, version, invalid...)
 	if err != nil {
 		return nil, err
 	}
 	b := &captured.Bound{Database: bound.binding.Database, Layout: bound.layout(bound.dialect, 1)}
 	b.Check = bound.checkRunning
+	if src.selects.Isolates() { // what only edition 1 has accepted must be refused, and not break
+		b.Views = src.selects.Digests()
+	}
+	b.Invalid = bound.binding.Invalid
+	b.Renamed = bound.compiled.Renamed
 	for _, m := range bound.binding.Mirrors {
 		b.Mirrors = append(b.Mirrors, captured.Source{Table: m.Table, Columns: m.Columns})
 	}
 	return b, nil
 }
 
-// sourceCatalog returns the description of the tables that the SELECTs name.
-func (src *captureSource) sourceCatalog(ctx context.Context, log *waltz.Client) (*capture.Catalog, error) {
+// sourceCatalog returns the description of the tables that the SELECTs name, and [pgsource.State.Missing].
+func (src *captureSource) sourceCatalog(ctx context.Context, log *waltz.Client, names capture.Names) (*capture.Catalog, map[capture.TableName]string, error) {
 	if src.postgres != "" {
 		var state *pgsource.State
 		err := src.withSource(ctx, func(conn *pgsource.Conn) (err error) {
-			state, err = conn.Inspect(ctx, src.selects.Tables())
+			state, err = conn.InspectBound(ctx, src.selects.Tables(), names)
 			return err
 		})
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		return &state.Catalog, src.selects.CheckMissing(state.Missing)
+		return &state.Catalog, state.Missing, nil
 	}
 	if log == nil || src.owned {
-		return nil, ErrNoSource
+		return nil, nil, ErrNoSource
 	}
 	head, err := capture.Reader{Log: log, Name: src.name}.Head(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if head.Manifest == nil {
-		return nil, fmt.Errorf("the log has no capture %s: start waltz log capture with this file, or give --postgres", src.name)
+		return nil, nil, fmt.Errorf("the log has no capture %s: start waltz log capture with this file, or give --postgres", src.name)
 	}
-	return &head.Manifest.Catalog, nil
+	return &head.Manifest.Catalog, nil, nil
 }
 
 func (src *captureSource) check(ctx context.Context, _ int) error {
@@ -166,7 +174,7 @@ func (b boundVersion) checkSelects(ctx context.Context, target *sql.DB, source *
 	}
 	l := b.selects.Mistakes()
 	for _, p := range problems {
-		l.Add(b.selects.Place(p.View, p.Offset), binding.CodeDiffers, "%s", p.Text)
+		l.Add(b.compiled.Place(p), binding.CodeDiffers, "%s", p.Text)
 	}
 	return l.Err()
 }

@@ -3,6 +3,7 @@ package sinks
 import (
 	"context"
 	"errors"
+	"maps"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
@@ -68,6 +69,7 @@ func (s *Sink) OwnsCapture() bool { return s.source.capture().owned }
 // SourceNeeds says what some sinks need of a captured database.
 type SourceNeeds struct {
 	files     binding.Files
+	sources   []*captureSource
 	temporary bool
 }
 
@@ -75,8 +77,9 @@ type SourceNeeds struct {
 func NeedsOf(sinks ...*Sink) SourceNeeds {
 	var n SourceNeeds
 	for _, s := range sinks {
-		if selects := s.source.capture().selects; selects != nil {
-			n.files = append(n.files, selects)
+		if src, is := s.source.(*captureSource); is {
+			n.files = append(n.files, src.selects)
+			n.sources = append(n.sources, src)
 			d, err := s.spec.db.dialect()
 			n.temporary = n.temporary || err == nil && d != sqldialect.PostgreSQL
 		}
@@ -93,6 +96,34 @@ func (n SourceNeeds) Temporary() bool { return n.temporary }
 // Of returns the tables and columns of a catalog that the sinks use. If some are missing or can't be
 // captured, it returns the others, and an error with the [Mistakes] of each file.
 func (n SourceNeeds) Of(c *capture.Catalog) ([]capture.Need, error) { return n.files.Needs(c) }
+
+// Names returns what the names in the SELECTs are bound to. The catalog has the last result.
+func (n SourceNeeds) Names(c *capture.Catalog) capture.Names { return n.files.Names(c) }
+
+// StoredNames returns the last result of [SourceNeeds.Names] that the targets have, as far as they answer.
+func (n SourceNeeds) StoredNames(ctx context.Context) capture.Names {
+	all := capture.Names{}
+	for _, src := range n.sources {
+		maps.Copy(all, src.storedNames(ctx))
+	}
+	return all
+}
+
+// Unfit is like the error of [SourceNeeds.Of], but includes the broken views without which a sink continues.
+func (n SourceNeeds) Unfit(c *capture.Catalog) (err error) {
+	for _, f := range n.files {
+		_, wrong := f.Bind(c)
+		err = errors.Join(err, wrong)
+	}
+	return err
+}
+
+// Resumes reports whether a captured sink has run before, and would start again. Unlike [Sink.Check], a start
+// accepts old names and broken views, if those views are unchanged. log is as for [Sink.Preview].
+func (s *Sink) Resumes(ctx context.Context, log *waltz.Client) bool {
+	src, is := s.source.(*captureSource)
+	return is && src.storedNames(ctx) != nil && src.db.withRegistry(func(r *registry.Registry) error { return src.tryOut(ctx, r, log) }) == nil
+}
 
 // Preview returns a captured sink with the mirrors that its source needs at present. The result is for
 // [Sink.Check], [Sink.Explain], [Sink.Plan] and their siblings, not to be run. Any other sink is returned as

@@ -106,15 +106,14 @@ type MaterializedStatus struct {
 
 // MaterializedStatus returns what the running sink has seen in the last second. It does not connect.
 func (s *Sink) MaterializedStatus() MaterializedStatus {
-	states := s.spec.live.seen.Load()
-	if states == nil {
-		return MaterializedStatus{}
-	}
-	return MaterializedStatus{Views: viewsIn(states), Clock: states.Clock, Tick: states.Tick}
+	states := cmp.Or(s.spec.live.seen.Load(), &fill.States{})
+	invalid, _ := s.spec.live.invalid.Load().([]MaterializedView)
+	return MaterializedStatus{Views: viewsIn(states, invalid), Clock: states.Clock, Tick: states.Tick}
 }
 
 // viewsIn lists each view once. One that is being repaired is still broken.
-func viewsIn(states *fill.States) (views []MaterializedView) {
+func viewsIn(states *fill.States, invalid []MaterializedView) []MaterializedView {
+	views := slices.Clone(invalid)
 	for name, failure := range states.Broken {
 		views = append(views, MaterializedView{Name: name, State: ViewBroken, Reason: failure.Reason, Since: failure.Since})
 	}

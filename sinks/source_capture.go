@@ -118,9 +118,9 @@ func (src *captureSource) shownVersion(ctx context.Context) (shown boundVersion,
 		return *src.previewed, nil
 	}
 	err = src.inStore(func(store *captured.Store, r *registry.Registry) error {
-		catalog, version, err := store.Shown(ctx, src.bind)
+		catalog, version, invalid, err := store.Shown(ctx, src.bind)
 		if err == nil {
-			shown, err = src.boundTo(catalog, version)
+			shown, err = src.boundTo(catalog, version, invalid...)
 		}
 		if err != nil {
 			return err
@@ -222,7 +222,7 @@ func (src *captureSource) withRunner(ctx context.Context, log applier.Log, o app
 		if !src.owned {
 			return run(runner, ctx)
 		}
-		if err := runner.Prepare(ctx, func() error { return src.tryOut(ctx, r) }, pgsource.Transient); err != nil {
+		if err := runner.Prepare(ctx, func() error { return src.tryOut(ctx, r, nil) }, pgsource.Transient); err != nil {
 			return err
 		}
 		return src.withCapturer(ctx, source.Unwrap(), src.db.logger(o.Logger), func(ctx context.Context) error { return run(runner, ctx) })
@@ -231,24 +231,53 @@ func (src *captureSource) withRunner(ctx context.Context, log applier.Log, o app
 
 func (src *captureSource) host(source applier.Log, log *slog.Logger) captured.Host {
 	return captured.Host{
-		Bind: src.bind, Waits: (&waiter{log: log}).waits, Transient: src.db.transient, CapturerProblem: src.live.capturerProblem,
+		Bind: src.bind, Invalid: src.invalidViews,
+		Waits: (&waiter{log: log}).waits, Transient: src.db.transient, CapturerProblem: src.live.capturerProblem,
 		CapturerStandsBy: func() bool {
 			status, found := src.live.capturerStatus()
 			return found && status.State == capturer.Standby
 		},
 		Maintainer: func(l tables.Layout) *maintain.Maintainer {
+			src.live.invalid.Store(invalidIn(l.Dialect, l.SQLViews(), time.Now()))
 			return src.maintainer(l, source, &waiter{log: log})
 		},
 	}
 }
 
 // tryOut checks the file against the source's catalog and the target. It changes neither.
-func (src *captureSource) tryOut(ctx context.Context, r *registry.Registry) error {
-	preview, err := src.bindNow(ctx, nil)
+func (src *captureSource) tryOut(ctx context.Context, r *registry.Registry, log *waltz.Client) error {
+	catalog, missing, err := src.sourceCatalog(ctx, log, src.storedNames(ctx))
 	if err != nil {
 		return err
 	}
-	return src.checkNextVersion(ctx, r, preview.binding)
+	if catalog.Names == nil {
+		if err := src.selects.CheckMissing(missing); err != nil {
+			return err
+		}
+	}
+	invalid, err := src.invalidViews(ctx, r, &capture.Manifest{Catalog: *catalog})
+	if err != nil {
+		return err
+	}
+	b, err := src.selects.With(invalid).Bind(catalog)
+	if err != nil {
+		return err
+	}
+	return src.checkNextVersion(ctx, r, b)
+}
+
+// storedNames returns what the file's names were last bound to. It returns nil unless the target tells that soon.
+func (src *captureSource) storedNames(ctx context.Context) (names capture.Names) {
+	if missing, err := src.db.missingFile(); missing != "" || err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	_ = src.inStore(func(store *captured.Store, _ *registry.Registry) (err error) {
+		_, names, err = store.Accepted(ctx)
+		return err
+	})
+	return names
 }
 
 // withCapturer runs the sink's capturer, and calls do when that has started. If one of them ends, both do.
@@ -256,6 +285,7 @@ func (src *captureSource) withCapturer(ctx context.Context, client *waltz.Client
 	needs := binding.Files{src.selects}
 	c, err := capturer.New(capturer.Options{
 		Name: src.name, Source: src.postgres, Log: client, Tables: needs.Tables(), Needs: needs.Needs, Logger: log,
+		Names: needs.Names, FirstNames: src.storedNames(ctx),
 	})
 	if err != nil {
 		return err

@@ -52,6 +52,7 @@ type live struct {
 	folds    tables.Folds
 	seen     atomic.Pointer[fill.States]
 	keeper   atomic.Pointer[upkeep.Keeper] // of the version that readers see
+	invalid  atomic.Value                  // the result of [invalidIn] for that version
 	monitor  captured.Monitor
 	capturer atomic.Pointer[capturer.Capturer] // nil until it is made
 

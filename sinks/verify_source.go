@@ -66,6 +66,7 @@ type sourceVerifier struct {
 	registry *registry.Registry
 	o        crosscheck.Options
 	session  *crosscheck.Session
+	bound    boundVersion
 }
 
 func (v *sourceVerifier) run(ctx context.Context) ([]Verified, error) {
@@ -121,6 +122,7 @@ func (v *sourceVerifier) prepare(ctx context.Context) error {
 	if !published {
 		return errors.New("readers see other views than the file has: run the sink with this file, and verify when it has filled them")
 	}
+	v.bound = shown
 	v.o.Database = shown.binding.Database
 	for i, m := range shown.binding.Mirrors {
 		table := shown.rules.Views[i]
@@ -174,6 +176,11 @@ func (v *sourceVerifier) compareAll(ctx context.Context) (all []Verified, err er
 	if err != nil {
 		return nil, err
 	}
+	for _, invalid := range v.bound.binding.Invalid {
+		if invalid.View != "" {
+			all = append(all, Verified{Check: "view " + invalid.View, Wrong: []string{"it is broken: " + invalid.Reason}})
+		}
+	}
 	for _, view := range v.views() {
 		out := Verified{Check: "view " + view.Name, Wrong: []string{}}
 		if err := v.judge(ctx, view, mirrored, &out); err != nil {
@@ -184,16 +191,16 @@ func (v *sourceVerifier) compareAll(ctx context.Context) (all []Verified, err er
 	return all, nil
 }
 
-// views returns the views of the file, with their SELECTs for the source.
+// views returns the valid views of the file, with their SELECTs for the source.
 func (v *sourceVerifier) views() (all []crosscheck.View) {
 	var written []plain.View
-	for _, d := range v.source.rules.Derived {
-		written = append(written, plain.View{Name: d.Name, SQL: d.SQL})
+	for _, d := range v.bound.compiled.Selects.Selects {
+		written = append(written, plain.View{Name: d.View, SQL: d.Original})
 	}
 	selects := plain.Selects(sqldialect.PostgreSQL, "", written)
 	plan, _ := v.layout.Plan()
-	for i, d := range v.source.rules.Derived {
-		view := crosscheck.View{Name: d.Name, Materialized: d.Materialized, Select: selects[d.Name]}
+	for i, d := range v.bound.compiled.Selects.Selects {
+		view := crosscheck.View{Name: d.View, Materialized: d.Materialized, Select: selects[d.View]}
 		for _, read := range append(written[i].Reads(written[:i]), written[i]) {
 			if plan.View(read.Name) != nil {
 				view.Clock = cmp.Or(view.Clock, plan.ClockOf(read.Name))

@@ -27,7 +27,7 @@ type Version struct {
 	Partitions []Partition `json:"partitions"` // those of its set
 	LogID      string      `json:"log_id"`     // of the log that it was made from; "" if it has not begun
 
-	Materialized []MaterializedView `json:"materialized,omitempty"` // those that the database has, sorted by name
+	Materialized []MaterializedView `json:"materialized,omitempty"` // those that the database has, and broken plain views; sorted by name
 	Clock        time.Time          `json:"clock,omitzero"`         // the present time for them, if one reads it
 }
 
@@ -133,13 +133,17 @@ func (s *Sink) Versions(ctx context.Context) (all []Version, err error) {
 
 // readViews reads the states of the version's materialized views.
 func (v *Version) readViews(ctx context.Context, r *registry.Registry) error {
-	stored, err := r.Glance(ctx, v.Sink, v.Version)
+	stored, err := r.Find(ctx, v.Sink, v.Version)
 	if err != nil {
 		return err
 	}
 	states, err := viewhost.States(ctx, r, stored, new(upkeep.Keeper))
 	if err == nil {
-		v.Materialized = viewsIn(&states)
+		var invalid []MaterializedView
+		if v.Shown {
+			invalid = invalidIn(r.Dialect, stored.Views(), stored.ShownAt)
+		}
+		v.Materialized = viewsIn(&states, invalid)
 		v.Clock = states.Clock
 	}
 	return err

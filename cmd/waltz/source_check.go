@@ -70,10 +70,14 @@ func checkSource(ctx context.Context, cmd *invocation, c *sourceCapture) (result
 	wanted := sinks.NeedsOf(c.sinks...)
 	err = c.ask(ctx, cmd, func(ctx context.Context, conn *pgsource.Conn) error {
 		state, err := conn.Inspect(ctx, wanted.Tables())
+		if err == nil && wanted.Unfit(&state.Catalog) != nil { // the names may be bound
+			state, err = conn.InspectBound(ctx, wanted.Tables(), wanted.StoredNames(ctx))
+		}
 		if err != nil {
 			return err
 		}
-		needs, unfit := wanted.Of(&state.Catalog)
+		needs, _ := wanted.Of(&state.Catalog) // Unfit has its errors
+		unfit := wanted.Unfit(&state.Catalog)
 		if unfit != nil {
 			needs = append(needs, refusedTables(&state.Catalog)...)
 		}

@@ -11,6 +11,7 @@ import (
 type Catalog struct {
 	Database Database `json:"database"`
 	Tables   []Table  `json:"tables"`
+	Names    Names    `json:"names,omitempty"`
 }
 
 // Database has the settings of the source on which the result of a SELECT depends.
@@ -55,6 +56,8 @@ type Table struct {
 	// Identity is what the capturer compares to notice changes that logical replication does not send.
 	Identity Identity `json:"identity,omitzero"`
 	Repairs  []Repair `json:"repairs,omitempty"`
+	// Former has the earlier names of columns under this ID. The stream may still use them.
+	Former []FormerName `json:"former,omitempty"`
 }
 
 // Column is a column of the source.

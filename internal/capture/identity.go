@@ -8,6 +8,7 @@ type Identity struct {
 	OID       uint32           `json:"oid"`
 	Name      RowVersion       `json:"name"`                // of the table's row type, which is renamed with it
 	Key       uint32           `json:"key"`                 // the OID of the constraint or index
+	View      bool             `json:"view,omitempty"`      // it is a view, and no table
 	Inherited bool             `json:"inherited,omitempty"` // it has or had children, and is not partitioned
 	Columns   []ColumnIdentity `json:"columns"`             // in the order of the table's columns
 	Relations []Relation       `json:"relations"`           // the table, then its partitions at all levels

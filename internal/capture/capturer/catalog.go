@@ -18,6 +18,7 @@ type catalog struct {
 	publication string
 
 	state    *pgsource.State
+	names    capture.Names
 	setup    error // what an administrator must do to the publication, or nil
 	last     pgsource.Look
 	lookedAt time.Time
@@ -26,7 +27,7 @@ type catalog struct {
 
 // read reads the catalog, and makes the publication fit it.
 func (c *catalog) read(ctx context.Context) error {
-	state, err := c.conn.Inspect(ctx, c.Tables)
+	state, err := c.conn.InspectBound(ctx, c.Tables, c.names)
 	if err != nil {
 		return err
 	}
@@ -49,6 +50,9 @@ func (c *catalog) read(ctx context.Context) error {
 			return err
 		}
 		return c.read(ctx) // a migration may have continued meanwhile
+	}
+	if c.Names != nil {
+		c.names = c.Names(&state.Catalog)
 	}
 	c.state = state
 	c.setup = report.Err()
@@ -102,6 +106,7 @@ func (c *catalog) plan(was *capture.Manifest, why causes) *capture.Manifest {
 		problems = append(problems, c.setup.Error())
 	}
 	m := plan(was, c.state, wanted, why)
+	m.Names = c.names
 	m.Problem = lines(problems...)
 	return m
 }

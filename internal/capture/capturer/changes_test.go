@@ -161,6 +161,7 @@ func TestSchemaChangesGiveNewIDs(t *testing.T) {
 	r.start()
 	r.agree()
 	other := r.id("other")
+	const swapNames = "ALTER TABLE t RENAME v TO x; ALTER TABLE t RENAME w TO v; ALTER TABLE t RENAME x TO w;"
 	for _, c := range []struct {
 		table, sql string
 		stopped    bool
@@ -168,6 +169,8 @@ func TestSchemaChangesGiveNewIDs(t *testing.T) {
 		{"t", "ALTER TABLE t ALTER v TYPE int USING v * 100; UPDATE t SET v = 1 WHERE id = 1", false},
 		{"t", "ALTER TABLE t ALTER v TYPE text; UPDATE t SET v = 'text'; ALTER TABLE t ALTER v TYPE int USING length(v)", true},
 		{"t", "ALTER TABLE t RENAME v TO x; UPDATE t SET x = 3; ALTER TABLE t RENAME x TO v", false},
+		{"t", swapNames + "UPDATE t SET v = 4, w = 5;" + swapNames, true},
+		{"t", "ALTER TABLE t RENAME v TO x; ALTER TABLE t ADD v int; UPDATE t SET x = 6; ALTER TABLE t DROP v; ALTER TABLE t RENAME x TO v", false},
 		{"t", "CREATE TABLE u (LIKE t INCLUDING ALL); INSERT INTO u VALUES (7, 7); DROP TABLE t; ALTER TABLE u RENAME TO t", false},
 		{"t", "ALTER PUBLICATION waltz_shop DROP TABLE t; UPDATE t SET v = 8", true},
 		{"p", "CREATE TABLE p3 PARTITION OF p DEFAULT; INSERT INTO p VALUES (30, 'c'); DROP TABLE p3", false},

@@ -37,6 +37,7 @@ type opener struct {
 	created   bool // it has created a slot
 	published bool // it has created the publication
 	spoiled   verdict
+	names     capture.Names // of the last manifest
 }
 
 // verdict says why the slot must be replaced. It holds until the log has another manifest.
@@ -86,12 +87,16 @@ func (o *opener) head(ctx context.Context) (capture.Head, error) {
 		return head, fmt.Errorf("read capture %s from the log: %w", o.Name, err)
 	}
 	o.empty = head.Manifest == nil
+	o.names = o.FirstNames
+	if !o.empty && head.Manifest.Names != nil {
+		o.names = head.Manifest.Names
+	}
 	return head, nil
 }
 
 // check returns what is wrong with the needs or the set-up. It changes nothing.
 func (o *opener) check(ctx context.Context) error {
-	state, err := o.conn.Inspect(ctx, o.Tables)
+	state, err := o.conn.InspectBound(ctx, o.Tables, o.names)
 	if err != nil {
 		return err
 	}
@@ -125,7 +130,7 @@ func (o *opener) begin(ctx context.Context) (_ *session, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &catalog{Options: o.Options, conn: o.conn, publication: o.source.ObjectName()}
+	c := &catalog{Options: o.Options, names: o.names, conn: o.conn, publication: o.source.ObjectName()}
 	err = c.read(ctx)
 	o.published = o.published || c.created
 	if err != nil {

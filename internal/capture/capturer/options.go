@@ -21,6 +21,10 @@ type Options struct {
 	// Needs says which columns the views use. It is called again whenever the catalog changes. If it can
 	// resolve only some views, it returns their needs together with an error.
 	Needs func(*capture.Catalog) ([]capture.Need, error)
+	// Names returns what the views' names are bound to. The catalog has its last result. Default: none are bound.
+	Names func(*capture.Catalog) capture.Names
+	// FirstNames stands in for that result if the log has no manifest.
+	FirstNames capture.Names
 
 	// Logger gets changes of state and the progress of copies. Default: no log output.
 	Logger *slog.Logger

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 )
@@ -35,7 +36,11 @@ func plan(was *capture.Manifest, state *pgsource.State, wanted map[capture.Table
 		if columns == nil {
 			continue
 		}
-		old := was.Find(t.TableName)
+		renamed := func(old capture.Table) bool {
+			successor := state.Find(old.TableName)
+			return old.Identity.OID == t.Identity.OID && (successor == nil || successor.Identity.View)
+		}
+		old := cmp.Or(xslices.FindPointer(was.Tables, renamed), was.Find(t.TableName))
 		reason, keep := decide(old, t, columns, why)
 		if keep {
 			var broken string
@@ -46,6 +51,7 @@ func plan(was *capture.Manifest, state *pgsource.State, wanted map[capture.Table
 		if keep {
 			t.ID = old.ID
 			t.Copy = old.Copy
+			t.KeepNames(old)
 			t.Identity.KeepTypes(&old.Identity)
 		}
 		if reason != "" {

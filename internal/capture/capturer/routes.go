@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgcopy"
 	"github.com/waltz-log/waltz/internal/capture/pgstream"
@@ -143,12 +144,14 @@ type field struct {
 
 func newRoute(t *capture.Table, described []pgstream.Column) *route {
 	r := &route{table: t, reads: pgcopy.NewTable(t), width: len(described)}
+	named := xslices.Map(described, func(d pgstream.Column) []int { return t.EverNamed(d.Name) })
 	for i, c := range r.reads.Columns {
 		f := field{column: c.Number, isNew: c.Since == t.Copy.Number}
 		identity := slices.IndexFunc(t.Identity.Columns, func(id capture.ColumnIdentity) bool { return id.Number == c.Number })
-		f.place = slices.IndexFunc(described, func(d pgstream.Column) bool {
-			return d.Name == c.Name && identity >= 0 && t.Identity.Columns[identity].Had(d.Type)
-		})
+		f.place = placeOf(t, c.Number, named)
+		if f.place >= 0 && (identity < 0 || !t.Identity.Columns[identity].Had(described[f.place].Type)) {
+			f.place = -1
+		}
 		if identity >= 0 {
 			f.labels = t.Identity.Columns[identity].Enum.Writers
 		}

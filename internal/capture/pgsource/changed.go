@@ -47,7 +47,7 @@ func tableChanged(was, now *capture.Table) string {
 	switch {
 	case a.OID != b.OID:
 		return "was replaced by another table"
-	case was.TableName != now.TableName || unexplained(a.Name, b.Name):
+	case was.TableName != now.TableName && copying(was), was.TableName == now.TableName && unexplained(a.Name, b.Name):
 		return "was renamed"
 	case b.Inherited && (!a.Inherited || now.Refusal != ""):
 		return "was inherited from"
@@ -70,8 +70,8 @@ func columnChanged(was, now *capture.Table, number int) string {
 	}
 	a, b := columnIdentity(was, number), columnIdentity(now, number)
 	switch {
-	case old.Name != current.Name:
-		return "was renamed"
+	case confusable(was, now, number):
+		return "was renamed during a copy, or may have swapped names with another column"
 	case !keepsValues(was, now, number):
 		return "has another type, or its type was changed"
 	case old.Refusal != current.Refusal:

@@ -46,7 +46,8 @@ func TestSchemaChanges(t *testing.T) {
 		{partitioned, "CREATE TABLE b (LIKE t INCLUDING ALL) | " + attachB, ""},
 		{partitioned, "VACUUM FULL t | ALTER TABLE a RENAME TO z | TRUNCATE t", ""},
 
-		{plain, "ALTER TABLE t RENAME v TO x", "column v of public.t was renamed"},
+		{plain, "ALTER TABLE t RENAME v TO x", ""},
+		{plain, "ALTER TABLE t RENAME v TO x; ALTER TABLE t ADD v int", "swapped names"},
 		{plain, "ALTER TABLE t RENAME v TO x | ALTER TABLE t RENAME x TO v", ""},
 		{plain, "ALTER TABLE t DROP v, ADD v int", "was dropped"},
 		{plain, "ALTER TABLE t ALTER v TYPE bigint", "another type"},

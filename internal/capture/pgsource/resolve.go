@@ -3,6 +3,7 @@ package pgsource
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
@@ -11,9 +12,10 @@ import (
 
 // resolveSQL finds any kind of relation, because each kind hides a table in a later schema.
 const resolveSQL = `
-SELECT json_build_object('schema', n.nspname, 'name', c.relname, 'identity', json_build_object('oid', c.oid::int8))
+SELECT json_build_object('schema', n.nspname, 'name', c.relname, 'identity', json_build_object(
+	'oid', c.oid::int8, 'view', c.relkind = 'v', 'publication', $4::int8))
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE c.relname = ANY ($1::name[]) AND n.nspname = ANY ($2::name[])`
+WHERE c.relname = ANY ($1::name[]) AND n.nspname = ANY ($2::name[]) OR c.oid = ANY ($3::oid[])`
 
 const similarSQL = `
 SELECT json_build_object('schema', n.nspname, 'name', c.relname)
@@ -24,11 +26,25 @@ ORDER BY n.nspname, c.relname LIMIT 3`
 // resolve returns the OIDs of the relations that the names of a state mean, and notes the missing ones.
 func (c *Conn) resolve(ctx context.Context, s *State) ([]uint32, error) {
 	tables, schemas := s.searched()
-	candidates, err := collect[capture.Table](ctx, c, resolveSQL, tables, schemas)
+	var bound []capture.BoundTable
+	for _, digest := range slices.Sorted(maps.Keys(s.Names)) {
+		for _, b := range s.Names[digest] {
+			bound = append(bound, b)
+			tables = append(tables, b.Last.Name)
+			schemas = append(schemas, b.Last.Schema)
+		}
+	}
+	known := xslices.Map(bound, func(b capture.BoundTable) uint32 { return b.OID })
+	candidates, err := collect[capture.Table](ctx, c, resolveSQL, tables, schemas, known, int64(s.Publication))
 	if err != nil {
 		return nil, err
 	}
 	catalog := capture.Catalog{Database: s.Database, Tables: candidates}
+	for _, b := range bound {
+		if t := b.Table(&catalog); t != nil && t != catalog.Find(b.Written) && slices.Contains(s.names, b.Written) {
+			s.names = xslices.AppendNew(s.names, t.TableName)
+		}
+	}
 	var oids []uint32
 	for _, name := range s.names {
 		if t := catalog.Find(name); t != nil {

@@ -30,7 +30,13 @@ type State struct {
 
 // Inspect reads the catalog for some names.
 func (c *Conn) Inspect(ctx context.Context, names []capture.TableName) (*State, error) {
+	return c.InspectBound(ctx, names, nil)
+}
+
+// InspectBound is like Inspect, but also finds the renamed tables to which those names are bound.
+func (c *Conn) InspectBound(ctx context.Context, names []capture.TableName, bound capture.Names) (*State, error) {
 	s := &State{names: slices.Clone(names), Missing: map[capture.TableName]string{}, refusals: map[uint32]Finding{}}
+	s.Names = bound
 	options := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 	if err := pgx.BeginTxFunc(ctx, c.Conn, options, func(pgx.Tx) error { return c.inspect(ctx, s) }); err != nil {
 		return nil, fmt.Errorf("read the catalog of the source %s: %w", c.source, err)
@@ -43,14 +49,14 @@ func (c *Conn) inspect(ctx context.Context, s *State) (err error) {
 		return err
 	}
 	s.Database = s.session.database()
-	oids, err := c.resolve(ctx, s)
-	if err != nil {
-		return err
-	}
 	if s.publication, err = c.readPublication(ctx); err != nil {
 		return err
 	}
 	s.Publication = s.publication.OID
+	oids, err := c.resolve(ctx, s)
+	if err != nil {
+		return err
+	}
 	if s.trees, err = c.readTrees(ctx, slices.Concat(oids, s.publication.tables())); err != nil {
 		return err
 	}
@@ -80,6 +86,7 @@ func (s *State) addTable(t tree) {
 	table.Identity = capture.Identity{
 		OID:                root.OID,
 		Name:               root.NameVersion,
+		View:               root.Kind == "v",
 		Inherited:          root.HadChildren && root.Kind == kindTable,
 		Publication:        s.publication.OID,
 		PublicationVersion: capture.RowVersion{Xmin: s.publication.Xmin},

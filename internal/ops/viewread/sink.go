@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/ops/viewread/infer"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
 	"github.com/waltz-log/waltz/internal/sql/plain"
@@ -131,6 +132,9 @@ func (k *sink) load(ctx context.Context, s snapshot, c *catalog, view viewstate.
 			c.entries[clock] = &entry{clock: true}
 		default:
 			c.entries[v.Name] = c.derived(v, views[:i], schema)
+			if upkeep.WhyInvalid(s.dialect, v) != "" { // the reason names tables that the caller may not know
+				c.entries[v.Name].missing = "its SELECT no longer fits the source: waltz sink status says why"
+			}
 		}
 	}
 	delete(c.entries, clock) // it was only there for the views that read it

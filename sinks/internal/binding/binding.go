@@ -23,6 +23,8 @@ type Binding struct {
 	Sink     string
 	Database capture.Database
 	Mirrors  []Mirror // sorted by name, as the compiled sink's tables are
+	Names    capture.Names
+	Invalid  []Invalid
 }
 
 // Mirror is the copy of some columns of a table.
@@ -70,7 +72,7 @@ func (b *Binding) Compiled(d sqldialect.Dialect) ([]Compiled, error) {
 
 // catalog returns the part of the source that the binding describes.
 func (b *Binding) catalog() *capture.Catalog {
-	c := &capture.Catalog{Database: b.Database}
+	c := &capture.Catalog{Database: b.Database, Names: b.Names}
 	for _, m := range b.Mirrors {
 		c.Tables = append(c.Tables, m.Table)
 	}

@@ -183,5 +183,5 @@ func TestColumnThatASharedCaptureLacks(t *testing.T) {
 	require.NoError(t, err)
 	c := catalog()
 	c.Tables[0].Column("name").Since = 1
-	assert.Contains(t, onlyMistake(t, f.CheckCaptured(c)).Text, `"country" of table public.customers is not captured`)
+	assert.Contains(t, onlyMistake(t, f.CheckCaptured(c, "")).Text, `"country" of table public.customers is not captured`)
 }

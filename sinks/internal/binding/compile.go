@@ -19,7 +19,12 @@ import (
 // Bind returns the mirrors that the file needs of a source. The error is a [mistake.Error].
 func (f *File) Bind(c *capture.Catalog) (*Binding, error) {
 	l := f.Mistakes()
-	b := &Binding{Sink: f.file.Sink.Value, Database: c.Database}
+	b := &Binding{Sink: f.file.Sink.Value, Database: c.Database, Names: c.Names}
+	for _, q := range f.queries {
+		if q.invalid != nil {
+			b.Invalid = append(b.Invalid, *q.invalid)
+		}
+	}
 	for table, u := range f.uses(f.resolve(c, l), l) {
 		m := Mirror{Name: mirrorName(b.Sink, table.TableName), Table: *table, Columns: slices.Clone(table.Key)}
 		for _, column := range table.Columns {
@@ -61,12 +66,15 @@ func (f *File) CheckMissing(missing map[capture.TableName]string) error {
 
 // CheckCaptured returns a [mistake.Error] if the file uses columns that the catalog of a manifest describes,
 // but that the log does not have.
-func (f *File) CheckCaptured(c *capture.Catalog) error {
+func (f *File) CheckCaptured(c *capture.Catalog, remedy string) error {
 	l := f.Mistakes()
 	for table, u := range f.uses(f.resolve(c, l), l) {
+		if table.ID == 0 && len(u.columns) == 0 {
+			l.Add(u.at, CodeRefused, "table %s is not captured: %s", table.TableName, remedy)
+		}
 		for number, at := range u.columns {
 			if column := table.Numbered(number); column.Since == 0 {
-				l.Add(at, CodeRefused, "column %q of table %s is not captured: %s", column.Name, table.TableName, recapture)
+				l.Add(at, CodeRefused, "column %q of table %s is not captured: %s", column.Name, table.TableName, remedy)
 			}
 		}
 	}
@@ -80,11 +88,13 @@ type Sink struct {
 	Mirrors []Compiled
 	// Selects describes the views for [sourcetypes.Target.Check].
 	Selects sourcetypes.Views
+	// Renamed describes the names in the file that the source no longer has.
+	Renamed []string
 	// Warnings has what only the second edition refuses.
 	Warnings *mistake.List
 
 	file      *File
-	places    map[string]mistake.Place     // by mirror
+	places    map[string]use               // by mirror
 	rewritten map[string]resolve.Rewritten // by view
 }
 
@@ -92,13 +102,14 @@ type Sink struct {
 // file. The binding may have more than the file needs. If it has less, the error wraps [ErrOutdated].
 // Otherwise it is a [mistake.Error].
 func (f *File) Compile(unbound *rules.Sink, b *Binding, version int, d sqldialect.Dialect) (*Sink, error) {
+	f = f.With(b.Invalid)
 	l := f.Mistakes()
 	results := f.resolve(b.catalog(), l)
 	uses := f.uses(results, l)
 	if all := l.All(); len(all) > 0 {
 		return nil, fmt.Errorf("%s:%d: %w", f.path, all[0].Line, ErrOutdated)
 	}
-	s := &Sink{file: f, places: map[string]mistake.Place{}, rewritten: map[string]resolve.Rewritten{}}
+	s := &Sink{file: f, places: map[string]use{}, rewritten: map[string]resolve.Rewritten{}}
 	for table, u := range uses {
 		m := &b.Mirrors[slices.IndexFunc(b.Mirrors, func(m Mirror) bool { return m.Table.TableName == table.TableName })]
 		for number, at := range u.columns {
@@ -106,7 +117,7 @@ func (f *File) Compile(unbound *rules.Sink, b *Binding, version int, d sqldialec
 				return nil, fmt.Errorf("%s:%d: %w", f.path, at.Line, ErrOutdated)
 			}
 		}
-		s.places[m.Name] = u.at
+		s.places[m.Name] = u
 		checkTypes(sourcetypes.Target{Dialect: d, Sink: b.Sink}, m, u, l)
 	}
 	f.checkNames(b, l)
@@ -167,6 +178,17 @@ func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Diale
 	checks := slices.Clone(s.Rules.Verify)
 	translated := translate.Queries(d, &b.Database, results)
 	for i, result := range results {
+		if invalid := s.file.queries[i].invalid; invalid != nil {
+			if i < len(views) {
+				views[i] = rules.Derived{Name: invalid.View, SQL: invalid.SQL}
+			} else {
+				checks[i-len(views)].SQL = invalid.SQL
+			}
+			continue
+		}
+		for _, p := range result.Renamed {
+			s.Renamed = append(s.Renamed, fmt.Sprintf("%s:%d: %s", s.file.path, s.file.place(i, p.At).Line, p.Text))
+		}
 		rewritten, problems := result.Rewrite(d, mirrors, translated[i].Edits...)
 		if !s.refuses(l, i, translated[i].Problems) {
 			s.file.report(l, i, problems)
@@ -176,6 +198,9 @@ func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Diale
 			continue
 		}
 		v := &views[i]
+		if result.Bound {
+			v.SQL = forSource(result)
+		}
 		s.Selects.Selects = append(s.Selects.Selects, sourcetypes.Select{View: v.Name, Original: v.SQL, Rewritten: rewritten.SQL, Materialized: v.Materialized})
 		s.rewritten[v.Name] = rewritten
 		v.SQL = rewritten.SQL
@@ -199,7 +224,13 @@ func (s *Sink) refuses(l *mistake.List, query int, problems []translate.Problem)
 
 // MirrorPlace returns where the file first names the table of a mirror.
 func (s *Sink) MirrorPlace(mirror string) mistake.Place {
-	return cmp.Or(s.places[mirror], s.file.file.Source.At)
+	return cmp.Or(s.places[mirror].at, s.file.file.Source.At)
+}
+
+// Place returns where a problem is in the file.
+func (s *Sink) Place(p sourcetypes.Problem) mistake.Place {
+	u := s.places[p.Mirror]
+	return cmp.Or(u.columns[p.Column], u.at, s.file.Place(p.View, p.Offset))
 }
 
 // Original returns the offset in a view's SELECT in the file, for one in its SELECT in Rules.

@@ -22,8 +22,8 @@ const (
 	CodeDiffers = "SINK073" // a SELECT that would have another result in the target
 )
 
-// recapture is the remedy if a shared capture lacks a table or a column.
-const recapture = "restart waltz log capture with this file among its arguments"
+// Recapture is the remedy if a shared capture lacks a table or a column.
+const Recapture = "restart waltz log capture with this file among its arguments"
 
 // File is a sink file whose source is captured. It does not change, so several goroutines may use it.
 type File struct {
@@ -35,9 +35,11 @@ type File struct {
 
 // query is the SELECT of a view or a check.
 type query struct {
-	view   string // "" for a check
-	sql    yamlfile.Text
-	parsed *resolve.Query // nil if it is wrong
+	view    string // "" for a check
+	sql     yamlfile.Text
+	parsed  *resolve.Query // nil if it is wrong
+	digest  string
+	invalid *Invalid // nil unless [File.With] has set it
 }
 
 // trimmed returns SQL as it is parsed. Offsets count from its beginning.
@@ -48,10 +50,14 @@ func Read(decoded *file.File, path string, text []byte, l *mistake.List) *File {
 	f := &File{file: decoded, path: path, text: text}
 	checkKeys(decoded, l)
 	for _, d := range decoded.Derived {
-		f.queries = append(f.queries, query{view: d.View.Value, sql: d.SQL})
+		options := []any{d.Materialized.Value}
+		for _, index := range d.Indexes {
+			options = append(options, xslices.Map(index.Columns, func(c yamlfile.Text) string { return c.Value }))
+		}
+		f.add(query{view: d.View.Value, sql: d.SQL}, options)
 	}
 	for _, v := range decoded.Verify {
-		f.queries = append(f.queries, query{sql: v.SQL})
+		f.add(query{sql: v.SQL}, v.Name.Value)
 	}
 	for i := range f.queries {
 		q := &f.queries[i]
@@ -87,6 +93,9 @@ func (f *File) Place(view string, at int) mistake.Place {
 }
 
 func (f *File) report(l *mistake.List, query int, problems []resolve.Problem) {
+	if f.queries[query].invalid != nil {
+		return
+	}
 	for _, p := range problems {
 		l.Add(f.place(query, p.At), CodeSelect, "%s", p.Text)
 	}
@@ -97,7 +106,7 @@ func (f *File) resolve(c *capture.Catalog, l *mistake.List) []*resolve.Result {
 	results := make([]*resolve.Result, len(f.queries))
 	env := resolve.Environment{Catalog: c}
 	if f.file.Source.Capture.Value != "" {
-		env.Missing = "check its spelling and its schema, and " + recapture
+		env.Missing = "check its spelling and its schema, and " + Recapture
 	}
 	for i, q := range f.queries {
 		env.Later = nil
@@ -105,14 +114,14 @@ func (f *File) resolve(c *capture.Catalog, l *mistake.List) []*resolve.Result {
 			env.Later = append(env.Later, later.view)
 		}
 		if q.parsed != nil {
-			results[i] = q.parsed.Resolve(env)
+			results[i] = f.resolveBound(q, env)
 			f.report(l, i, results[i].Problems)
 			if q.view != "" {
 				f.report(l, i, results[i].Duplicates())
 			}
 		}
 		if q.view != "" {
-			env.Views = append(env.Views, resolve.View{Name: q.view, Result: results[i]})
+			env.Views = append(env.Views, resolve.View{Name: q.view, Result: results[i], Broken: q.invalid != nil})
 		}
 	}
 	return results
@@ -138,6 +147,7 @@ func (files Files) Tables() (names []capture.TableName) {
 
 // Needs returns the tables and columns that the files use. If some are missing or can't be captured, it
 // returns the others, and an error with the places.
+// A view that has fitted before is no error, if its sink continues without it.
 func (files Files) Needs(c *capture.Catalog) ([]capture.Need, error) {
 	used := map[*capture.Table]map[int]bool{}
 	var problems []error
@@ -151,7 +161,13 @@ func (files Files) Needs(c *capture.Catalog) ([]capture.Need, error) {
 				used[table][number] = true
 			}
 		}
-		problems = append(problems, l.Err())
+		stops := func(m mistake.Mistake) bool {
+			_, fitted := c.Names[f.Blame(m).Digest]
+			return !fitted || !f.Isolates()
+		}
+		if slices.ContainsFunc(l.All(), stops) {
+			problems = append(problems, l.Err())
+		}
 	}
 	var needs []capture.Need
 	for _, table := range slices.SortedFunc(maps.Keys(used), byName) {
@@ -176,12 +192,14 @@ type use struct {
 	columns map[int]mistake.Place // by number
 }
 
-// uses returns what the results use and can be captured. It reports the rest.
+// uses returns what the results use and can be captured. It reports the rest. An invalid view uses only
+// what the log still has.
 func (f *File) uses(results []*resolve.Result, l *mistake.List) map[*capture.Table]use {
 	all := map[*capture.Table]use{}
 	for i, result := range results {
+		invalid := f.queries[i].invalid
 		for _, t := range result.Tables {
-			if t.Found == nil {
+			if t.Found == nil || invalid != nil && (invalid.Unmirrored || t.Found.ID == 0) {
 				continue
 			}
 			if t.Found.Refusal != "" {
@@ -193,7 +211,11 @@ func (f *File) uses(results []*resolve.Result, l *mistake.List) map[*capture.Tab
 			}
 			columns := all[t.Found].columns
 			for number, at := range t.Used {
-				if c := t.Found.Numbered(number); c.Refusal != "" {
+				c := t.Found.Numbered(number)
+				if invalid != nil && c.Since == 0 {
+					continue
+				}
+				if c.Refusal != "" {
 					l.Add(f.place(i, at), CodeRefused, "%s", c.Refusal)
 				} else if _, known := columns[number]; !known {
 					columns[number] = f.place(i, at)

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/sinks/internal/binding"
 )
 
 // This file has what commands do beside a running sink, through the target.
@@ -69,16 +70,16 @@ func (s *Store) loadShown(ctx context.Context) (*version, error) {
 	return s.load(ctx, st.shown())
 }
 
-// Shown returns the version that readers see, and the catalog with which a file gives its mirrors.
-func (s *Store) Shown(ctx context.Context, bind Binder) (_ *capture.Catalog, version int, _ error) {
+// Shown returns the version that readers see, and the catalog and the invalid views with which a file gives its mirrors.
+func (s *Store) Shown(ctx context.Context, bind Binder) (_ *capture.Catalog, version int, _ []binding.Invalid, _ error) {
 	v, err := s.loadShown(ctx)
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, nil, err
 	}
-	if b, err := bind(&v.catalog.Catalog, v.Version); err == nil && v.fits(b) {
-		return &v.catalog.Catalog, v.Version, nil
+	if b, err := bind(&v.catalog.Catalog, v.Version, v.Invalid...); err == nil && v.fits(b) {
+		return &v.catalog.Catalog, v.Version, v.Invalid, nil
 	}
-	return nil, 0, fmt.Errorf("readers see version %d, which was made for other views than those of the file: "+
+	return nil, 0, nil, fmt.Errorf("readers see version %d, which was made for other views than those of the file: "+
 		"start waltz sink run with this file, and let it finish a new version", v.Version)
 }
 

@@ -51,6 +51,7 @@ func (r *Runner) follow(ctx context.Context, v *version, b *Bound) error {
 	err := f.open(ctx)
 	if err == nil {
 		r.own = v.ID
+		f.warn()
 		r.Monitor.setApplier(f.applier)
 		err = errors.Join(f.follow(ctx), f.applier.Close())
 	}
@@ -120,7 +121,7 @@ func (f *follower) obstacles() func(*capture.Manifest) string {
 		if changed := v.changedColumns(m, comparesOtherwise); len(changed) > 0 { // the SELECTs must be checked again
 			return fmt.Sprintf("column %q has another collation or type", changed[0].Name)
 		}
-		b, err := f.Bind(&m.Catalog, v.Version)
+		b, err := f.Bind(&m.Catalog, v.Version, v.Invalid...)
 		if err == nil {
 			b.Layout.Keep(v.kept())
 		}
@@ -276,8 +277,14 @@ func (f *follower) work(ctx context.Context, p *position) (func(context.Context)
 	if edited {
 		err = f.bound.Check(ctx, f.store.registry)
 	}
+	if err != nil && f.endIfOutdated(ctx) { // the check has met a migration that the version has yet to come to
+		return nil, errChanged
+	}
 	if err == nil {
 		err = m.Start(ctx, f.store.registry)
+	}
+	if err == nil {
+		err = f.store.accept(ctx, p, f.bound.Views)
 	}
 	if err != nil && edited && !f.started && !f.Transient(err) {
 		return nil, mistakeError{err}
@@ -304,6 +311,10 @@ func (f *follower) watch(ctx, running context.Context, st *state, stops <-chan s
 		}
 		if err := f.observe(ctx, st); err != nil {
 			return err
+		}
+		if p.Shown && f.recovers(ctx) {
+			f.obstacle = "a broken view fits the source again"
+			return nil
 		}
 		select {
 		case <-running.Done():
@@ -389,14 +400,23 @@ func (f *follower) release(ctx context.Context, applied waltz.ID) {
 	}
 }
 
+// endIfOutdated ends the version if it can't continue with the log's newest manifest, and reports that.
+func (f *follower) endIfOutdated(ctx context.Context) bool {
+	head, err := f.reader.Head(ctx)
+	if err != nil || head.Manifest == nil {
+		return false
+	}
+	reason := f.obstacles()(head.Manifest)
+	if reason != "" {
+		f.end(f.version, reason)
+	}
+	return reason != ""
+}
+
 // stick handles a record that can't be applied. If the capturer has begun a new copy since, that is the way out.
 func (f *follower) stick(ctx context.Context, failed *applier.TransactionError) error {
-	head, err := f.reader.Head(ctx)
-	if err == nil && head.Manifest != nil {
-		if reason := f.obstacles()(head.Manifest); reason != "" {
-			f.end(f.version, reason)
-			return nil
-		}
+	if f.endIfOutdated(ctx) {
+		return nil
 	}
 	f.stuck = failed.ID
 	return fmt.Errorf("transaction %d of the log can't be applied (%s): correct the cause, and if that is in the source's data, run waltz sink rebuild afterwards",

@@ -33,7 +33,8 @@ func (r *Runner) Prepare(ctx context.Context, tryOut func() error, passes func(e
 				err = r.store.unlessChanged(ctx, st, err)
 			}
 		}
-		if err == nil || !errors.Is(err, errChanged) && !r.Transient(err) && !passes(err) {
+		_, waits := errors.AsType[waitError](err)
+		if err == nil || !waits && !errors.Is(err, errChanged) && !r.Transient(err) && !passes(err) {
 			return err
 		}
 		if ctx.Err() == nil {
@@ -55,7 +56,7 @@ func (r *Runner) knowsFile(ctx context.Context, st *state) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	b, wrong := r.Bind(&v.catalog.Catalog, v.Version)
+	b, wrong := r.Bind(&v.catalog.Catalog, v.Version, v.Invalid...)
 	if fits := wrong == nil && v.fits(b); !fits || !v.Shown {
 		return fits, nil
 	}

@@ -108,7 +108,7 @@ func (s *Store) CheckRebuild(ctx context.Context, bind Binder) (Outlook, error) 
 		if err != nil {
 			return o, err
 		}
-		b, err := bind(&v.catalog.Catalog, v.Version)
+		b, err := bind(&v.catalog.Catalog, v.Version, v.Invalid...)
 		o.Shown = v.Version
 		o.Fits = err == nil && v.fits(b)
 	}

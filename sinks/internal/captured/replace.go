@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -46,11 +47,15 @@ func (r *Runner) replace(ctx context.Context, st *state, reason string) error {
 	if head.Manifest == nil {
 		return waitError{fmt.Sprintf("the log has nothing of capture %s yet", r.Capture)}
 	}
+	invalid, err := r.invalidViews(ctx, head.Manifest)
+	if _, remain := errors.AsType[mistake.Error](err); err != nil && !remain { // those are found again below
+		return r.mistake(err)
+	}
 	if head.Manifest, err = r.store.carryNewest(ctx, st, head.Manifest); err != nil {
 		return err
 	}
 	number := st.nextVersion()
-	b, err := r.Bind(&head.Manifest.Catalog, number)
+	b, err := r.Bind(&head.Manifest.Catalog, number, invalid...)
 	if err != nil {
 		return r.unbound(head.Manifest, err)
 	}
@@ -67,6 +72,8 @@ func (r *Runner) replace(ctx context.Context, st *state, reason string) error {
 	}
 	v := p.version
 	v.Reason = reason
+	v.Views = b.Views
+	v.Invalid = b.Invalid
 	v.Rebuilds = st.rebuilds
 	r.needed.Store(min(r.needed.Load(), int64(max(v.Record, 0))))
 	if err := r.store.add(ctx, v, st.positions); err != nil {

@@ -19,6 +19,7 @@ type report struct {
 	Detail          string `json:"detail,omitempty"`
 	Problem         string `json:"problem,omitempty"`
 	CapturerProblem string `json:"capturer_problem,omitempty"`
+	Contained       bool   `json:"-"`               // that problem concerns only invalid views
 	Rebuilds        int64  `json:"rebuilds"`        // the number of requests that the sink had seen
 	Views           string `json:"views,omitempty"` // see [Store.Views]
 }
@@ -117,6 +118,7 @@ func (r *Runner) keepReporting(ctx context.Context) {
 		if latest.State == Following {
 			latest.Detail = cmp.Or(r.Monitor.Status().Detail, r.arriving(ctx, &end))
 		}
+		latest.Contained = latest.State == Following && r.contained.Load() == latest.CapturerProblem
 		latest.Views = r.store.Views
 		reported = true
 		_ = r.store.setReport(ctx, latest)
@@ -141,7 +143,7 @@ func (s *Store) setReport(ctx context.Context, r report) error {
 	if r.State == Stopped {
 		stopped = 1
 	}
-	if r.CapturerProblem != "" {
+	if r.CapturerProblem != "" && !r.Contained {
 		capturerFails = 1
 	}
 	statement := fmt.Sprintf("UPDATE %s SET report = ?, stopped = ?, capturer_fails = ?, reported_at = %s", s.control, s.dialect.Now())

@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -109,8 +110,8 @@ func (r *rig) exec(statement string) {
 	r.must(err)
 }
 
-func (f file) bind(d sqldialect.Dialect, keeper *upkeep.Keeper) func(*capture.Catalog, int) (*Bound, error) {
-	return func(catalog *capture.Catalog, version int) (*Bound, error) {
+func (f file) bind(d sqldialect.Dialect, keeper *upkeep.Keeper) Binder {
+	return func(catalog *capture.Catalog, version int, _ ...binding.Invalid) (*Bound, error) {
 		sink := &rules.Sink{Name: "reports", Version: version, Derived: f.views, MarkBroken: true}
 		b := &Bound{Database: catalog.Database}
 		b.Layout = tables.Layout{Sink: sink, Dialect: d, Partitions: 1, Automatic: true, Plans: new(tables.Plans), Keeper: keeper}

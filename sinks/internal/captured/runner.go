@@ -12,7 +12,9 @@ import (
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -26,11 +28,14 @@ type Log interface {
 }
 
 // Binder resolves the sink's file against a catalog.
-type Binder func(c *capture.Catalog, version int) (*Bound, error)
+type Binder func(c *capture.Catalog, version int, invalid ...binding.Invalid) (*Bound, error)
 
 // Host is the sink's file, with its database. Its functions may be called concurrently.
 type Host struct {
 	Bind Binder
+	// Invalid returns the views that have worked, and don't fit a manifest. If mistakes remain in other views,
+	// it returns those, too. It may be nil.
+	Invalid func(context.Context, *registry.Registry, *capture.Manifest) ([]binding.Invalid, error)
 	// Maintainer returns what maintains the views of a version that readers see.
 	Maintainer func(l tables.Layout) *maintain.Maintainer
 	// Waits reports whether an error means that a change has to wait for others, and logs that.
@@ -63,6 +68,8 @@ type Runner struct {
 	needed *atomic.Int64
 	poll   time.Duration
 	news   chan struct{} // gets a token when the report has changed
+	// contained is the last problem of the capturer that concerned only invalid views.
+	contained atomic.Value
 
 	// Only the goroutine of Run uses the rest.
 	own     string            // the ID of the last version that has fitted the file
@@ -71,6 +78,7 @@ type Runner struct {
 	over    map[string]string // why the version with an ID can't continue; it has at most one entry
 	asked   *request          // nil if there is none since the last version began
 	stuck   waltz.ID          // the record that could not be applied, or None
+	verdict verdict
 	done    func(*position) bool
 	target  retry.Job // fails from an error of the target until the next report of progress
 }
@@ -172,7 +180,7 @@ func (r *Runner) step(ctx context.Context) error {
 	if err != nil {
 		return r.mistake(err)
 	}
-	b, err := r.Bind(&v.catalog.Catalog, v.Version)
+	b, err := r.Bind(&v.catalog.Catalog, v.Version, v.Invalid...)
 	if err != nil || !v.fits(b) {
 		return r.succeed(ctx, st, "the views use other columns")
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/waltz"
@@ -352,7 +353,7 @@ func TestAnotherInstancesStartIsNoMistake(t *testing.T) {
 		r := newRig(t, "sqlite", 4)
 		runner := r.runner()
 		bind := runner.Bind
-		runner.Bind = func(c *capture.Catalog, version int) (*Bound, error) {
+		runner.Bind = func(c *capture.Catalog, version int, _ ...binding.Invalid) (*Bound, error) {
 			b, err := bind(c, version)
 			b.Check = func(context.Context, *registry.Registry) error { return overtake(r) }
 			return b, err

@@ -226,7 +226,7 @@ func (s *Store) load(ctx context.Context, p *position) (*version, error) {
 	if err := errors.Join(s.decode(defined, &v.definition), s.decode(manifest, v.catalog)); err != nil {
 		return nil, err
 	}
-	if v.Format != format && v.Format != formatKept || len(v.Mirrors) == 0 {
+	if v.Format != format && v.Format != formatKept || len(v.Mirrors)+len(v.Invalid) == 0 {
 		return nil, fmt.Errorf("version %d of sink %s %w", p.Version, s.sink, errStored)
 	}
 	return v, nil

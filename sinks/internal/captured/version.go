@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -21,6 +22,10 @@ type Bound struct {
 	Layout   tables.Layout // has a view for each mirror, in the same order
 	// Check returns an error if the target can't have the mirrors and views. It changes nothing.
 	Check func(context.Context, *registry.Registry) error
+
+	Views   []string          // see [binding.File.Digests]
+	Invalid []binding.Invalid // those among them that have a stand-in
+	Renamed []string          // see [binding.Sink.Renamed]
 }
 
 // Source says what a mirror has of a table.
@@ -29,7 +34,7 @@ type Source struct {
 	Columns []int // their numbers, in the order of the mirror's columns
 }
 
-// definition says how a version is made. Only Damaged changes. It is stored as JSON.
+// definition says how a version is made. Only Damaged and Views change. It is stored as JSON.
 type definition struct {
 	Format  int      `json:"format"`
 	Reason  string   `json:"reason"`
@@ -43,6 +48,9 @@ type definition struct {
 	Goal capture.LSN `json:"goal"`
 	// Damaged names the mirrors in which an [auditor] has missed rows.
 	Damaged []string `json:"damaged,omitempty"`
+	// Views has the digests of the views that have worked. Only those can become invalid; others are refused.
+	Views   []string          `json:"views,omitempty"`
+	Invalid []binding.Invalid `json:"invalid,omitempty"`
 }
 
 // The formats of a stored definition.
@@ -123,6 +131,9 @@ func (d *definition) fits(b *Bound) bool {
 
 // start returns the ID above which the version reads the log.
 func (d *definition) start() waltz.ID {
+	if len(d.Mirrors) == 0 { // all views are invalid
+		return d.Manifest - 1
+	}
 	start := d.Mirrors[0].After
 	for i := range d.Mirrors {
 		start = min(start, d.Mirrors[i].After)
@@ -157,7 +168,7 @@ func tableOf(m *capture.Manifest, id int64) *capture.Table {
 
 // sameCatalog reports whether two manifests differ at most in their position and their copies.
 func sameCatalog(a, b *capture.Manifest) bool {
-	return reflect.DeepEqual(a.Database, b.Database) && slices.EqualFunc(a.Tables, b.Tables, func(a, b capture.Table) bool {
+	return reflect.DeepEqual(a.Database, b.Database) && reflect.DeepEqual(a.Names, b.Names) && slices.EqualFunc(a.Tables, b.Tables, func(a, b capture.Table) bool {
 		a.Copy = b.Copy
 		return reflect.DeepEqual(a, b)
 	})

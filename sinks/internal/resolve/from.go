@@ -95,7 +95,7 @@ func (r *resolver) rangeVar(n *ast.RangeVar, s *scope) relation {
 	if r.Catalog == nil {
 		return rel
 	}
-	if t.Found = r.Catalog.Find(t.Written); t.Found == nil {
+	if r.find(t); t.Found == nil {
 		r.noTable(t)
 		return rel
 	}
@@ -103,7 +103,7 @@ func (r *resolver) rangeVar(n *ast.RangeVar, s *scope) relation {
 		r.refuse(at, "there are %d names for %d columns: remove some", len(t.renames), len(t.Found.Columns))
 	}
 	rel.open = t.Found.Refusal != "" && len(t.Found.Columns) == 0
-	for i := range t.Found.Columns {
+	for i := range t.columns {
 		f := field{name: t.columnName(i), origin: origin{t, i}, direct: true}
 		f.value = &Value{Name: f.name, Column: f.column()}
 		rel.fields = append(rel.fields, f)
@@ -129,8 +129,11 @@ func (r *resolver) ownQuery(name string, s *scope, at int) (_ relation, is bool)
 		return relation{}, false
 	}
 	r.rivals = append(r.rivals, similar...)
+	if r.Views[i].Broken {
+		r.refuse(at, "it reads the view %s, which is broken", name)
+	}
 	view := r.Views[i].Result
-	if view == nil {
+	if view == nil || r.Views[i].Broken {
 		return relation{open: true}, true
 	}
 	rel := relation{open: view.outputs.open}
@@ -143,6 +146,10 @@ func (r *resolver) ownQuery(name string, s *scope, at int) (_ relation, is bool)
 // noTable reports a table that the catalog lacks.
 func (r *resolver) noTable(t *Table) {
 	name := t.Written
+	if r.Bound {
+		r.refuse(t.At, "the source no longer has the table %q", name.String())
+		return
+	}
 	if name.Schema == "" && slices.Contains(r.Later, name.Name) {
 		r.refuse(t.At, "the source has no table %q, and a view reads only the views before it: move %s up", name.Name, name.Name)
 		return

@@ -15,18 +15,23 @@ type Environment struct {
 	Views   []View   // those before the query
 	Later   []string // the names of the other views, for messages
 	Missing string   // the remedy for a table that the catalog lacks; may be ""
+
+	Names []capture.BoundTable // what the names of the query are bound to; may be nil
 }
 
 // View is the result of an earlier query, under a name.
 type View struct {
 	Name   string
 	Result *Result // nil if it could not be parsed
+	Broken bool
 }
 
 // Result says what a query reads. If there are problems, it has what could be found.
 type Result struct {
 	Tables   []*Table // in the order of the text
 	Problems []Problem
+	Bound    bool      // it comes from [Environment.Names]
+	Renamed  []Problem // the bound names that the source no longer has
 
 	// Values has what a node of the tree stands for: the column of a ColumnRef, the columns of a SelectStmt, and
 	// those of a JoinExpr's USING.
@@ -54,6 +59,7 @@ type Table struct {
 	// Used has the numbers of the columns that are used, each with the offset of a use.
 	Used map[int]int
 
+	columns []visibleColumn
 	alias   string   // "" if there is none
 	renames []string // new names of the first columns
 	ordered bool     // the order of its columns matters
@@ -61,13 +67,8 @@ type Table struct {
 	ambiguous bool
 }
 
-// columnName returns the name that the query has for the column at an index of the table.
-func (t *Table) columnName(i int) string {
-	if i < len(t.renames) {
-		return t.renames[i]
-	}
-	return t.Found.Columns[i].Name
-}
+// columnName returns the name that the query has for the visible column at an index.
+func (t *Table) columnName(i int) string { return t.columns[i].name }
 
 // reference is a place where a query names a column or a row.
 type reference struct {

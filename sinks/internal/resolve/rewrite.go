@@ -170,7 +170,7 @@ func (w *rewriter) source(t *Table) string {
 	m := w.mirrors[t.Found.TableName]
 	var list, expected []string
 	needed := false
-	for i, c := range t.Found.Columns {
+	for i, c := range t.columns {
 		position := slices.Index(m.Numbers, c.Number)
 		if position < 0 {
 			continue
@@ -189,8 +189,15 @@ func (w *rewriter) source(t *Table) string {
 		list = append(list, item)
 		expected = append(expected, name)
 	}
+	for i, number := range m.Numbers {
+		hidden := !slices.ContainsFunc(t.columns, func(c visibleColumn) bool { return c.Number == number })
+		needed = needed || hidden && (t.ordered || w.mayRead(m.Columns[i]))
+	}
 	if !needed {
 		return m.Name
+	}
+	if list == nil {
+		list = []string{"1 AS waltz_row"}
 	}
 	return "(SELECT " + strings.Join(list, ", ") + " FROM " + m.Name + ")"
 }

@@ -13,10 +13,10 @@ import (
 // origin is a column of the source at one place in FROM. The zero value means a computed column.
 type origin struct {
 	table *Table
-	index int // in the table's columns
+	index int // in the table's visible columns
 }
 
-func (o origin) column() *capture.Column { return &o.table.Found.Columns[o.index] }
+func (o origin) column() *capture.Column { return o.table.columns[o.index].Column }
 
 // field is a column that a name can mean.
 type field struct {
@@ -145,7 +145,7 @@ func (rel relation) means(name capture.TableName) bool {
 	case t == nil || t.alias != "":
 		return false
 	default:
-		return t.Found == nil || t.Found.Schema == name.Schema
+		return t.Found == nil || t.Found.Schema == name.Schema || t.Written.Schema == name.Schema
 	}
 }
 

@@ -49,6 +49,9 @@ type Problem struct {
 	View   string // "" if it concerns no single view
 	Offset int    // in the bytes of the original SELECT, or -1
 	Text   string // with a remedy
+
+	Mirror string // "" unless it concerns a column of a mirror
+	Column int    // the number of that column
 }
 
 // Check asks a target what would give another result there than on the source. For SQLite and MySQL, it asks

@@ -27,8 +27,13 @@ func (c *checker) checkMirror(ctx context.Context, m Mirror) error {
 			if n.Collation != "" {
 				null += " COLLATE " + n.Collation
 			}
+			known := len(c.problems)
 			if err := c.checkNative(ctx, named, column, null); err != nil {
 				return err
+			}
+			for i := known; i < len(c.problems); i++ {
+				c.problems[i].Mirror = m.Name
+				c.problems[i].Column = named.Source.Number
 			}
 		}
 		columns = append(columns, null+" AS "+postgres.Quote(named.Name))

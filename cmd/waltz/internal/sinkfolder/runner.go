@@ -130,6 +130,9 @@ func (r *runner) prepare(ctx context.Context, s *sinks.Sink) (ready bool, err er
 // checkCaptured tries the SELECTs of a captured sink.
 func (r *runner) checkCaptured(ctx context.Context, s *sinks.Sink) error {
 	check := func(c *waltz.Client) error {
+		if s.Resumes(ctx, c) {
+			return nil
+		}
 		preview, err := s.Preview(ctx, c)
 		if err != nil {
 			return err

@@ -1,0 +1,99 @@
+package capture
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+)
+
+// Names says what the names in some SELECTs are bound to, by a digest of each SELECT.
+//
+// A name means the table or column that has it. If none has, it means the one that had it last. So a SELECT
+// follows a rename, and also a swap under the same name.
+type Names map[string][]BoundTable
+
+// BoundTable is a place where a SELECT names a table.
+type BoundTable struct {
+	At      int           `json:"at"` // offset in the SELECT
+	Written TableName     `json:"written"`
+	Last    TableName     `json:"last"`    // the table's last known name, which outlasts a dump
+	Columns []BoundColumn `json:"columns"` // the SELECT sees no others
+	OID     uint32        `json:"oid"`
+	// Publication tells the source from a restored one, whose numbers mean other tables and columns.
+	Publication uint32 `json:"publication"`
+}
+
+// BoundColumn is a column of a [BoundTable].
+type BoundColumn struct {
+	Written string `json:"written"`
+	Last    string `json:"last"`
+	Number  int    `json:"number"` // 0 if the column is gone
+}
+
+func (b *BoundTable) is(t Table) bool {
+	return b.OID != 0 && t.Identity.OID == b.OID && t.Identity.Publication == b.Publication
+}
+
+// Table returns the table that is meant, or nil. A migration may leave a view under the old name, so views come last.
+func (b *BoundTable) Table(c *Catalog) *Table {
+	named := c.Find(b.Written)
+	if named != nil && !named.Identity.View {
+		return named
+	}
+	return cmp.Or(xslices.FindPointer(c.Tables, b.is), c.Find(b.Last), named)
+}
+
+// Column returns the column that is meant, or nil. t is the result of [BoundTable.Table].
+func (b *BoundTable) Column(t *Table, c BoundColumn) *Column {
+	var same *Column
+	if b.is(*t) {
+		same = t.Numbered(c.Number)
+	}
+	return cmp.Or(t.Column(c.Written), same, t.Column(c.Last))
+}
+
+// Follow returns a copy with the names and numbers of a later catalog.
+func (b BoundTable) Follow(c *Catalog) BoundTable {
+	t := b.Table(c)
+	if t == nil {
+		return b
+	}
+	b.Columns = xslices.Map(b.Columns, func(bound BoundColumn) BoundColumn {
+		found := cmp.Or(b.Column(t, bound), &Column{Name: bound.Last})
+		return BoundColumn{Written: bound.Written, Last: found.Name, Number: found.Number}
+	})
+	b.Last = t.TableName
+	b.OID = t.Identity.OID
+	b.Publication = t.Identity.Publication
+	return b
+}
+
+// FormerName is the name that a column had before it was renamed or dropped.
+type FormerName struct {
+	Name   string `json:"name"`
+	Number int    `json:"number"`
+}
+
+// KeepNames makes a table remember the names that its columns have had in an earlier manifest.
+func (t *Table) KeepNames(was *Table) {
+	t.Former = slices.Clip(was.Former)
+	for _, c := range was.Columns {
+		if !slices.Contains(t.EverNamed(c.Name), c.Number) {
+			t.Former = append(t.Former, FormerName{c.Name, c.Number})
+		}
+	}
+}
+
+// EverNamed returns the numbers of the columns that have or had a name.
+func (t *Table) EverNamed(name string) (numbers []int) {
+	if c := t.Column(name); c != nil {
+		numbers = append(numbers, c.Number)
+	}
+	for _, former := range t.Former {
+		if former.Name == name {
+			numbers = append(numbers, former.Number)
+		}
+	}
+	return numbers
+}

@@ -1,0 +1,69 @@
+package binding
+
+import (
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/sinks/internal/resolve"
+)
+
+// resolveBound resolves a query with the names that the catalog has for it. In edition 1, those only keep an
+// added column from making the query invalid.
+func (f *File) resolveBound(q query, env resolve.Environment) *resolve.Result {
+	written := q.parsed.Resolve(env)
+	if env.Catalog == nil || env.Catalog.Names[q.digest] == nil {
+		return written
+	}
+	env.Names = env.Catalog.Names[q.digest]
+	bound := q.parsed.Resolve(env)
+	if written.Same(bound) || !f.file.SecondEdition() && (q.valid(written) || !q.valid(bound) || len(bound.Renamed) > 0) {
+		return written
+	}
+	return bound
+}
+
+// valid reports whether a result has no problems, and uses only columns that can be captured.
+func (q query) valid(r *resolve.Result) bool {
+	refused := func(t *resolve.Table) bool {
+		return slices.ContainsFunc(t.Found.Columns, func(c capture.Column) bool {
+			_, used := t.Used[c.Number]
+			return used && c.Refusal != ""
+		})
+	}
+	return len(r.Problems) == 0 && (q.view == "" || len(r.Duplicates()) == 0) && !slices.ContainsFunc(r.Tables, refused)
+}
+
+// Names returns what the names in the files are bound to. c has what they were bound to before.
+func (files Files) Names(c *capture.Catalog) capture.Names {
+	names := capture.Names{}
+	for _, f := range files {
+		for i, result := range f.resolve(c, f.Mistakes()) {
+			q := f.queries[i]
+			tables, known := c.Names[q.digest]
+			if (!known || !f.file.SecondEdition()) && !result.Bound && q.valid(result) {
+				tables = result.Bind()
+			} else if !known {
+				continue
+			}
+			names[q.digest] = xslices.Map(tables, func(t capture.BoundTable) capture.BoundTable { return t.Follow(c) })
+		}
+	}
+	return names
+}
+
+// forSource returns a query whose names are bound, as the source can run it.
+func forSource(r *resolve.Result) string {
+	const d = sqldialect.PostgreSQL
+	tables := map[capture.TableName]resolve.Mirror{}
+	for _, t := range r.Tables {
+		tables[t.Found.TableName] = resolve.Mirror{
+			Name:    d.Quote(t.Found.Schema) + "." + d.Quote(t.Found.Name),
+			Numbers: xslices.Map(t.Found.Columns, func(c capture.Column) int { return c.Number }),
+			Columns: xslices.Map(t.Found.Columns, func(c capture.Column) string { return c.Name }),
+		}
+	}
+	rewritten, _ := r.Rewrite(d, tables) // only other databases and the names of mirrors cause problems
+	return rewritten.SQL
+}

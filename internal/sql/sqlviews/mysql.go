@@ -41,10 +41,10 @@ func (s Staging) name(prefix string, i int, view string) string {
 
 func (p Publisher) publishMySQL(ctx context.Context, c *Change) error {
 	if len(c.Stale)+len(c.Gone) == 0 { // this needs no privileges for views
-		if err := c.beforeCommit(ctx, func() error { return Execute(ctx, p.DB, c.Record, c.Guards...) }); err != nil {
+		if err := Execute(ctx, p.DB, c.Record, c.Guards...); err != nil {
 			return err
 		}
-		return Briefly(ctx, p.DB, p.Dialect, c.Then)
+		return c.beforeCommit(ctx, func() error { return Briefly(ctx, p.DB, p.Dialect, c.Then) })
 	}
 	if err := p.sweep(ctx, nil); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (p Publisher) publishMySQL(ctx context.Context, c *Change) error {
 // Bound returns the views of a change that get a WITH clause in step 1.
 func (p Publisher) Bound(c *Change) (bound []View) {
 	for i, v := range c.Stale {
-		if p.Nested && len(v.Reads(c.Stale[:i])) > 0 {
+		if p.Nested && !slices.Contains(c.Direct, v.Name) && len(v.Reads(c.Stale[:i])) > 0 {
 			bound = append(bound, v)
 		}
 	}
@@ -109,6 +109,20 @@ func (p Publisher) stageAndSwap(ctx context.Context, c *Change) error {
 		return errors.Join(err, Execute(ctx, p.DB, c.Unclaim, viewExists(p.Staging.Marker)))
 	}
 	return err
+}
+
+// beforeCommit calls do just before the commit of [Change.Within], if there is one. That transaction also updates
+// the owner's record, for those who read its tables without the views.
+func (c *Change) beforeCommit(ctx context.Context, do func() error) error {
+	if c.Within == nil {
+		return do()
+	}
+	return c.Within(ctx, func(tx sqltable.Conn) error {
+		if err := executeIn(ctx, tx, c.Record); err != nil {
+			return err
+		}
+		return do()
+	})
 }
 
 // stage creates the successor of a view under a temporary name.

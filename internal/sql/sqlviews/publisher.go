@@ -103,14 +103,6 @@ type Change struct {
 // Transaction calls publish as the last step of a transaction, and commits if that succeeds.
 type Transaction func(ctx context.Context, publish func(sqltable.Conn) error) error
 
-// beforeCommit calls do just before the commit of [Change.Within], if there is one.
-func (c *Change) beforeCommit(ctx context.Context, do func() error) error {
-	if c.Within == nil {
-		return do()
-	}
-	return c.Within(ctx, func(sqltable.Conn) error { return do() })
-}
-
 // Compare returns the change from the views that the owner has to the views that it wants. In both
 // lists, a view comes after the views that it reads. current reports whether an existing view can stay.
 // If a wanted name belongs to somebody else, the error is a [*TakenError].

@@ -58,3 +58,15 @@ func SplitTables(stored string) (tables []string, k Kept) {
 	}
 	return tables, k
 }
+
+// StageBehind is the value of the column seeded in the positions of a captured sink, while the kept tables of a
+// version lack changes that its other tables have.
+const StageBehind = 3
+
+// FailWhileBehind returns a query for MySQL that fails during [StageBehind], and otherwise gives null. Only there can
+// readers see such a version: its views are swapped just before the kept tables' changes are committed.
+func FailWhileBehind(v View) string {
+	const query = "SELECT max(9223372036854775807 + new_version_is_being_published.seeded) AS waltz_guard " +
+		"FROM %s_positions AS new_version_is_being_published WHERE version = %d AND seeded = %d"
+	return fmt.Sprintf(query, CaptureTable(v.Name), v.Version, StageBehind)
+}

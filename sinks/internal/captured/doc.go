@@ -15,6 +15,15 @@
 //	  - Shown: its views are filled and published in one step. Until then, readers keep the version before.
 //	  - Ended: no batch is applied any more. A version may end before it is shown.
 //
+// # Kept mirrors
+//
+// A version keeps each table of its parent that has the columns it needs, and so the steps that read only such
+// tables. Readers still see those, so the version's batches skip them. Its new steps are filled from that mixed state.
+// Then one transaction applies the skipped changes, with the upkeep of all steps, and publishes the views.
+//
+// MySQL can't change views in a transaction. There they are swapped just before the commit, and those of new
+// tables fail until then. If the process dies in between, the next one repeats the transaction.
+//
 // # Who decides
 //
 // The target has the whole state, so a process may die between any two statements, and several may run at once.

@@ -17,14 +17,15 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // The values of the column seeded, once a version is seeded.
 const (
-	stageApplying = 1 // batches write all mirrors
-	stageStanding = 2 // batches skip the kept mirrors
-	stageBehind   = 3 // and have skipped a change
+	stageApplying = 1                     // batches write all mirrors
+	stageStanding = 2                     // batches skip the kept mirrors
+	stageBehind   = viewstate.StageBehind // and have skipped a change
 )
 
 // stageIs returns the condition that a version is seeded, and that its kept mirrors stand still or don't.
@@ -154,9 +155,18 @@ func (f *follower) catchUp(ctx context.Context, tx *sql.Tx) error {
 		err = b.replay(ctx, v.appliedAt(&p)+1, p.Record)
 	}
 	if err != nil {
-		return err
+		return s.withoutValues(err)
 	}
 	return restore()
+}
+
+// withoutValues removes the values of rows that a database may quote in an error.
+func (s *Store) withoutValues(err error) error {
+	fault, known := sqldb.Fault(s.dialect, err)
+	if class, is := driver.ClassOf(err); !known || fault.Class != driver.ClassData || is && class == driver.ClassRetry {
+		return err
+	}
+	return fmt.Errorf("a kept table refuses a change (%s %s): correct the source's data, and run waltz sink rebuild", fault.Code, fault.Text)
 }
 
 // replay applies the commits in a range of the log.

@@ -1,13 +1,18 @@
 package captured
 
 import (
+	"cmp"
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 )
 
 func (r *rig) number(query string) (n int) {
@@ -103,4 +108,30 @@ func TestLogDiscardsWhatAKeptMirrorLacks(t *testing.T) {
 	r.source.log.first.Store(int64(r.newest().Record))
 	r.settle()
 	r.wantInherited(false, false)
+}
+
+// MySQL swaps the views before the commit of the catch-up.
+func TestDeathBetweenSwapAndCommit(t *testing.T) {
+	testrun.Also(testrun.OnMySQL)
+	r := newRig(t, "mariadb", 4)
+	r.file.views = append(r.file.views, rules.Derived{Name: "credited", Materialized: true, SQL: "SELECT id, amount FROM m_credits"})
+	sink := r.start()
+	r.settle()
+	r.rewriteDebits(8, 1)
+	sink.stop()
+
+	host := viewhost.New(r.store.registry, r.layout())
+	host.Within = func(ctx context.Context, publish func(sqltable.Conn) error) error {
+		return sqltable.InTransaction(ctx, r.db, func(tx sqltable.Conn) error { return cmp.Or(publish(tx), assert.AnError) })
+	}
+	assert.ErrorIs(r, host.Promote(r.ctx, true), assert.AnError)
+	_, err := r.store.registry.Settled(r.ctx, r.store.sink)
+	r.must(err)
+	for _, view := range []string{"balance", "m_debits", "waltz_progress_reports"} {
+		assert.ErrorContains(r, r.db.QueryRow("SELECT count(*) FROM "+view).Scan(new(int)), "new_version_is_being_published", view)
+	}
+	assert.Equal(r, 10, r.number("SELECT sum(amount) FROM credited"))
+	r.start()
+	r.settle()
+	assert.Equal(r, 16, r.number("SELECT sum(amount) FROM credited"))
 }

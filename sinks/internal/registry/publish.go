@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -126,9 +127,26 @@ func foreignName(name string) error {
 func (p *Publication) Publish(ctx context.Context) error {
 	s := swap{Sink: p.to.Sink, Version: p.to.Version, Show: p.to.show, At: p.At, Bound: sqlviews.Names(p.registry.publisher().Bound(&p.Change))}
 	p.Marker = s.marker()
+	if p.Within != nil && p.registry.Dialect == sqldialect.MySQL {
+		p.guardNewTables()
+	}
 	p.registry.record(&p.Change, s)
 	err := p.registry.publisher().Publish(ctx, &p.Change)
 	return p.registry.InUse(ctx, withDependents(err), slices.Concat(p.Locks, p.tables))
+}
+
+// guardNewTables makes the views of new tables and steps fail until [sqlviews.Change.Within] is committed.
+// The others show the old state until then.
+func (p *Publication) guardNewTables() {
+	step := func(v sqlView) string { return ivm.ParseSelect(sqldialect.MySQL, "waltz_", v.SQL).Step }
+	old := xslices.Map(p.old, step)
+	guard := viewstate.FailWhileBehind(viewstate.View{Name: p.to.Sink, Version: p.to.Version})
+	for i, v := range p.Stale {
+		kept := step(v) != "" && slices.Contains(old, step(v))
+		if !kept && slices.Contains(p.Direct, v.Name) || v.Name == progressView(p.to.Sink) {
+			p.Stale[i].SQL = plain.Guarded(sqldialect.MySQL, v.SQL, guard, "waltz_catch_up")
+		}
+	}
 }
 
 // Postpone only stores the SQL views, for a version that readers don't see.

@@ -12,6 +12,7 @@ type Identity struct {
 	Inherited bool             `json:"inherited,omitempty"` // it has or had children, and is not partitioned
 	Columns   []ColumnIdentity `json:"columns"`             // in the order of the table's columns
 	Relations []Relation       `json:"relations"`           // the table, then its partitions at all levels
+	Reordered bool             `json:"reordered,omitempty"` // a partition has its columns in another order
 
 	Publication        uint32     `json:"publication"` // its OID, or 0 if there is none
 	PublicationVersion RowVersion `json:"publication_version"`

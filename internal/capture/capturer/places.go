@@ -10,14 +10,14 @@ import (
 // [capture.Table.EverNamed] for each place.
 //
 // The stream has only names, and those may be older than the manifest. Two columns may even have swapped their
-// names between two looks. That shows in the order, except in a partition, whose columns have their own.
+// names between two looks. That shows in the order, unless a partition has an order of its own.
 func placeOf(t *capture.Table, number int, named [][]int) int {
 	place := slices.IndexFunc(named, func(numbers []int) bool { return slices.Contains(numbers, number) })
 	for i, numbers := range named {
 		fits := true
 		switch {
 		case i == place:
-		case t.Identity.Partitioned():
+		case t.Identity.Reordered:
 			fits = numbers != nil && !slices.Contains(numbers, number)
 		case i < place:
 			fits = numbers != nil && slices.Min(numbers) < number
@@ -34,7 +34,7 @@ func placeOf(t *capture.Table, number int, named [][]int) int {
 			before++
 		}
 	}
-	if place < before && !t.Identity.Partitioned() {
+	if place < before && !t.Identity.Reordered {
 		return -1
 	}
 	return place

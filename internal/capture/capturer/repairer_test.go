@@ -123,3 +123,30 @@ func TestManyTablesShareTheirManifests(t *testing.T) {
 	manifest := r.faults.All(capture.Partition)[r.manifest.ID]
 	require.Less(t, r.capturer.Status().Bytes, int64(4*len(manifest.Data)))
 }
+
+func TestNamesThatAreSwappedBackInAPartition(t *testing.T) {
+	r := newRig(t, `CREATE TABLE p (id int PRIMARY KEY, v int, w int) PARTITION BY LIST (id);
+		CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1); INSERT INTO p VALUES (1, 1, 10)`, map[string][]string{"p": {"v"}})
+	r.start()
+	const swap = "ALTER TABLE p RENAME v TO x; ALTER TABLE p RENAME w TO v; ALTER TABLE p RENAME x TO w;"
+	for _, sql := range []string{"", "CREATE TABLE p2 (w int, v int, id int NOT NULL); ALTER TABLE p ATTACH PARTITION p2 DEFAULT"} {
+		r.exec(sql)
+		r.agree()
+		r.exec(swap + "UPDATE p SET v = v + 1;" + swap)
+		r.agree()
+	}
+}
+
+func TestAKeyWithAnUnvalidatedNotNullIsRefused(t *testing.T) {
+	r := newRig(t, "CREATE TABLE t (id int NOT NULL UNIQUE); ALTER TABLE t REPLICA IDENTITY FULL", map[string][]string{"t": nil})
+	if r.is("current_setting('server_version_num')::int < 180000") {
+		t.Skip("it needs PostgreSQL 18")
+	}
+	r.start()
+	r.agree()
+	r.exec("ALTER TABLE t ALTER id DROP NOT NULL; INSERT INTO t VALUES (NULL); ALTER TABLE t ADD CONSTRAINT c NOT NULL id NOT VALID")
+	r.until("the table is refused", func() bool { return r.manifest.Problem != "" })
+	r.exec("UPDATE t SET id = 1; ALTER TABLE t VALIDATE CONSTRAINT c")
+	r.until("the table is captured", func() bool { return r.manifest.Problem == "" })
+	r.agree()
+}

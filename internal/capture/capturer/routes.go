@@ -199,8 +199,8 @@ func (r *route) row(cells []capture.Cell, m *pgstream.Message, at capture.LSN) [
 // moves reports whether an update changes the key.
 func (r *route) moves(m *pgstream.Message) bool {
 	return len(m.Old) > 0 && slices.ContainsFunc(r.fields[:r.reads.Keys], func(f field) bool {
-		now := m.New[f.place]
-		return !now.Unchanged && !bytes.Equal(now.Text, m.Old[f.place].Text)
+		old, now := m.Old[f.place].Text, m.New[f.place]
+		return !now.Unchanged && (!bytes.Equal(now.Text, old) || (now.Text == nil) != (old == nil))
 	})
 }
 

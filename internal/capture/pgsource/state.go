@@ -98,6 +98,7 @@ func (s *State) addTable(t tree) {
 	}
 	for _, r := range t {
 		table.Identity.Relations = append(table.Identity.Relations, r.identity(&table))
+		table.Identity.Reordered = table.Identity.Reordered || r.Order != root.Order
 		if r.leaf() {
 			table.Copy.Estimate += r.Rows
 		}

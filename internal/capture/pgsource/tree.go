@@ -39,6 +39,7 @@ type relation struct {
 	Bound            string   // such as FOR VALUES IN (1)
 	BoundColumns     []string // "" for one that the parent compares in a way of its own
 	Rows             int64
+	Order            int64    // a digest of its columns' names
 	Stored, Computed []string // its stored and virtual generated columns
 	Indexes          []index  // the unique ones, the best key first
 }
@@ -84,7 +85,7 @@ SELECT json_build_object(
 		FROM pg_partitioned_table p, unnest(p.partattrs, p.partclass, p.partcollation) WITH ORDINALITY u (number, class, coll, place)
 		WHERE p.partrelid = t.parent ORDER BY u.place),
 	'Rows', CASE WHEN c.reltuples > 0 THEN c.reltuples::int8 ELSE pg_stat_get_live_tuples(c.oid) END,
-	'Stored', g.stored, 'Computed', g.computed,
+	'Order', g.names, 'Stored', g.stored, 'Computed', g.computed,
 	'Indexes', (
 		SELECT json_agg(json_build_object(
 			'OID', coalesce(
@@ -101,8 +102,9 @@ SELECT json_build_object(
 			WHERE u.place <= i.indnkeyatts) k (names, nullable)
 		WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL))
 FROM tree t JOIN pg_class c ON c.oid = t.oid JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
-	SELECT array_agg(attname) FILTER (WHERE attgenerated = 's'), array_agg(attname) FILTER (WHERE attgenerated = 'v')
-	FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) g (stored, computed)
+	SELECT array_agg(attname) FILTER (WHERE attgenerated = 's'), array_agg(attname) FILTER (WHERE attgenerated = 'v'),
+		hashtextextended(array_agg(attname ORDER BY attnum)::text, 0)
+	FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) g (stored, computed, names)
 ORDER BY t.depth, c.oid`
 
 // readTrees returns the trees of some tables, by OID.

@@ -76,8 +76,9 @@ func (v View) Mentions(name string) bool {
 func (v View) Reads(views []View) []View {
 	reached := []View{v}
 	for i := 0; i < len(reached); i++ {
+		words := sqllex.Words(reached[i].SQL)
 		for _, other := range views {
-			if !slices.Contains(reached, other) && reached[i].Mentions(other.Name) {
+			if slices.Contains(words, other.Name) && !slices.Contains(reached, other) {
 				reached = append(reached, other)
 			}
 		}

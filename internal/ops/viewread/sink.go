@@ -13,6 +13,8 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewread/infer"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
 	"github.com/waltz-log/waltz/internal/sql/plain"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -106,6 +108,11 @@ func (k *sink) load(ctx context.Context, s snapshot, c *catalog, view viewstate.
 		c.start = published.Start
 	} else if c.captured, err = s.schema().Exists(ctx, viewstate.CaptureTable(k.Name)); err != nil {
 		return err
+	}
+	if published.Kept.Steps != 0 && s.dialect == sqldialect.MySQL {
+		if err := sqltable.First(ctx, sqltable.Standard(s.tx), viewstate.FailWhileBehind(view), new(any)); err != nil {
+			return fmt.Errorf("check that waltz sink run has finished version %d: %w", view.Version, err)
+		}
 	}
 	if err := c.loadPlan(ctx, s, viewstate.SinkPrefix(view), stamp); err != nil {
 		return err

@@ -64,7 +64,7 @@ func (s *Store) loadShown(ctx context.Context) (*version, error) {
 	if err != nil {
 		return nil, err
 	}
-	if st.shown() == nil {
+	if st.shown() == nil || st.shown().Behind {
 		return nil, ErrNotShown
 	}
 	return s.load(ctx, st.shown())

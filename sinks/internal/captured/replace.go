@@ -195,7 +195,7 @@ func (r *Runner) parent(ctx context.Context, st *state, head *capture.Head) (*ve
 		if !p.Seeded {
 			continue
 		}
-		if !p.Installed || p.Rebuilds < st.rebuilds || p.Record+1 < head.Bounds.First {
+		if !p.Installed || p.Shown && p.Standing || p.Rebuilds < st.rebuilds || p.Record+1 < head.Bounds.First {
 			break
 		}
 		rows, err := r.store.registry.Rows(ctx, r.store.sink, p.Version) // the version has one partition

@@ -50,6 +50,9 @@ func (s *Sink) EditionChanges() (changes []string) {
 	} else {
 		changes = append(changes, "for=decision is refused after a skipped kind with locks, or if the gateway's file is outdated")
 	}
+	if len(compiled.Derived) > 0 {
+		changes = append(changes, "reports over HTTP have the source's types, such as true for a bool and a string for a decimal")
+	}
 	return changes
 }
 

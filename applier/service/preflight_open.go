@@ -116,6 +116,9 @@ func (c *startChecks) adviseEdition(found *findings.List) {
 	if len(c.reactions) > 0 {
 		changes = append(changes, "new reactions begin at the takeover", "reactions wait after a restore")
 	}
+	if len(c.program.Reports) > 0 {
+		changes = append(changes, "reports over HTTP have the types of the tables' columns")
+	}
 	details := []any{"would_change", strings.Join(changes, "; ")}
 	var refused []string
 	for _, one := range found.All {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 const typedSource = `
@@ -42,6 +43,7 @@ const typedSums = `WITH x AS (SELECT * FROM t) SELECT count(*) AS id, count(*) >
 	sum(price * 1.5) AS gross, avg(id) AS mean, max(at) AS latest, min(d) AS earliest, max(r) AS r FROM x`
 
 func TestReportsHaveTheTypesOfACapturedSource(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s := newCapturedShop(t, "")
 	s.exec(typedSource)

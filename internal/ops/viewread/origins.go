@@ -3,6 +3,8 @@ package viewread
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/edition"
@@ -28,7 +30,7 @@ func (c *catalog) setOrigins(ctx context.Context, s snapshot, r *keyset.Relation
 			return err
 		}
 		tables = func(schema, name string) []infer.Column {
-			return capturedColumns(manifest.Find(capture.TableName{Schema: schema, Name: name}))
+			return capturedColumns(&manifest.Catalog, capture.TableName{Schema: schema, Name: name})
 		}
 	}
 	origins := map[string]keyset.Origin{}
@@ -47,19 +49,37 @@ func (c *catalog) declaredColumns(_, table string) []infer.Column {
 	})
 }
 
-func capturedColumns(table *capture.Table) []infer.Column {
-	if table == nil {
-		return nil
-	}
-	return xslices.Map(table.Columns, func(column capture.Column) infer.Column {
-		t := column.Type
-		o := keyset.OriginOf(t.Name)
-		if t.Labels != nil {
-			o = keyset.Origin{Type: keyset.Other, Name: keyset.Enum, Labels: t.Labels}
-		} else if o.Type == keyset.Decimal {
-			o = keyset.OriginOf(t.SQL)
+// capturedColumns returns the columns of a table by the names that the SELECTs use, which outlast a rename.
+func capturedColumns(c *capture.Catalog, name capture.TableName) (all []infer.Column) {
+	add := func(name string, column *capture.Column) {
+		if column != nil && !slices.ContainsFunc(all, func(other infer.Column) bool { return other.Name == name }) {
+			all = append(all, infer.Column{Name: name, Origin: capturedOrigin(column.Type)})
 		}
-		o.Array = t.Array
-		return infer.Column{Name: column.Name, Origin: o}
-	})
+	}
+	for _, digest := range slices.Sorted(maps.Keys(c.Names)) {
+		for _, bound := range c.Names[digest] {
+			if table := bound.Table(c); table != nil && bound.Written == name {
+				for _, column := range bound.Columns {
+					add(column.Written, bound.Column(table, column))
+				}
+			}
+		}
+	}
+	if table := c.Find(name); table != nil { // a manifest of 0.4.0 has no bound names
+		for _, column := range table.Columns {
+			add(column.Name, &column)
+		}
+	}
+	return all
+}
+
+func capturedOrigin(t capture.Type) keyset.Origin {
+	o := keyset.OriginOf(t.Name)
+	if t.Labels != nil {
+		o = keyset.Origin{Type: keyset.Other, Name: keyset.Enum, Labels: t.Labels}
+	} else if o.Type == keyset.Decimal {
+		o = keyset.OriginOf(t.SQL)
+	}
+	o.Array = t.Array
+	return o
 }

@@ -23,7 +23,10 @@ func (s *statement) equalsOrigin(f *Field, text string) (string, error) {
 	among := func(spellings ...any) string {
 		return column + " IN (" + strings.Join(xslices.Map(append(spellings, text), s.bind), ", ") + ")"
 	}
+	at, notTime := time.Parse(time.RFC3339Nano, text)
 	switch {
+	case o.Type == "" && notTime == nil && s.dialect == sqldialect.SQLite && (f.Type == Any || f.Type == Text) && at.Nanosecond()%1000 == 0:
+		return among(at.UTC().Format(schema.TimeLayout)), nil // it may be a time
 	case o.Array:
 		return among(), nil
 	case o.Name == "citext":
@@ -42,7 +45,6 @@ func (s *statement) equalsOrigin(f *Field, text string) (string, error) {
 	case o.Type == f.class:
 	case o.Type == Timestamp: // a literal or a function of the database has the form of SQL
 		_, err := s.argument(Timestamp, text)
-		at, _ := time.Parse(time.RFC3339Nano, text) // err tells
 		in := at.UTC().Format
 		return among(in(schema.TimeLayout), in(time.RFC3339Nano), in(time.DateTime+".999999"), in(time.DateTime+".000000")), err
 	case o.Type == Bool, o.Type == Date, o.Type == UUID, o.Type == Bytes, o.Type == Float:

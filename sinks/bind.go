@@ -87,6 +87,11 @@ func (src *captureSource) bind(c *capture.Catalog, version int, invalid ...bindi
 	}
 	b.Invalid = bound.binding.Invalid
 	b.Renamed = bound.compiled.Renamed
+	for _, m := range bound.warnings {
+		if m.Code == binding.CodeDiffers {
+			b.Differences = append(b.Differences, fmt.Sprintf("%s:%d:%d: %s", src.path, m.Line, m.Column, m.Text))
+		}
+	}
 	for _, m := range bound.binding.Mirrors {
 		b.Mirrors = append(b.Mirrors, captured.Source{Table: m.Table, Columns: m.Columns})
 	}

@@ -28,14 +28,14 @@ func TestASinkOnASharedLogChecksItsViewsInTheSource(t *testing.T) {
 	proxy := dbtest.NewProxy(t, source.address)
 	log := waltztest.New(t, 1)
 	sinkOn := func(db, address, query string) *Sink {
-		const file = "\nsink: checked\nsource: { capture: checked%s }\nderived: [{ view: v, sql: %q }]"
+		const file = "\nedition: 2\nsink: checked\nsource: { capture: checked%s }\nderived: [{ view: v, sql: %q }]"
 		if address != "" {
 			address = fmt.Sprintf(", postgres: %q", address)
 		}
 		return newWorkbench(t, db).sink(fmt.Sprintf(file, address, query))
 	}
 	sqlite := func() string { return "sqlite://" + t.TempDir() + "/view.db" }
-	const right, wrong = "SELECT count(span) AS n FROM t", "SELECT max(span) AS n FROM t"
+	const right, wrong = "SELECT count(span) AS n FROM t", "SELECT max(abs(id)) AS n, count(span) FROM t"
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	var running sync.WaitGroup

@@ -54,6 +54,9 @@ func (f *follower) warn() {
 		f.Logger.Error("a SELECT no longer fits the source, so its readers get an error: correct the source, or correct the file and start the sink again",
 			"view", v.View, "reason", v.Reason)
 	}
+	for _, text := range f.bound.Differences {
+		f.Logger.Warn("a view may differ from its SELECT on the source", "reason", text)
+	}
 	for _, text := range f.bound.Renamed {
 		f.Logger.Warn("the file uses an old name: the view continues, but correct the file, because a new sink would refuse it", "name", text)
 	}

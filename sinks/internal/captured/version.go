@@ -26,6 +26,8 @@ type Bound struct {
 	Views   []string          // see [binding.File.Digests]
 	Invalid []binding.Invalid // those among them that have a stand-in
 	Renamed []string          // see [binding.Sink.Renamed]
+
+	Differences []string // where a SELECT may have another result than on the source
 }
 
 // Source says what a mirror has of a table.

@@ -14,6 +14,7 @@ import (
 
 func TestTypesOfASourceGrow(t *testing.T) {
 	testrun.Long(t)
+	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	onDatabases(t, func(t *testing.T, db string) {
 		a := newAudited(t, db, `
   - { view: by_state, materialized: true, sql: "SELECT state, name, sum(price) AS total, max(n) AS n FROM item GROUP BY 1, 2" }

@@ -163,6 +163,8 @@ func TestAnEnumWithOtherLabelsIsAnotherTypeAndOldOnesAreRemoved(t *testing.T) {
 	const count = "SELECT count(*) FROM pg_type WHERE typtype = 'e'"
 	s.exec("SET search_path = reports;" + old.columns[1].Type.Native.Create[0])
 	assert.Equal(t, []string{"(2)"}, s.lines(count))
+	connect(t, address).exec("BEGIN; TABLE reports.top")
+	s.exec("SET lock_timeout = '1ms'") // the clean-up waits for no reader
 	s.exec(sourcetypes.Target{Dialect: sqldialect.PostgreSQL, Sink: "reports"}.RemoveUnused())
 	assert.Equal(t, []string{"(1)"}, s.lines(count))
 }

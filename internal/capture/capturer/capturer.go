@@ -55,7 +55,7 @@ func (c *Capturer) Run(ctx context.Context) error {
 	pauses := retry.Backoff{Min: pauseMin, Max: c.options.Poll}
 	for {
 		began := time.Now()
-		err := observer.whileOpen(start.attempt)
+		err := observer.whileOpen(ctx, start.attempt)
 		if ctx.Err() != nil {
 			return nil
 		}

@@ -28,11 +28,15 @@ type observer struct {
 	close context.CancelCauseFunc
 }
 
-// whileOpen calls do with a context that ends when the source shuts down.
-func (o *observer) whileOpen(do func(context.Context) error) error {
+// whileOpen calls do with a context that also ends when the source shuts down.
+func (o *observer) whileOpen(ctx context.Context, do func(context.Context) error) error {
 	o.mu.Lock()
-	ctx := o.open
+	open := o.open
 	o.mu.Unlock()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stop := context.AfterFunc(open, func() { cancel(context.Cause(open)) })
+	defer stop()
 	err := do(ctx)
 	return cmp.Or(context.Cause(ctx), err)
 }

@@ -178,7 +178,7 @@ func TestACommitWaitsUntilItIsVisible(t *testing.T) {
 	go func() {
 		committed <- writer.PgConn().Exec(r.ctx(), "UPDATE t SET v = 1 WHERE id = 1; ALTER TABLE t ALTER v TYPE int USING v + 1").Close()
 	}()
-	r.until("the capturer has the transaction", func() bool { return r.capturer.Status().Transactions == 2 })
+	r.until("the commit waits", func() bool { return r.is("EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')") })
 	r.until("it has waited", func() bool { return r.capturer.Status().Lag > time.Second })
 	standbys("")
 	require.NoError(t, <-committed)

@@ -47,7 +47,7 @@ type sample struct {
 func (r *reporter) run(ctx context.Context) {
 	pauses := retry.Backoff{Min: beatEvery, Max: waitMax}
 	for pauses.Wait(ctx) == nil {
-		_ = r.observer.whileOpen(func(ctx context.Context) error { // sessions report a source that does not answer
+		_ = r.observer.whileOpen(ctx, func(ctx context.Context) error { // sessions report a source that does not answer
 			return r.source.With(ctx, func(conn *pgsource.Conn) error {
 				for r.beat(ctx, conn) == nil && retry.Sleep(ctx, beatEvery) == nil {
 					pauses.Reset()

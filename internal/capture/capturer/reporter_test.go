@@ -1,6 +1,7 @@
 package capturer
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -34,4 +35,12 @@ func TestStalls(t *testing.T) {
 		}
 		require.Contains(t, got, c.want, name)
 	}
+}
+
+// Otherwise a start that fails would wait for its reporter forever.
+func TestWorkEndsWhileTheSourceIsOpen(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	o := &observer{open: t.Context()}
+	require.ErrorIs(t, o.whileOpen(ctx, context.Cause), context.Canceled)
 }

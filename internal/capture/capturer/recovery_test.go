@@ -158,8 +158,6 @@ func TestACommitWaitsUntilItIsVisible(t *testing.T) {
 	r := rigAt(t, dbtest.PostgreSQL(t).URL("postgres"), two, map[string][]string{"t": {"v"}})
 	r.start()
 	r.agree()
-	r.exec("UPDATE t SET v = v") // the source describes the table
-	r.agree()
 	before := r.id("t")
 	r.check = func() error {
 		if r.id("t") == before && r.mirror("t").rows["1"][2] != "10" {

@@ -139,6 +139,28 @@ func (src *captureSource) check(ctx context.Context, _ int) error {
 	return src.db.withRegistry(func(r *registry.Registry) error { return src.checkNextVersion(ctx, r, b.binding) })
 }
 
+// exposures returns [viewhost.Host.Exposures] for the previewed binding, with the tables of the version that readers see.
+func (src *captureSource) exposures(ctx context.Context) (warnings []string, err error) {
+	d := src.previewed.dialect
+	if d != sqldialect.PostgreSQL { // that needs no connection, which would create a missing file
+		return viewhost.New(nil, src.previewed.layout(d, 1)).Exposures(ctx)
+	}
+	err = src.db.withRegistry(func(r *registry.Registry) error {
+		all, err := r.Versions(ctx)
+		if err != nil {
+			return err
+		}
+		shown := registry.ShownOf(all, src.rules.Name)
+		b, err := src.bound(src.previewed.binding, max(1, shown.Version))
+		if err == nil {
+			b.layout(d, 1).Keep(shown.Kept)
+			warnings, err = viewhost.New(r, b.layout(d, 1)).Exposures(ctx)
+		}
+		return err
+	})
+	return warnings, err
+}
+
 // checkNextVersion returns an error if the target would refuse a new version with a binding.
 func (src *captureSource) checkNextVersion(ctx context.Context, r *registry.Registry, b *binding.Binding) error {
 	version, err := captured.NewStore(r, src.rules.Name).NextVersion(ctx)

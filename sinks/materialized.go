@@ -93,7 +93,7 @@ const (
 type MaterializedView struct {
 	Name   string    `json:"name"`
 	State  string    `json:"state"`
-	Reason string    `json:"reason,omitempty"` // why it is broken; it has no values of rows
+	Reason string    `json:"reason,omitempty"` // why it is broken; it has no values of rows, except for a key in a [Version]
 	Since  time.Time `json:"since,omitzero"`   // when it broke
 }
 

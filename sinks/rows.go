@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -276,7 +277,7 @@ func (r reader) selectMaterialized(ctx context.Context, version registry.Version
 		return "", err
 	}
 	if i := slices.IndexFunc(filled, func(v *ivm.View) bool { return v.Name == name }); i >= 0 {
-		return l.Store().Select(filled[i]), nil
+		return l.Guarded(plain.View{Name: name, SQL: l.Store().Select(filled[i])}).SQL, nil
 	}
 	if upgraded, _ := viewhost.New(r.registry, l).Upgraded(ctx); upgraded && version.Shown { // if that fails, the error below is true, too
 		return "SELECT * FROM " + r.registry.Dialect.Quote(name), nil

@@ -194,7 +194,11 @@ func (s *Sink) Check(ctx context.Context, partitions int) error {
 
 // Rights returns warnings about the rights of the database's user on tables of your own: those that the
 // sink may need and lacks, and the right to drop them. Call it after [Sink.Check]. Nothing is changed.
+// For the result of [Sink.Preview], it warns of grants that get around the source's row security.
 func (s *Sink) Rights(ctx context.Context) (warnings []string, err error) {
+	if src, is := s.source.(*captureSource); is && len(s.spec.rules.Private) > 0 {
+		return src.exposures(ctx)
+	}
 	if !s.spec.external() { // the sink creates its tables, so it has all rights
 		return nil, nil
 	}

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
@@ -138,7 +140,13 @@ func (v *Version) readViews(ctx context.Context, r *registry.Registry) error {
 		return err
 	}
 	states, err := viewhost.States(ctx, r, stored, new(upkeep.Keeper))
+	if err != nil {
+		return err
+	}
+	broken, err := viewhost.Unstorable(ctx, sqltable.Standard(r.DB), stored.Views(), true)
 	if err == nil {
+		maps.Copy(broken, states.Broken)
+		states.Broken = broken
 		var invalid []MaterializedView
 		if v.Shown {
 			invalid = invalidIn(r.Dialect, stored.Views(), stored.ShownAt)

@@ -47,6 +47,8 @@ type Table struct {
 	Key     []int    `json:"key"`               // the numbers of the columns that identify a row
 	Refusal string   `json:"refusal,omitempty"` // why it can't be captured, with a remedy
 
+	RowSecurity bool `json:"row_security,omitempty"` // it is enabled, though not for the capture's role
+
 	// Only a manifest has the rest.
 
 	// ID names the table in changes. A table gets a new one, which is above all earlier ones, whenever

@@ -32,6 +32,10 @@ func (c *Conn) Check(ctx context.Context, needs []capture.Need) (*Report, error)
 	server.check(report, slot)
 	for _, need := range needs {
 		report.Problems = append(report.Problems, state.unmet(need)...)
+		if t := state.Find(need.Table); t != nil && t.RowSecurity {
+			report.Warnings = append(report.Warnings, Finding{Text: showTable(t.TableName) +
+				" has row security, which does not apply to the log, the mirror and the views: waltz sink lint shows the grants in the target"})
+		}
 	}
 	for _, step := range state.plan(report, true) {
 		report.Planned = append(report.Planned, step.SQL...)

@@ -82,7 +82,7 @@ func (c *Conn) inspect(ctx context.Context, s *State) (err error) {
 // addTable adds the root of a tree to the catalog.
 func (s *State) addTable(t tree) {
 	root := t.root()
-	table := capture.Table{TableName: root.name()}
+	table := capture.Table{TableName: root.name(), RowSecurity: root.RowSecurity}
 	table.Identity = capture.Identity{
 		OID:                root.OID,
 		Name:               root.NameVersion,

@@ -25,6 +25,7 @@ type relation struct {
 	Schema, Name     string
 	Kind             string
 	Logged           bool
+	RowSecurity      bool
 	System           bool
 	Visible          bool // the role may use its schema
 	Owned            bool // the role may publish it
@@ -66,6 +67,7 @@ WITH RECURSIVE tree (root, oid, depth, link, parent) AS (
 SELECT json_build_object(
 	'Root', t.root::int8, 'OID', c.oid::int8, 'Schema', n.nspname, 'Name', c.relname, 'Kind', c.relkind,
 	'Logged', c.relpersistence = 'p',
+	'RowSecurity', c.relrowsecurity,
 	'System', c.oid < 16384,
 	'Visible', has_schema_privilege(n.oid, 'USAGE'),
 	'Owned', pg_has_role(c.relowner, 'USAGE') AND has_schema_privilege(n.oid, 'USAGE'),

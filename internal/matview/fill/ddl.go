@@ -269,7 +269,7 @@ func (f *Filler) PrivateTables() []string {
 		return all
 	}
 	for _, s := range f.Plan.Steps {
-		if slices.ContainsFunc(s.Feeds, func(feed ivm.Feed) bool { return slices.Contains(all, feed.On) }) {
+		if slices.Contains(all, s.Follows) || slices.ContainsFunc(s.Feeds, func(feed ivm.Feed) bool { return slices.Contains(all, feed.On) }) {
 			all = append(append(all, s.Name), s.Tables...)
 		}
 	}

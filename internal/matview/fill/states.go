@@ -54,7 +54,7 @@ func (s *States) LogChanges(log *slog.Logger, before *States) {
 		}
 	}
 	for _, name := range s.Ready {
-		if _, was := before.Broken[name]; was {
+		if _, was := before.Broken[name]; was && s.Broken[name].Reason == "" {
 			log.Info("a materialized view has recovered", "view", name)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/unstorable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -39,8 +40,9 @@ type catalog struct {
 	store       upkeep.Store
 	plan        *ivm.Plan // nil without materialized views
 	entries     map[string]*entry
-	start       []int64 // the marks before which it lacks all transactions; nil for none
-	captured    bool    // the database has the sink's [viewstate.CaptureTable]
+	checks      map[string]unstorable.Check // by view
+	start       []int64                     // the marks before which it lacks all transactions; nil for none
+	captured    bool                        // the database has the sink's [viewstate.CaptureTable]
 	sink        string
 	declared    *viewstate.Declarations
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -18,6 +19,7 @@ type head struct {
 	source   Source
 	marks    []*viewstate.StampedMark // by partition; nil outside of its set
 	broken   upkeep.Broken
+	lacking  []string  // the views that read a value which the database can't store
 	clock    time.Time // of the materialized views
 	outdated bool      // the tables have changes that the materialized views lack
 	halted   string    // why nobody applies the version, if its marks don't say
@@ -53,6 +55,13 @@ func readHead(ctx context.Context, s snapshot, source Source, c *catalog, view v
 	conn := sqltable.Standard(s.tx)
 	if h.broken, err = c.store.BrokenIn(ctx, conn, c.plan); err != nil {
 		return nil, err
+	}
+	for view, check := range c.checks {
+		if e, err := check.First(ctx, conn); err != nil {
+			return nil, err
+		} else if e.Reason != "" {
+			h.lacking = append(h.lacking, view)
+		}
 	}
 	if table := c.plan.Clock(); table != "" {
 		h.clock, err = c.store.Clock(ctx, conn, table)
@@ -113,6 +122,9 @@ func (h *head) status(e *entry) Status {
 	if e.missing != "" {
 		s.State, s.Reason = Broken, e.missing
 		return s
+	}
+	if slices.Contains(h.lacking, e.name) {
+		s.State, s.Reason = Broken, "it reads a value that its database can't store: waltz sink status names the row"
 	}
 	for _, step := range e.steps {
 		if failure, is := h.broken[step]; is {

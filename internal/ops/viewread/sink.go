@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/unstorable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -128,6 +129,10 @@ func (k *sink) load(ctx context.Context, s snapshot, c *catalog, view viewstate.
 	}
 	c.declared = cmp.Or(c.declared, k.Declared, &viewstate.Declarations{})
 	clock := ""
+	c.checks = map[string]unstorable.Check{}
+	for i, v := range views {
+		views[i].SQL, c.checks[v.Name] = unstorable.Parse(v.SQL)
+	}
 	for i, v := range views {
 		switch query := ivm.ParseSelect(s.dialect, published.Kept.StepPrefix(view), v.SQL); {
 		case slices.Contains(published.Tables, v.Name):

@@ -119,10 +119,34 @@ func (l *limits) index(what string, columns []string, partition bool) {
 	}
 }
 
+// The sizes of a row in MySQL, in bytes.
+const rowMax, pageMax, short, pointer = 65535, 8126, 255, 20
+
+// FitsRow reports whether MariaDB, with its default settings, has room for some nullable columns. Unlike
+// [Table.SizeLimits], it counts the row's overhead.
+func FitsRow(types []schema.Type) bool {
+	const header, longText = 18, 12
+	all := (len(types) + 6) / 8
+	inPage := all + header
+	for _, t := range types {
+		size := mysqlBytes(t)
+		switch {
+		case size == 0, size > short:
+			all += max(size+2, longText)
+			inPage += pointer + 1
+			continue
+		case t.Length > 0, t.Kind == schema.UUID:
+			size++
+		}
+		all += size
+		inPage += size
+	}
+	return all <= rowMax && inPage < pageMax
+}
+
 // row checks the size of a row in MySQL. All columns with a length count for one limit. Only the short
 // ones count for that of InnoDB, which keeps the others outside the row.
 func (l *limits) row() {
-	const rowMax, pageMax, short, pointer = 65535, 8126, 255, 20
 	all, inPage := 0, 0
 	for i := range l.Columns {
 		size := mysqlBytes(l.Limited(i))

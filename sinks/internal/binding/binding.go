@@ -10,7 +10,9 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 )
@@ -65,9 +67,23 @@ func (b *Binding) Compiled(d sqldialect.Dialect) ([]Compiled, error) {
 			all[i].Columns = append(all[i].Columns, typed)
 			columns = append(columns, rules.Column{Name: ColumnName(source.Name), Type: typed.Type})
 		}
+		fitRow(d, columns, len(m.Table.Key))
 		all[i].Mirror = rules.NewMirror(m.Name, columns, len(m.Table.Key))
 	}
 	return all, nil
+}
+
+// fitRow removes the lengths of the strings outside the key, if MySQL has no room for them in a row.
+func fitRow(d sqldialect.Dialect, columns []rules.Column, keys int) {
+	if d != sqldialect.MySQL || sqltable.FitsRow(xslices.Map(columns, func(c rules.Column) schema.Type { return c.Type })) {
+		return
+	}
+	const shortMax = 5 // such a string takes no more room than a pointer
+	for i := keys; i < len(columns); i++ {
+		if t := &columns[i].Type; t.Length > shortMax {
+			t.Length = 0
+		}
+	}
 }
 
 // catalog returns the part of the source that the binding describes.

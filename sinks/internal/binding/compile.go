@@ -136,6 +136,7 @@ func (f *File) Compile(unbound *rules.Sink, b *Binding, version int, d sqldialec
 	for _, m := range s.Mirrors {
 		compiled.Views = append(compiled.Views, m.View)
 	}
+	s.protectReaders(b, results)
 	return s, nil
 }
 

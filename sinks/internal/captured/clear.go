@@ -7,6 +7,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
 // clear applies a [capture.Clear].
@@ -21,7 +22,17 @@ func (b *batch) clear(ctx context.Context, m *decoder, c *capture.Change) error 
 	if err := b.flush(ctx); err != nil {
 		return err
 	}
-	return b.tx.DeleteWhere(ctx, m.changes, region.SQL(quoter{m, b.store.dialect}), func(deleted int) error {
+	if err := b.readList(ctx); err != nil {
+		return err
+	}
+	tx := b.tx
+	if len(b.edits) > 0 {
+		tx.Deleted = func(key []rules.Value) { b.unlist(m, key) }
+	}
+	return tx.DeleteWhere(ctx, m.changes, region.SQL(quoter{m, b.store.dialect}), func(deleted int) error {
+		if err := b.writeList(ctx); err != nil {
+			return err
+		}
 		return b.working(ctx, fmt.Sprintf("%d rows of a partition are deleted from %s", deleted, m.Name))
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -31,6 +32,7 @@ type follower struct {
 
 	cancel  atomic.Pointer[context.CancelFunc] // ends the applier's present run
 	batches chan struct{}                      // gets a token after each batch
+	rebind  atomic.Int64                       // the ID of a manifest that changes row security, or 0
 
 	obstacle string    // why the version stands for good, or ""
 	retryAt  time.Time // of the next promotion
@@ -81,6 +83,10 @@ func (f *follower) open(ctx context.Context) error {
 			return err
 		}
 	}
+	entries, err := f.store.prepareList(ctx, v, l.Sink.Guarded != nil)
+	if err != nil {
+		return err
+	}
 	f.gate = &gate{Log: f.Log, parser: parserOf(f.Capture), obstacle: f.obstacles()}
 	f.gate.endsBatch = func(m *capture.Manifest) bool { return len(v.changedColumns(m, hasNewLabels)) > 0 }
 	f.gate.applied = func(ctx context.Context, id waltz.ID) error { return f.applier.WaitFor(ctx, capture.Partition, id) }
@@ -90,7 +96,7 @@ func (f *follower) open(ctx context.Context) error {
 	if err != nil || v.Seeded {
 		return err
 	}
-	if err := f.store.seed(ctx, v, f.bound); err != nil {
+	if err := f.store.seed(ctx, v, f.bound, entries...); err != nil {
 		return errors.Join(err, f.applier.Close())
 	}
 	return nil
@@ -127,6 +133,9 @@ func (f *follower) obstacles() func(*capture.Manifest) string {
 		}
 		if err != nil || !v.fits(b) || !sameMeaning(f.bound, b) {
 			return "the source's schema has changed"
+		}
+		if !slices.Equal(b.Layout.Sink.Private, f.bound.Layout.Sink.Private) {
+			f.rebind.CompareAndSwap(0, int64(m.ID))
 		}
 		good = m
 		return ""
@@ -172,6 +181,9 @@ func (f *follower) follow(ctx context.Context) error {
 // current reports whether the version is still the one to apply.
 func (f *follower) current(st *state) bool {
 	p := st.newest()
+	if at := waltz.ID(f.rebind.Load()); at != 0 && p != nil && p.Record >= at {
+		return false // the runner binds the file again
+	}
 	return p != nil && p.ID == f.version.ID && p.Seeded && p.Installed && !p.Ended && p.Rebuilds >= st.rebuilds && !st.paused()
 }
 

@@ -57,6 +57,11 @@ func (s *Store) forget(ctx context.Context, st *state, number int) error {
 			return err
 		}
 	}
+	if exists, err := s.hasList(ctx); err != nil {
+		return err
+	} else if exists {
+		statements = append(statements, s.list(number).Forget())
+	}
 	for _, table := range []string{s.versions, s.positions} {
 		statements = append(statements, fmt.Sprintf("DELETE FROM %s WHERE version = %d", table, number))
 	}
@@ -97,5 +102,5 @@ func (s *Store) DropAll(ctx context.Context) error {
 	if err := s.removeTypes(ctx); err != nil {
 		return err
 	}
-	return s.registry.DropTables(ctx, s.control, s.versions, s.positions)
+	return s.registry.DropTables(ctx, s.list(0).Table(), s.control, s.versions, s.positions)
 }

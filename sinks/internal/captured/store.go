@@ -272,14 +272,13 @@ func (s *Store) endBelow(ctx context.Context, version int) error {
 
 // seed copies the inherited mirrors, unless that was done before for the version. If its mark is beyond its start,
 // it ends the version instead. Such a mark is that of one with the same number, which a failover has lost.
-func (s *Store) seed(ctx context.Context, v *version, b *Bound) error {
-	var statements []string
+func (s *Store) seed(ctx context.Context, v *version, b *Bound, statements ...string) error {
 	if v.Parent != 0 {
 		parent, err := s.load(ctx, &position{Version: v.Parent})
 		if err != nil {
 			return err
 		}
-		statements = seeding(v, parent, b)
+		statements = append(statements, seeding(v, parent, b)...)
 	}
 	p := &v.position
 	stage := stageApplying

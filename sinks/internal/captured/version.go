@@ -58,7 +58,7 @@ type definition struct {
 // The formats of a stored definition.
 const (
 	format     = 1
-	formatKept = 2 // it keeps mirrors, which release 0.4.0 would not find
+	formatKept = 2 // it keeps mirrors or lacks unstorable values, which release 0.4.0 would not notice
 )
 
 // mirror is a table of a version.

@@ -94,6 +94,7 @@ type batch struct {
 	copied int // its changes that are rows of a copy
 	bytes  int
 	cells  cells
+	edits  listEdits
 
 	pending     []int64 // see [position.Pending]
 	pendingRead bool
@@ -194,11 +195,13 @@ func (b *batch) add(ctx context.Context, id waltz.ID, c *capture.Change) error {
 			return err
 		}
 	}
-	change, bytes, err := m.decode(c, &b.cells)
+	change, bytes, err := b.decode(ctx, m, c)
 	if err != nil {
-		return dataError{err}
+		return err
 	}
-	b.piece = append(b.piece, change)
+	if change.View != nil {
+		b.piece = append(b.piece, change)
+	}
 	b.bytes += bytes
 	if len(b.piece) < pieceChanges && b.bytes < pieceBytes {
 		return nil
@@ -207,6 +210,9 @@ func (b *batch) add(ctx context.Context, id waltz.ID, c *capture.Change) error {
 }
 
 func (b *batch) flush(ctx context.Context) error {
+	if err := b.writeList(ctx); err != nil {
+		return err
+	}
 	apply := b.tx.Apply
 	if 2*b.copied > len(b.piece) {
 		apply = b.tx.Load

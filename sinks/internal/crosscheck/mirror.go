@@ -38,7 +38,13 @@ type Result struct {
 
 // Mirror compares a mirror with its table. Every value must be the same.
 func (s *Session) Mirror(ctx context.Context, m *Mirror) (out Result, err error) {
-	source := s.inSource("SELECT " + postgres.List(m.names()...) + " FROM " + pgsource.Quote(m.Table))
+	list := postgres.QuoteAll(m.names())
+	for i, c := range m.Columns {
+		if s.o.Dialect != postgres && c.Type.Name == "numeric" && !c.Type.Array { // the mirror has no more digits
+			list[i] = fmt.Sprintf("round(%s, 30) AS %[1]s", list[i])
+		}
+	}
+	source := s.inSource("SELECT " + strings.Join(list, ", ") + " FROM " + pgsource.Quote(m.Table))
 	target := s.inTarget(m.Stored)
 	types, err := source.describe(ctx)
 	if err != nil {

@@ -61,6 +61,7 @@ func (m *Maintainer) Run(ctx context.Context, r *registry.Registry, a tables.App
 	defer steps.Reset()
 	w := &watcher{Maintainer: m, registry: r, ticks: fill.NewChore("advance the clock of its views", m.Log, pollEvery/4)}
 	defer w.ticks.Reset()
+	w.guarded = m.Layout.GuardedViews()
 	w.drift = upkeep.Drift{Store: m.Layout.Store(), Plan: m.Layout.ViewPlan(), Log: m.Log, Remedy: "restart the sink, and run waltz sink rebuild --refill"}
 	work := func(ctx context.Context, seen look) (fatal error) {
 		steps.Try(ctx, func() error {

@@ -2,10 +2,12 @@ package maintain
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
@@ -24,6 +26,8 @@ type watcher struct {
 	before   fill.States // of the last poll
 	ticks    *fill.Chore
 	drift    upkeep.Drift
+	guarded  []plain.View
+	warnedAt time.Time // of the publication
 }
 
 // poll logs no error, because the applier reports a database that does not answer.
@@ -37,10 +41,31 @@ func (w *watcher) poll(ctx context.Context) (seen look, err error) {
 		return seen, err
 	}
 	w.drift.Check(ctx, sqltable.Standard(w.registry.DB))
-	w.Seen.Store(new(seen.states))
-	seen.states.LogChanges(w.Log, &w.before)
-	w.before = seen.states
+	told := seen.states // it also has the broken views that need no repair
+	told.Broken, err = viewhost.Unstorable(ctx, sqltable.Standard(w.registry.DB), w.guarded, false)
+	if err != nil {
+		return seen, err
+	}
+	maps.Copy(told.Broken, seen.states.Broken)
+	w.Seen.Store(&told)
+	told.LogChanges(w.Log, &w.before)
+	w.before = told
+	w.warnOfExposures(ctx, seen.version)
 	return seen, nil
+}
+
+// warnOfExposures logs who can get around row security, once for each publication.
+func (w *watcher) warnOfExposures(ctx context.Context, v registry.Version) {
+	if v.ShownAt.Equal(w.warnedAt) {
+		return
+	}
+	warnings, err := viewhost.New(w.registry, w.Layout).Exposures(ctx)
+	if err == nil {
+		w.warnedAt = v.ShownAt
+	}
+	for _, text := range warnings {
+		w.Log.Warn(text)
+	}
 }
 
 func (w *watcher) tick(ctx context.Context, seen look) (next time.Duration) {

@@ -61,6 +61,10 @@ func (in Installer) installed(ctx context.Context) ([]Version, *Version, error) 
 func VersionOf(l tables.Layout) Version {
 	v := Version{Sink: l.Sink.Name, Version: l.Sink.Version, Fingerprint: l.Sink.Fingerprint(), show: l.Show(), copied: l.Automatic}
 	v.Tables = l.Sink.TableNames()
+	v.private = l.Sink.PrivateMirrors()
+	if l.Sink.ClosesViews {
+		v.private = l.Sink.Private
+	}
 	v.Kept = l.Sink.Kept
 	if l.ViewPlan() != nil || v.Kept.Steps != 0 { // the steps of earlier versions need a sweep
 		v.Stamp = noPlan

@@ -85,6 +85,8 @@ func (r *Registry) Plan(ctx context.Context, all []Version, to Version) (*Public
 		return !p.Found[v.Name].View || !slices.Contains(p.old, v) && !slices.Contains(to.Tables, v.Name)
 	}
 	p.Upkeep = shown.Version == to.Version && len(p.Gone) == 0 && !slices.ContainsFunc(p.views, edited)
+	created := slices.DeleteFunc(slices.Clone(to.private), func(name string) bool { return p.Found[name].View })
+	p.Then = append(p.Then, sqlviews.Restrict(r.Dialect, created...)...)
 	p.planSnapshots(shown)
 	p.planReaders(shown)
 	return p, p.planProgress(ctx, all)

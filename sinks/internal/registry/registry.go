@@ -114,6 +114,7 @@ type Version struct {
 	Stamp       string   // of the plan of its materialized views; "" if it has none
 	unfinished  bool     // readers see it, but the process that published it did not get to the end
 	copied      bool     // it begins with a copy, so it lacks nothing before Start; only a layout knows that
+	private     []string // the SQL views that default privileges must not open; also from a layout
 }
 
 // Views returns the SQL views that the version had last.

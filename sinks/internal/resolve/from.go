@@ -136,6 +136,7 @@ func (r *resolver) ownQuery(name string, s *scope, at int) (_ relation, is bool)
 	if view == nil || r.Views[i].Broken {
 		return relation{open: true}, true
 	}
+	r.views = xslices.AppendNew(append(r.views, view), view.views...)
 	rel := relation{open: view.outputs.open}
 	for _, f := range view.outputs.fields {
 		rel.fields = append(rel.fields, field{name: f.name, value: f.value})

@@ -2,6 +2,7 @@ package resolve
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/capture"
@@ -39,6 +40,7 @@ type Result struct {
 
 	query   *Query
 	outputs relation
+	views   []*Result // those that it reads, also through others
 
 	// The rest is for [Result.Rewrite].
 
@@ -49,6 +51,19 @@ type Result struct {
 	withs      map[string]int // the names that WITH defines, each with an offset
 
 	reorderedStars []int // offsets of the * whose columns other databases have in another order
+}
+
+// Reads returns the key of a table and the columns that the query uses, also through other views. It returns nil
+// if the query does not read the table.
+func (r *Result) Reads(table capture.TableName) (numbers []int) {
+	for _, query := range append(slices.Clip(r.views), r) {
+		for _, t := range query.Tables {
+			if t.Found != nil && t.Found.TableName == table {
+				numbers = slices.AppendSeq(append(numbers, t.Found.Key...), maps.Keys(t.Used))
+			}
+		}
+	}
+	return numbers
 }
 
 // Table is a place where a query names a table of the source.

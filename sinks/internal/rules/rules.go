@@ -122,6 +122,13 @@ type Sink struct {
 	Kept viewstate.Kept
 	// MarkBroken says that a materialized view whose SELECT fails does not fail the batch.
 	MarkBroken bool
+
+	// Guarded has the columns whose unstorable values break each view. If it is nil, such a value stops the sink.
+	Guarded map[string][]string
+	// Private names the mirrors of tables with row security, and the views that read them.
+	Private []string
+	// ClosesViews says that default privileges don't open those views either.
+	ClosesViews bool
 	// Tick is how often the clock of the materialized views advances.
 	Tick time.Duration
 
@@ -335,3 +342,8 @@ func (s *Sink) Materializes() bool {
 
 // Names returns the names of the tables and of the SQL views.
 func (s *Sink) Names() []string { return append(s.TableNames(), s.DerivedNames()...) }
+
+// PrivateMirrors returns the mirrors among [Sink.Private].
+func (s *Sink) PrivateMirrors() []string {
+	return slices.DeleteFunc(s.TableNames(), func(name string) bool { return !slices.Contains(s.Private, name) })
+}

@@ -5,7 +5,7 @@
 // wider values (see [Target.Carry]). Enums and user-defined
 // collations are copied under names of the sink, so a mirror never depends on an object of the
 // application. Other databases get the portable type that is nearest. A value is stored as it is, or
-// gives an error.
+// gives an error. Only a numeric with more than 30 digits after the point is rounded.
 package sourcetypes
 
 import (
@@ -27,6 +27,8 @@ type Target struct {
 type Column struct {
 	// Type allows null unless the column is in the key, because the source can drop NOT NULL at any time.
 	Type schema.Type
+	// Narrow says that the source's type may have values that Type lacks.
+	Narrow bool
 
 	name   string // for messages
 	remedy string // for a value that does not fit
@@ -73,4 +75,13 @@ func (c *Column) Parse(value []byte) (schema.Value, error) {
 		return schema.Value{}, fmt.Errorf("%s: %w: %s", c.name, err, c.remedy)
 	}
 	return v, nil
+}
+
+// Try is like [Column.Parse], but reports only why the target can't store a value, and otherwise "".
+func (c *Column) Try(value []byte) (_ schema.Value, reason string) {
+	v, err := c.parse(value, &c.Type)
+	if err != nil && value != nil && c.Narrow {
+		reason = fmt.Sprintf("%s: %s, which the target can't store", c.name, err)
+	}
+	return v, reason
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/big"
 	"strconv"
 	"time"
 
@@ -84,6 +85,16 @@ func parseDecimal(text []byte, t *schema.Type) (schema.Value, error) {
 		return schema.Value{}, errNotFinite
 	}
 	return schema.ParseValue(string(text), t)
+}
+
+// parseRounded is like parseDecimal, but rounds surplus digits after the point, as PostgreSQL does.
+func parseRounded(text []byte, t *schema.Type) (schema.Value, error) {
+	if _, fraction, _ := bytes.Cut(text, []byte(".")); len(fraction) > t.Scale {
+		if exact, ok := new(big.Rat).SetString(string(text)); ok {
+			text = []byte(exact.FloatString(t.Scale))
+		}
+	}
+	return parseDecimal(text, t)
 }
 
 // floatParser returns a parser for real or double precision. A real becomes the double that has its value.

@@ -3,6 +3,7 @@ package sourcetypes
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -33,19 +34,24 @@ var portableKinds = map[string]schema.Kind{
 // JSON is kept as text, which the JSON functions of all these databases take. MySQL's own type would round numbers.
 func (t Target) portable(source *capture.Type, key bool, keys int) (Column, error) {
 	out := Column{remedy: fmt.Sprintf(
-		"%s can't store it: change the value in the source and run waltz sink rebuild, leave the column out of the views, or use PostgreSQL as the target", t.Dialect)}
+		"%s can't store it: change the value in the source and run waltz sink rebuild, leave the column out of the views, or use PostgreSQL as the target; "+
+			"with edition: 2, it breaks only the views that read it", t.Dialect)}
 	out.Type.Kind = schema.Text
 	scalar := source.Schema == builtIn && !source.Array
 	if kind, known := portableKinds[source.Name]; known && scalar {
 		out.Type.Kind = kind
 	}
 	out.parse = parserOf(out.Type.Kind)
+	out.Narrow = slices.Contains([]schema.Kind{schema.Decimal, schema.Float64, schema.Date, schema.Timestamp}, out.Type.Kind)
 	switch {
 	case !scalar:
 	case source.Name == "money":
 		return out, errors.New("as text, it would give wrong sums: change it to numeric in the source, or leave it out of the views")
 	case source.Name == "numeric":
 		out.Type.Digits, out.Type.Scale = digitsOf(source.Modifier)
+		if !key { // two keys must not become one
+			out.parse = parseRounded
+		}
 	case source.Name == "bpchar":
 		out.parse = parsePadded
 	case out.Type.Kind == schema.Float64:
@@ -61,6 +67,7 @@ func (t Target) portable(source *capture.Type, key bool, keys int) (Column, erro
 	switch room := keyCharacters / max(1, keys); {
 	case key && (length == 0 || length > room):
 		out.Type.Length = room
+		out.Narrow = true
 	case key, length <= varcharMax:
 		out.Type.Length = length
 	}

@@ -19,6 +19,8 @@ import (
 // Batch writes the changes of one partition in an applier's SQL transaction, in any kind of database.
 type Batch struct {
 	Layout
+	Deleted func(key []rules.Value) // is called for each row of [Batch.DeleteWhere]; it may be nil
+
 	w      writer
 	views  *upkeep.Program // nil without materialized views
 	dryRun *watcher        // nil except in [Batch.Try]
@@ -246,6 +248,9 @@ func (b *Batch) truncate(ctx context.Context, c *rules.Change, where string, pro
 		var deletes []rules.Change
 		err := keys.LoadPage(ctx, b.w, page, func(key []rules.Value) error {
 			deletes = append(deletes, c.Deletion(key))
+			if b.Deleted != nil {
+				b.Deleted(key)
+			}
 			return nil
 		})
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -73,6 +74,9 @@ func (l Layout) Create() []string {
 	all := typeStatements(l.Sink.Views, func(n *schema.NativeType) []string { return n.Create })
 	for _, v := range l.NewTables() {
 		all = append(all, l.createTable(v))
+		if slices.Contains(l.Sink.Private, v.Table) {
+			all = append(all, sqlviews.Restrict(l.Dialect, l.Table(v))...)
+		}
 		for i, columns := range v.Indexes {
 			name := fmt.Sprintf("%s_%d", l.Table(v), i+1)
 			all = append(all, l.described(v).CreateIndex(name, columns))
@@ -115,7 +119,7 @@ func (l Layout) Drop() []string {
 func (l Layout) Show() []string {
 	all := l.DropViews()
 	for _, v := range l.SQLViews() {
-		all = append(all, v.Create(l.Dialect))
+		all = append(all, l.Guarded(v).Create(l.Dialect))
 	}
 	return all
 }

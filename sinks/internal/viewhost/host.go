@@ -114,7 +114,7 @@ func (h Host) Tick(ctx context.Context, to time.Time) (next time.Duration, err e
 func (h Host) filler(v registry.Version) *fill.Filler {
 	return &fill.Filler{
 		Store: h.Store(), DB: h.registry.DB, Host: owner{h, v}, Log: h.registry.Log.With("sink", v.Sink),
-		Plan: h.ViewPlan(), Tables: h.Catalog().Tables,
+		Plan: h.ViewPlan(), Tables: h.Catalog().Tables, Private: h.privateTables(),
 	}
 }
 

@@ -10,7 +10,9 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/unstorable"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
@@ -52,14 +54,34 @@ func Filled(ctx context.Context, l tables.Layout, tx *sql.Tx) (views []*ivm.View
 	}), err
 }
 
-// Broken returns why materialized views of a layout are broken, by their names.
+// Unstorable returns the failures of the published views that read a value which the target can't store.
+func Unstorable(ctx context.Context, c sqltable.Conn, views []plain.View, withKeys bool) (map[string]upkeep.Failure, error) {
+	byName := map[string]upkeep.Failure{}
+	for _, v := range views {
+		_, check := unstorable.Parse(v.SQL)
+		e, err := check.First(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if e.Reason == "" {
+			continue
+		}
+		if withKeys {
+			e.Reason += ": correct or delete the row with the key " + e.Key + " in the source"
+		}
+		byName[v.Name] = upkeep.Failure{Reason: e.Reason, Since: e.Since}
+	}
+	return byName, nil
+}
+
+// Broken returns why views of a layout are broken, by their names.
 func Broken(ctx context.Context, l tables.Layout, c sqltable.Conn) (map[string]upkeep.Failure, error) {
+	byName, err := Unstorable(ctx, c, l.GuardedViews(), true)
 	plan := l.ViewPlan()
-	if plan == nil {
-		return nil, nil
+	if plan == nil || err != nil {
+		return byName, err
 	}
 	_, broken, err := storedState(ctx, l, c)
-	byName := map[string]upkeep.Failure{}
 	for _, v := range plan.Views {
 		if failure, is := broken[plan.Result(v.Name)]; is {
 			byName[v.Name] = failure

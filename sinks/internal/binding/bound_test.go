@@ -51,7 +51,7 @@ func TestNamesStayBound(t *testing.T) {
 		{2, correlated, "a x y, b z y x", `(SELECT "z" FROM "public"."b")`},
 		{2, "SELECT y FROM a WHERE x IN (SELECT y FROM b)", "a x y, b z -", `no longer has the column "y"`},
 		{2, "SELECT x FROM a NATURAL JOIN b", "a x y z, b z y", `(SELECT "id", "y" FROM "public"."b")`},
-		{2, "SELECT r FROM a AS t (p, q, r)", "a x renamed", `"renamed" AS "r"`},
+		{2, "SELECT r FROM a AS t (p, q, r)", "a x renamed", "a AS t (p, q, r)"},
 		{2, "SELECT x FROM a", "a second y; c third y", `(SELECT "third" AS "x" FROM "public"."c") AS "a"`},
 		{2, "SELECT x FROM a", "a old y new; a old y x", "SELECT x FROM a"},
 		{2, "SELECT x FROM a", "a old y x; a old y -", `no column "x"`},

@@ -47,6 +47,7 @@ func (s *Sink) EditionChanges() (changes []string) {
 	}
 	if s.Captured() {
 		changes = append(changes, "new columns of mirrors have room for wider types")
+		changes = append(changes, "a migration breaks only the views that it makes invalid, views follow renames, and * takes no added columns")
 		changes = append(changes, "a value that the target can't store breaks only its views", "default privileges open no new view of a table with row security")
 	} else {
 		changes = append(changes, "for=decision is refused after a skipped kind with locks, or if the gateway's file is outdated")

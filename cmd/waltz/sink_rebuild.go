@@ -132,7 +132,7 @@ func checkUnbroken(ctx context.Context, s *sinks.Sink, version int) error {
 	for _, v := range versions {
 		for _, view := range v.Materialized {
 			if v.Version == version && view.State == sinks.ViewBroken {
-				err = errors.Join(err, fmt.Errorf("the tables are built, but the materialized view %s is broken (%s): correct its data or its SQL", view.Name, view.Reason))
+				err = errors.Join(err, fmt.Errorf("the tables are built, but the view %s is broken (%s): correct its data or its SQL", view.Name, view.Reason))
 			}
 		}
 	}

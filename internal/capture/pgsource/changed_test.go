@@ -57,7 +57,7 @@ func TestSchemaChanges(t *testing.T) {
 		{partitioned, "ALTER TABLE t ALTER v TYPE int USING v * 100", "rewritten"},
 		{plain, "ALTER TABLE t RENAME TO x", "dropped or renamed"},
 		{plain, "ALTER TABLE t RENAME TO x | ALTER TABLE x RENAME TO t", "was renamed"},
-		{plain, "ALTER SCHEMA public RENAME TO first; CREATE SCHEMA public", "was renamed"},
+		{plain, "ALTER SCHEMA public RENAME TO first; CREATE SCHEMA public", ""},
 		{plain, "CREATE TABLE x (LIKE t INCLUDING ALL); DROP TABLE t; ALTER TABLE x RENAME TO t", "replaced"},
 		{plain, "CREATE SCHEMA first; CREATE VIEW first.t AS SELECT 1", "replaced"},
 		{plain, "ALTER TABLE t DROP CONSTRAINT t_pkey", "can't be captured"},

@@ -270,9 +270,9 @@ func (v *View) awaitsSuccessor() bool {
 	return next != nil && !next.Still && !next.Stopped && !next.Paused
 }
 
-// addBroken adds a materialized view that is broken.
+// addBroken adds a view that is broken.
 func (v *View) addBroken(name, reason string) {
 	v.Broken = true
-	text := fmt.Sprintf("This materialized view is broken (%s). Its readers get an error. It recovers when its data or its SQL is corrected.", reason)
+	text := fmt.Sprintf("This view is broken (%s). Its readers get an error. It recovers when its data or its SQL is corrected.", reason)
 	v.Findings = append(v.Findings, Finding{Level: Bad, About: name, Text: text, Runbook: runbook.ReportBroken})
 }

@@ -61,14 +61,15 @@ func TestProxiesAndPoolers(t *testing.T) {
 	var timeout string
 	require.NoError(t, d.connect(proxied).QueryRow(t.Context(), "SHOW statement_timeout").Scan(&timeout))
 	require.Equal(t, "0", timeout)
-	_, err := d.source(proxied + "&search_path=public,shop").Connect(t.Context())
+	nothing := func(*pgsource.Conn) error { return nil }
+	err := d.source(proxied+"&search_path=public,shop").With(t.Context(), nothing)
 	require.ErrorContains(t, err, "has dropped it")
 	require.Equal(t, []string{"shop"}, d.inspect(d.connect(d.url+"&schema=shop")).Database.SearchPath)
 
 	server := servers.PostgreSQL(t)
 	pooled := strings.Replace(d.url, server.Addr(), dbtest.PgBouncer(t, server, "transaction").Addr(), 1)
 	for _, address := range []string{pooled, dbtest.SessionProxy(t, pooled)} {
-		_, err = d.source(address).Connect(t.Context())
+		err = d.source(address).With(t.Context(), nothing)
 		require.ErrorIs(t, err, pgsource.ErrPooler)
 	}
 }

@@ -25,7 +25,7 @@ func (m *Maintainer) Start(ctx context.Context, r *registry.Registry) error {
 	err := m.publish(ctx, r, viewhost.Options{Hurry: true})
 	if errors.Is(err, viewhost.ErrLong) {
 		m.Log.Info("materialized views are filled in the background; until then, readers see the earlier views")
-	} else if !m.Waits(err) {
+	} else if !errors.Is(err, viewhost.ErrUnswept) && !m.Waits(err) {
 		return err
 	}
 	m.pending = true

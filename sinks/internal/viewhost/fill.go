@@ -40,6 +40,9 @@ func (c change) outdated(all []registry.Version, v registry.Version) bool {
 // ErrLong means that [Options.Hurry] forbids a fill that may take a while.
 var ErrLong = errors.New("the materialized views must be filled from large tables")
 
+// ErrUnswept means that [Options.Hurry] has left the steps of an earlier version for a later refresh to drop.
+var ErrUnswept = errors.New("old steps must be dropped")
+
 // claimedError is no failure: the caller must run the job, without the lock of the registry, and then
 // try again.
 type claimedError struct{ job *fill.Job }
@@ -135,7 +138,7 @@ func (c change) prune(ctx context.Context, v registry.Version) error {
 		f.HostTables = upkeep.Store{Prefix: f.Shared}.PlanTables()
 	}
 	pruned, err := f.Prune(ctx)
-	if err != nil {
+	if err != nil || c.Within != nil { // the batches wait for this promotion, so a refresh sweeps beside them
 		return err
 	}
 	if !c.External {

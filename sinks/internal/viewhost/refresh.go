@@ -49,6 +49,9 @@ func (c change) refreshOrClaim(ctx context.Context) error {
 	if p == nil && err == nil && !c.outdated(all, v) { // most starts need no lock; an error may come from another process's publication
 		return nil
 	}
+	if p == nil && err == nil && c.options.Hurry && v.Kept.Steps != 0 && v.HasViews(c.Layout) {
+		return ErrUnswept
+	}
 	unasked := p != nil && p.Upkeep && !c.outdated(all, v) // the user may not even take the lock
 	err = c.registry.Locked(ctx, func(ctx context.Context) (err error) {
 		unasked, err = c.refresh(ctx)

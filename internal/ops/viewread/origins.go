@@ -20,7 +20,9 @@ import (
 func (c *catalog) setOrigins(ctx context.Context, s snapshot, r *keyset.Relation) error {
 	shown := c.declared.Edition >= edition.Second
 	tables := c.declaredColumns
+	written := s.dialect
 	if c.captured && (shown || s.dialect != sqldialect.PostgreSQL) {
+		written = sqldialect.PostgreSQL
 		var manifest capture.Manifest
 		text, err := s.state().CaptureManifest(ctx, c.sink, c.version)
 		if err == nil {
@@ -34,7 +36,12 @@ func (c *catalog) setOrigins(ctx context.Context, s snapshot, r *keyset.Relation
 		}
 	}
 	origins := map[string]keyset.Origin{}
-	for _, column := range infer.Columns(s.dialect, tables, c.declared.Views, r.Name) {
+	columns := infer.Columns(tables, c.declared.Views, r.Name, written, s.dialect)
+	aligned := len(columns) == len(r.Columns())
+	for i, column := range columns {
+		if aligned && strings.ContainsAny(r.Fields[i].Name, " \"`(+-*/<=>") { // the database has named it after its expression
+			column.Name = r.Fields[i].Name
+		}
 		origins[strings.ToLower(column.Name)] = column.Origin
 	}
 	return r.SetOrigins(ctx, s.tx, origins, shown)

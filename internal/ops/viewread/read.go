@@ -132,6 +132,9 @@ func (r *Reader) read(ctx context.Context, view, key string, request keyset.Requ
 func (r *Reader) fill(ctx context.Context, s snapshot, res *result, key recentKey, request keyset.Request) error {
 	found, known := r.recent.get(key)
 	if !known {
+		if last := res.entry.remembered(); last != nil && last.SortsByLabels(request.Order) {
+			res.entry.described.Store(nil) // any batch can add a label
+		}
 		relation, err := res.head.relation(ctx, s, res.entry)
 		if err != nil {
 			return err

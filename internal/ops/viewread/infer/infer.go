@@ -28,12 +28,13 @@ type Column struct {
 // Tables returns the columns of a table, or nil. schema may be "".
 type Tables func(schema, name string) []Column
 
-// Columns returns the columns of a table or a view. Each view may read those before it.
-func Columns(d sqldialect.Dialect, tables Tables, views []plain.View, name string) []Column {
+// Columns returns the columns of a table or a view. Each view may read those before it, and is read in the
+// first dialect that fits.
+func Columns(tables Tables, views []plain.View, name string, dialects ...sqldialect.Dialect) []Column {
 	for _, v := range views {
 		before := scope{tables: tables}
 		tables = tables.with(v.Name, func() []Column {
-			for _, dialect := range []sqldialect.Dialect{d, sqldialect.PostgreSQL} {
+			for _, dialect := range dialects {
 				if q, err := sqltree.Parse(dialect, v.SQL); err == nil {
 					return before.query(q)
 				}

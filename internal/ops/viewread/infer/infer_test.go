@@ -38,7 +38,7 @@ func TestColumns(t *testing.T) {
 		"coalesce(b, 2)":                     " 0",
 		"coalesce(n, strange(n))":            " 0",
 	} {
-		got := first(Columns(sqldialect.SQLite, tables, []plain.View{{Name: "v", SQL: "SELECT " + list + " FROM t"}}, "v"))
+		got := first(Columns(tables, []plain.View{{Name: "v", SQL: "SELECT " + list + " FROM t"}}, "v", sqldialect.SQLite))
 		assert.Equal(t, want, fmt.Sprintf("%s %d", got.Type, got.Scale), list)
 	}
 }

@@ -147,6 +147,14 @@ func (r *Relation) terms(keys []Key, fixed []int) []term {
 	return all
 }
 
+// SortsByLabels reports whether an order depends on [Origin.Labels].
+func (r *Relation) SortsByLabels(order []Sort) bool {
+	return slices.ContainsFunc(order, func(s Sort) bool {
+		i, err := r.column(s.Column)
+		return err == nil && r.Fields[i].origin.Labels != nil
+	})
+}
+
 // rank returns what sorts a field as its source does, if the database has it as a plain string.
 func (r *Relation) rank(f Field) []Field {
 	if f.origin.Name == "citext" && r.Dialect != sqldialect.PostgreSQL {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
@@ -24,7 +25,7 @@ derived: [{ view: names, materialized: true, sql: "SELECT id, name FROM item" }]
 
 // moveEvents expands words such as c1a, d1a and u1a2a: an operation, and the keys and names of its rows.
 // A | begins another transaction of the source.
-func moveEvents(words string) (events []string) {
+func moveEvents(words string, positions bool) (events []string) {
 	for transaction, part := range strings.Split(words, "|") {
 		for word := range strings.FieldsSeq(part) {
 			row := func(at int) string { return fmt.Sprintf(`{"id":%c,"name":"%c"}`, word[at], word[at+1]) }
@@ -36,7 +37,11 @@ func moveEvents(words string) (events []string) {
 				after = "null"
 			}
 			event := debeziumEvent(word[:1], before, after)
-			events = append(events, strings.Replace(event, `"table"`, fmt.Sprintf(`"txId":%d,"table"`, transaction), 1))
+			source := fmt.Sprintf(`"txId":%d,`, transaction)
+			if positions {
+				source += fmt.Sprintf(`"lsn":%d,`, 1+len(events))
+			}
+			events = append(events, strings.Replace(event, `"table"`, source+`"table"`, 1))
 		}
 	}
 	return events
@@ -57,36 +62,73 @@ func TestMirrorKeepsRowsThatShareAKeyForAMoment(t *testing.T) {
 	} {
 		w := newWorkbench(t, "sqlite://"+t.TempDir()+"/r.db")
 		s := w.sink(movingFile)
-		w.apply(s, moveEvents(words)...)
+		w.apply(s, moveEvents(words, false)...)
 		rows, err := s.Rows(t.Context(), "names")
 		require.NoError(t, err)
-		var applied, replayed []string
+		var applied []string
 		for _, r := range rows.Rows {
 			applied = append(applied, r[0].Text+r[1].Text)
 		}
 		require.ElementsMatch(t, strings.Fields(want), applied, words)
+		require.ElementsMatch(t, applied, replayMoves(t, s, moveEvents(words, false)), words)
+	}
+}
 
-		replay := tables.NewReplay(s.spec.layout(sqldialect.SQLite, 1), 1<<20, func(c tables.Compared) {
-			replayed = append(replayed, fmt.Sprint(c.Want[0].Int, c.Want[1].Text))
-		})
-		e := s.spec.rules.Evaluator()
-		for _, data := range moveEvents(words) {
-			changes, err := e.Changes(rules.Transaction{Data: []byte(data)})
-			require.NoError(t, err)
-			for c := range slices.Values(changes) {
-				require.NoError(t, replay.Add(tables.Origin{}, &c))
+// replayMoves returns the rows that some events leave. At each "", the sink restarts, and recalls two events.
+func replayMoves(t *testing.T, s *Sink, events []string) (rows []string) {
+	replay := tables.NewReplay(s.spec.layout(sqldialect.SQLite, 1), 1<<20, func(c tables.Compared) {
+		rows = append(rows, fmt.Sprint(c.Want[0].Int, c.Want[1].Text))
+	})
+	e := s.spec.rules.Evaluator()
+	changesOf := func(event string) []rules.Change {
+		changes, err := e.Changes(rules.Transaction{Data: []byte(event)})
+		require.NoError(t, err)
+		return changes
+	}
+	for i, event := range events {
+		if event == "" {
+			e = s.spec.rules.Evaluator()
+			changesOf(events[i-2])
+			changesOf(events[i-1])
+			continue
+		}
+		for _, c := range changesOf(event) {
+			require.NoError(t, replay.Add(tables.Origin{}, &c))
+		}
+	}
+	require.NoError(t, replay.Finish(t.Context().Err))
+	return rows
+}
+
+func TestMovesMayBeDeliveredAgain(t *testing.T) {
+	t.Parallel()
+	s := newWorkbench(t, "sqlite://"+t.TempDir()+"/r.db").sink(movingFile)
+	for words, want := range map[string]string{
+		"c1a c2b | d1a c2a d2b c3b | d3b c4b d2a c3a": "3a 4b",
+		"c1a c2a | d1a c2a d2a c3a | d2a":             "3a",
+		"c1a c2a | d1a c2a d2a c1a":                   "1a 2a",
+		"c1a c2b | u1a2a u2b3b":                       "2a 3b",
+		"c1a | d1a c2a d2a c3a d3a c2a d2a":           "",
+		"c1a | c2a d1a d2a":                           "",
+		"c1a c2a | d1a c0a d2a c1a d0a c2a":           "1a 2a",
+	} {
+		events := moveEvents(words, true)
+		for stop := range len(events) + 1 {
+			for again := range stop + 1 {
+				rows := replayMoves(t, s, slices.Concat(events[:stop], events[again:]))
+				assert.ElementsMatch(t, strings.Fields(want), rows, "%s: from %d back to %d", words, stop, again)
 			}
 		}
-		require.NoError(t, replay.Finish(t.Context().Err))
-		require.ElementsMatch(t, applied, replayed, words)
 	}
+	events := moveEvents("c1a c2b | d1a c8a d2b c9b d8a c2a d9b c3b", true)
+	assert.ElementsMatch(t, []string{"2a", "3b"}, replayMoves(t, s, slices.Concat(events[:6], []string{""}, events[2:])))
 }
 
 func TestMirrorRecallsMovesAfterARestart(t *testing.T) {
 	t.Parallel()
 	client := waltztest.New(t, 1).Client()
 	var last waltz.Committed
-	for _, event := range moveEvents("c1a c2b | d1a c2a d2b") {
+	for _, event := range moveEvents("c1a c2b | d1a c2a d2b", true) {
 		last.Data = []byte(event)
 		var err error
 		last.ID, err = client.Append(t.Context(), 0, waltz.Transaction{Data: last.Data})

@@ -1,7 +1,8 @@
 -- Keeps what readers have built on the views in the setting waltz.retired, if their successors differ only in
 -- types. postgres.sql calls it. A reader's view is published again with the new types. If that is not possible, as for
 -- one of another owner, the retired view stays as an adapter: it shows its successor with the old types, and fails
--- on a value that does not fit.
+-- on a value that does not fit. It has privileges of its own, so it also fails if the user, or the owner of a view
+-- on it, has lost a privilege on the successor.
 DO $$
 DECLARE
   retired  oid[] := current_setting('waltz.retired')::oid[];
@@ -12,6 +13,17 @@ DECLARE
   x        record;
   reader   pg_class;
   query    text;
+  adapter  text;
+  revoked  constant text := $guard$
+    WITH RECURSIVE adapter AS (SELECT oid FROM pg_class WHERE relname = %1$L), above AS (
+      SELECT oid FROM adapter UNION
+      SELECT w.ev_class FROM above JOIN pg_depend AS d ON d.refclassid = 'pg_class'::regclass AND d.refobjid = above.oid
+      JOIN pg_rewrite AS w ON d.classid = 'pg_rewrite'::regclass AND w.oid = d.objid)
+    SELECT (r.name || %3$L)::int
+    FROM (SELECT current_user UNION SELECT pg_get_userbyid(relowner) FROM above JOIN pg_class USING (oid)) AS r (name),
+      unnest(ARRAY(SELECT attname FROM pg_attribute JOIN adapter ON attrelid = adapter.oid)) AS c (name)
+    WHERE has_column_privilege(r.name, (SELECT min(oid) FROM adapter), c.name, 'SELECT')
+      AND NOT has_column_privilege(r.name, %2$L::regclass, c.name, 'SELECT') $guard$;
 BEGIN
   FOR v IN
     SELECT was.oid::regclass AS was, made.oid::regclass AS made, was.reltype, was.reloptions,
@@ -60,8 +72,11 @@ BEGIN
       SELECT FROM pg_depend AS d LEFT JOIN pg_rewrite AS w ON d.classid = w.tableoid AND d.objid = w.oid
       WHERE (d.refclassid, d.refobjid) IN (('pg_class'::regclass, v.was), ('pg_type'::regclass, v.reltype))
         AND d.deptype = 'n' AND coalesce(w.ev_class, 0) <> ALL (retired));
-    EXECUTE format('CREATE OR REPLACE VIEW %s%s AS SELECT %s FROM %s', v.was, ' WITH (' || array_to_string(v.reloptions, ', ') || ')', v.columns, v.made);
-    EXECUTE format('ALTER VIEW %s RENAME TO %I', v.was, 'waltz_adapter_' || left(md5(gen_random_uuid()::text), 12));
+    adapter := 'waltz_adapter_' || left(md5(gen_random_uuid()::text), 12);
+    EXECUTE format('CREATE OR REPLACE VIEW %s%s AS SELECT %s FROM %s WHERE (%s) IS NULL',
+      v.was, ' WITH (' || array_to_string(v.reloptions, ', ') || ')', v.columns, v.made,
+      format(revoked, adapter, v.made, format(' may no longer read %s: revoke its privileges on %s, too', v.made, adapter)));
+    EXECUTE format('ALTER VIEW %s RENAME TO %I', v.was, adapter);
     EXECUTE format('COMMENT ON VIEW %s IS %L', v.was, format('%s with its earlier types. Read %1$s instead.', v.made));
     retired := array_remove(retired, v.was::oid);
   END LOOP;

@@ -43,7 +43,12 @@ var (
 func (e edition) query() string {
 	var list []string
 	for _, column := range e.columns {
-		list = append(list, fmt.Sprintf("count(*) + %d AS %s", e.number, column))
+		value := fmt.Sprint("count(*) + ", e.number)
+		if name, cast, found := strings.Cut(column, "::"); found {
+			value = "CAST(" + value + " AS " + cast + ")"
+			column = name
+		}
+		list = append(list, value+" AS "+column)
 	}
 	return "SELECT " + strings.Join(list, ", ") + " FROM sales"
 }

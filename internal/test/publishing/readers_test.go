@@ -140,6 +140,25 @@ func TestReadersKeepTheirViewsAndGrants(t *testing.T) {
 	})
 }
 
+func TestReadersViewsOutlastAWiderType(t *testing.T) {
+	forEach(t, owners, []string{"postgresql"}, func(s *site) {
+		s.publish(s.address, edition{1, "old", []string{"n", "x::int"}})
+		read := "pub_main"
+		if s.owner.name == ofReports.name {
+			require.NoError(s, s.showSource(s.Context(), s.address, fixednames.Source{DB: s.open(s.address), Version: 1, Prefix: "current_"}))
+			read = "current_pub_main"
+		}
+		s.exec("CREATE VIEW chart AS SELECT x FROM "+read, "CREATE MATERIALIZED VIEW copied AS SELECT x FROM "+read)
+		s.publish(s.address, second)
+		s.exec("REFRESH MATERIALIZED VIEW copied")
+		require.Equal(s, []string{"bigint 2 2"}, s.read(s.address, "SELECT concat_ws(' ', pg_typeof(chart.x), chart.x, copied.x) FROM chart, copied"))
+		warnings, err := sqlviews.Publisher{DB: s.open(s.address), Dialect: s.dialect}.Adapted(s.Context(), []string{read})
+		require.NoError(s, err)
+		require.Len(s, warnings, 1)
+		require.Contains(s, warnings[0], "materialized view copied reads "+read)
+	})
+}
+
 // The fixed name of a report is not a reader's view: it does not prevent a change, but follows it.
 func TestFixedNamesFollowReports(t *testing.T) {
 	testrun.Long(t)

@@ -85,3 +85,6 @@ type Repair struct {
 	Region Region `json:"region,omitempty"`
 	From   LSN    `json:"from"` // a position after the DDL
 }
+
+// OfKey reports whether the repair is for a replaced key.
+func (r Repair) OfKey() bool { return r.Relations == nil }

@@ -143,7 +143,7 @@ func (c *copier) unread(t *capture.Table) *job {
 
 // advance reads and commits the next chunks. Small ones share a commit, because its look reads the catalog of
 // all tables. If only a read fails, the stream continues.
-func (c *copier) advance(ctx context.Context) (err error) {
+func (c *copier) advance(ctx context.Context) error {
 	began := time.Now()
 	chunks := map[int64]pgcopy.Chunk{} // by the copy's number
 	waited := false
@@ -169,24 +169,37 @@ func (c *copier) advance(ctx context.Context) (err error) {
 			break
 		}
 	}
-	if len(chunks) == 0 {
-		return c.settle(ctx) // DDL may be the cause
-	}
-	if err := c.out.write(ctx, c.rows); err != nil {
+	if valid, err := c.validate(ctx); !valid || len(chunks) == 0 {
 		return err
 	}
-	if c.horizon, err = pgcopy.FlushedHorizon(ctx, c.catalog.conn.Conn); err != nil {
+	if err := c.write(ctx); err != nil {
 		return err
 	}
 	if waited {
 		c.manifest.Unsent = c.horizon // the writers for which the copy has waited have ended by then
 	}
 	c.end(false)
-	if err := c.settle(ctx); err != nil || c.merge.repairing { // then the log may never get the chunks
+	if err := c.out.release(ctx); err != nil {
 		return err
 	}
 	c.yieldTo = time.Now().Add(time.Since(began))
 	return c.progress(ctx, chunks)
+}
+
+// validate looks at the catalog after a read. The rows are invalid if that begins a copy or a repair: they may
+// lack a column, or come from a partition whose changes the decoder is going to skip.
+func (c *copier) validate(ctx context.Context) (valid bool, err error) {
+	copies, until := c.manifest.Counter, c.merge.until
+	err = c.settle(ctx)
+	return err == nil && c.manifest.Counter == copies && c.merge.until == until, err
+}
+
+// write adds c.rows to the open commit, and sets their horizon.
+func (c *copier) write(ctx context.Context) (err error) {
+	if c.horizon, err = pgcopy.FlushedHorizon(ctx, c.catalog.conn.Conn); err != nil {
+		return err
+	}
+	return c.out.write(ctx, c.rows)
 }
 
 func (c *copier) failed(t *capture.Table, j *job, err error) {

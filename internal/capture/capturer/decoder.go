@@ -208,6 +208,9 @@ func (d *decoder) rows(ctx context.Context, m *pgstream.Message) error {
 }
 
 func (d *decoder) row(ctx context.Context, r *route, m *pgstream.Message) error {
+	if m.Type == pgstream.Update && r.keepsAll(m, d.manifest.Database.Version) {
+		return nil
+	}
 	moves := m.Type == pgstream.Update && r.moves(m)
 	if m.Type == pgstream.Delete || moves {
 		d.cells = r.key(d.cells[:0], m.Old)

@@ -36,7 +36,8 @@
 // released commit, and before the look that has found it. So all transactions from there on are merged into one
 // commit, and the table keeps its ID. When the stream has passed the look, the commit clears the region of a
 // partition that went, was truncated or rewritten. It gets the present rows of that region, or of a new partition,
-// in chunks like a copy. It ends when the stream has passed the last chunk.
+// in chunks like a copy. It ends when the stream has passed the last chunk. The stream's earlier changes of such a
+// partition are skipped. So a chunk is discarded if the look after it begins a repair.
 //
 // While a key was missing, two rows may have shared it. One was then deleted or moved, or the key could not have
 // come back. So each key that those transactions delete is read from the source.

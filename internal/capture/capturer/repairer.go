@@ -29,7 +29,7 @@ func (r *repairer) step(ctx context.Context) (time.Time, error) {
 	if r.passed < r.merge.until {
 		return time.Time{}, nil
 	}
-	// A chunk must see all that the stream has sent, and the commit needs a look after the last chunk.
+	// A chunk must see all that the stream has sent, and the commit needs a look.
 	if err := r.settle(ctx); err != nil || r.passed < r.merge.until {
 		return time.Time{}, err
 	}
@@ -37,52 +37,52 @@ func (r *repairer) step(ctx context.Context) (time.Time, error) {
 	if t == nil {
 		return time.Now(), r.commit(ctx)
 	}
-	err := r.read(ctx, t)
-	if err != nil {
+	progress, failure := r.read(ctx, t)
+	if failure != nil {
 		r.hangUp(ctx)
 	}
+	if valid, err := r.validate(ctx); !valid {
+		return time.Now(), err
+	}
 	switch {
-	case pgcopy.Locked(err):
+	case pgcopy.Locked(failure):
 		r.report("the read of a partition waits for a lock on its table", t)
 		return time.Now().Add(blockedPause), nil
-	case err != nil && (pgsource.Transient(err) || ctx.Err() != nil):
-		return time.Time{}, err
-	case err != nil:
-		return time.Now(), r.renew(ctx, []*capture.Table{t}, fmt.Sprintf("a partition could not be read: %v", err))
+	case failure != nil && pgsource.Transient(failure):
+		return time.Time{}, failure
+	case failure != nil:
+		return time.Now(), r.renew(ctx, []*capture.Table{t}, fmt.Sprintf("a partition could not be read: %v", failure))
 	}
-	if err := r.out.write(ctx, r.rows); err != nil {
-		return time.Time{}, err
-	}
-	r.merge.until, err = pgcopy.FlushedHorizon(ctx, r.catalog.conn.Conn)
+	r.progress[t.ID] = progress
+	err := r.write(ctx)
+	r.merge.until = r.horizon
 	return time.Now(), err
 }
 
-// read fills r.rows with the next changes for a table's repairs.
-func (r *repairer) read(ctx context.Context, t *capture.Table) error {
+// read fills r.rows with the next changes for a table's repairs, and returns the progress after them.
+func (r *repairer) read(ctx context.Context, t *capture.Table) (p repairProgress, err error) {
 	r.rows = r.rows[:0]
-	p := r.progress[t.ID]
+	p = r.progress[t.ID]
 	repair := t.Repairs[p.done]
-	if repair.Relations != nil { // the decoder repairs a key
-		if repair.Region != nil && p.last.Rows == 0 {
-			change := capture.Change{Op: capture.Clear, Table: t.ID, Cells: repair.Region.Cells()}
-			r.rows = change.Append(r.rows)
-		}
-		reads := pgcopy.NewTable(t)
-		reads.Within = &repair
-		err := r.connect(ctx)
-		if err != nil {
-			return err
-		}
-		if p.last, err = r.chunk(ctx, reads, p.last, capture.Change{Op: capture.Put, Table: t.ID}); err != nil {
-			return err
-		}
-		r.board.copiedRows.Add(int64(p.last.Rows))
+	next := repairProgress{done: p.done + 1}
+	if repair.OfKey() { // the decoder has read its rows, and the stream must still pass those reads
+		return next, nil
 	}
-	if repair.Relations == nil || p.last.Last {
-		p = repairProgress{done: p.done + 1}
+	if repair.Region != nil && p.last.Rows == 0 {
+		change := capture.Change{Op: capture.Clear, Table: t.ID, Cells: repair.Region.Cells()}
+		r.rows = change.Append(r.rows)
 	}
-	r.progress[t.ID] = p
-	return nil
+	if err := r.connect(ctx); err != nil {
+		return p, err
+	}
+	reads := pgcopy.NewTable(t)
+	reads.Within = &repair
+	p.last, err = r.chunk(ctx, reads, p.last, capture.Change{Op: capture.Put, Table: t.ID})
+	r.board.copiedRows.Add(int64(p.last.Rows))
+	if p.last.Last {
+		return next, err
+	}
+	return p, err
 }
 
 // commit releases the commit. If the manifest after it is lost, the next session repeats the repairs.
@@ -111,6 +111,9 @@ func (r *recorder) beginRepairs(ctx context.Context, m *capture.Manifest) error 
 	if err != nil {
 		return err
 	}
+	if r.merge.until == 0 {
+		r.merge = merge{since: r.passedTime, began: r.catalog.last.Time}
+	}
 	for _, t := range m.Tables {
 		for i := range t.Repairs {
 			if t.Repairs[i].From == 0 {
@@ -118,12 +121,9 @@ func (r *recorder) beginRepairs(ctx context.Context, m *capture.Manifest) error 
 				m.Unsent = horizon
 				r.board.logger.Info("a partition or a key has changed; only the rows concerned are read", "table", t.TableName.String())
 			}
+			r.merge.until = max(r.merge.until, t.Repairs[i].From)
 		}
 	}
-	if r.merge.until == 0 {
-		r.merge = merge{since: r.passedTime, began: r.catalog.last.Time}
-	}
-	r.merge.until = horizon
 	r.merge.repairing = true
 	return r.out.reopen(ctx)
 }
@@ -154,14 +154,14 @@ func (r *recorder) awaitKeys(ctx context.Context) error {
 	return nil
 }
 
-// storedForm returns a manifest without the keys' OIDs of tables under repair. So release 0.4.0, which knows
-// no repairs, copies those tables.
-func storedForm(m capture.Manifest) capture.Manifest {
+// invertKeys converts a manifest to its form in the log, and back. There a table under repair has another OID
+// for its key. So release 0.4.0, which knows no repairs, copies that table.
+func invertKeys(m capture.Manifest) *capture.Manifest {
 	m.Tables = slices.Clone(m.Tables)
 	for i := range m.Tables {
 		if t := &m.Tables[i]; t.Repairs != nil {
-			t.Identity.Key = 0
+			t.Identity.Key = ^t.Identity.Key
 		}
 	}
-	return m
+	return &m
 }

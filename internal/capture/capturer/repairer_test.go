@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/capture"
@@ -23,6 +24,7 @@ func newPartitionRig(t *testing.T) *rig {
 		CREATE TABLE p2b PARTITION OF p2 DEFAULT PARTITION BY HASH (id);
 		CREATE TABLE h0 PARTITION OF p2b FOR VALUES WITH (MODULUS 2, REMAINDER 0);
 		CREATE TABLE h1 PARTITION OF p2b FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+		CREATE TABLE future PARTITION OF p FOR VALUES FROM (8, 0) TO (9, 0);
 		CREATE TABLE rest PARTITION OF p DEFAULT;
 		INSERT INTO p SELECT generate_series(1, 300), 0, '', 0;
 		INSERT INTO p SELECT *, 0 FROM generate_series(1, 10) id, generate_series(1, 5) day, unnest('{"it''s, (a)", b}'::text[]);
@@ -75,18 +77,65 @@ func TestAPartitionConcernsOnlyItsRows(t *testing.T) {
 func TestARepairOutlastsItsSession(t *testing.T) {
 	r := newPartitionRig(t)
 	id := r.id("p")
+	key := r.mirror("p").table.Identity.Key
 	r.halt()
 	r.exec("DROP TABLE p1" + recount)
 	locker := r.connect()
 	r.execOn(locker, "BEGIN; LOCK p")
 	r.start()
 	r.until("the repair has begun", func() bool { return r.mirror("p").table.Repairs != nil })
-	require.Zero(t, r.mirror("p").table.Identity.Key, "release 0.4.0 would continue without the repair")
+	require.NotEqual(t, key, r.mirror("p").table.Identity.Key, "release 0.4.0 would continue without the repair")
+	r.halt()
+	manifest := r.manifest.ID
+	r.start()
+	r.until("the repair continues", func() bool { return r.manifest.ID > manifest })
+	require.Len(t, r.mirror("p").table.Repairs, 1)
 	r.halt()
 	r.execOn(locker, "DROP TABLE p2a"+recount+"; COMMIT")
+	r.execOn(locker, "BEGIN; LOCK future") // no repair reads it
+	r.start()
+	r.catchUp()
+	r.execOn(locker, "COMMIT")
+	r.compare()
+	require.Equal(t, id, r.id("p"))
+}
+
+// A chunk reads a row of a partition that no look has seen. That row is deleted before the partition's repair begins.
+func TestAPartitionComesDuringARead(t *testing.T) {
+	for read, cause := range map[string]string{"repair": "", "copy": "ALTER TABLE p ALTER v TYPE bigint"} {
+		t.Run(read, func(t *testing.T) {
+			r := newRig(t, `CREATE TABLE p (id int PRIMARY KEY, v int) PARTITION BY LIST (id);
+				CREATE TABLE old PARTITION OF p FOR VALUES IN (1)`, map[string][]string{"p": {"v"}})
+			r.start()
+			r.agree()
+			r.halt()
+			r.exec("DROP TABLE old;" + cause)
+			deleter := r.connect()
+			r.options.Names = func(c *capture.Catalog) capture.Names {
+				if c.Tables[0].Identity.Leaves() != nil {
+					assert.NoError(t, deleter.PgConn().Exec(r.ctx(), "DELETE FROM p").Close())
+				}
+				return nil
+			}
+			locker := r.connect()
+			r.execOn(locker, "BEGIN; LOCK p")
+			r.start()
+			r.await("a chunk waits", func() bool { return r.is("EXISTS (SELECT FROM pg_locks WHERE NOT granted)") })
+			r.execOn(locker, "CREATE TABLE new PARTITION OF p FOR VALUES IN (1); INSERT INTO p VALUES (1, 1); COMMIT")
+			r.agree()
+		})
+	}
+}
+
+func TestAnUpdateOfOtherColumnsIsNotLogged(t *testing.T) {
+	r := newRig(t, `CREATE TABLE t (id int PRIMARY KEY, v text, other int); ALTER TABLE t REPLICA IDENTITY FULL;
+		INSERT INTO t VALUES (1, NULL), (2, ''), (3, (SELECT string_agg(md5(g::text), '') FROM generate_series(1, 300) g));
+		ALTER TABLE t ADD w int DEFAULT 5`, map[string][]string{"t": {"v", "w"}})
 	r.start()
 	r.agree()
-	require.Equal(t, id, r.id("p"))
+	r.exec("UPDATE t SET w = NULL WHERE id = 3; UPDATE t SET v = CASE id WHEN 1 THEN '' END WHERE id < 3; UPDATE t SET other = 1")
+	r.agree()
+	require.Equal(t, 3, r.ops[capture.Put])
 }
 
 func TestAReplacedKeyCopiesNothing(t *testing.T) {

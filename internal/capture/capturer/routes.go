@@ -120,7 +120,7 @@ func rereads(t *capture.Table, oid uint32, at capture.LSN) bool {
 
 // mayLackKey reports whether a table's key may have had duplicates or nulls in a transaction at a position.
 func mayLackKey(t *capture.Table, at capture.LSN) bool {
-	return slices.ContainsFunc(t.Repairs, func(r capture.Repair) bool { return at < r.From && r.Relations == nil })
+	return slices.ContainsFunc(t.Repairs, func(r capture.Repair) bool { return at < r.From && r.OfKey() })
 }
 
 // route leads from a relation to a table.
@@ -198,10 +198,20 @@ func (r *route) row(cells []capture.Cell, m *pgstream.Message, at capture.LSN) [
 
 // moves reports whether an update changes the key.
 func (r *route) moves(m *pgstream.Message) bool {
-	return len(m.Old) > 0 && slices.ContainsFunc(r.fields[:r.reads.Keys], func(f field) bool {
-		old, now := m.Old[f.place].Text, m.New[f.place]
-		return !now.Unchanged && (!bytes.Equal(now.Text, old) || (now.Text == nil) != (old == nil))
-	})
+	return len(m.Old) > 0 && slices.ContainsFunc(r.fields[:r.reads.Keys], func(f field) bool { return f.differs(m) })
+}
+
+// keepsAll reports whether an update is known to change no captured column. Before PostgreSQL 15.6 and 16.2, an old
+// row may have a null in place of an added column's default.
+func (r *route) keepsAll(m *pgstream.Message, version int) bool {
+	trusted := version >= 160002 || version >= 150006 && version < 160000
+	return trusted && len(m.Old) > 0 && !slices.ContainsFunc(r.fields, func(f field) bool { return !f.inOld || f.differs(m) })
+}
+
+// differs reports whether an update changes a field that its old row has.
+func (f field) differs(m *pgstream.Message) bool {
+	old, now := m.Old[f.place], m.New[f.place]
+	return !now.Unchanged && (old.Unchanged || !bytes.Equal(now.Text, old.Text) || (now.Text == nil) != (old.Text == nil))
 }
 
 // complete returns all cells of a row: those that the source has sent, and the others from a read, which may be nil.

@@ -46,7 +46,7 @@ type session struct {
 // newSession returns a session that continues a manifest, unless another capturer has appended above mark.
 func newSession(o *opener, c *catalog, m *capture.Manifest, mark waltz.ID, confirmed capture.LSN, why causes) *session {
 	r := &recorder{
-		catalog: c, routes: newRoutes(), board: o.board, manifest: m,
+		catalog: c, routes: newRoutes(), board: o.board, manifest: invertKeys(*m),
 		passed: m.Position.LSN, passedTime: c.last.Time, witness: m.Position.Witness,
 	}
 	s := &session{

@@ -178,7 +178,7 @@ func (w *writer) manifest(ctx context.Context, m *capture.Manifest) (err error) 
 			return err
 		}
 	}
-	data, err := json.Marshal(storedForm(*m))
+	data, err := json.Marshal(invertKeys(*m))
 	if err != nil {
 		return err
 	}

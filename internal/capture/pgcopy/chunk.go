@@ -45,16 +45,19 @@ var errFull = errors.New("the chunk is full")
 //
 // The connection is closed afterwards if the limit of bytes has ended the chunk. Close it after an error, too.
 func (t *Table) Chunk(ctx context.Context, conn *pgconn.PgConn, after []string, limits Limits, each func([]capture.Cell) error) (Chunk, error) {
-	// The lock comes before the snapshot. To an older snapshot, a table that ALTER TABLE has rewritten is empty.
 	// If this process or its network stops, the source releases the lock by itself.
-	begin := fmt.Sprintf("BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '50ms'; SET LOCAL synchronous_commit = local; "+
-		"SET LOCAL idle_in_transaction_session_timeout = '20s'; SET LOCAL tcp_user_timeout = '20s'; "+
-		"SET LOCAL jit = off; SET LOCAL enable_sort = off; %sSELECT FROM %s LIMIT 0", t.searchPath(), t.name)
+	begin := "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '50ms'; SET LOCAL synchronous_commit = local; " +
+		"SET LOCAL idle_in_transaction_session_timeout = '20s'; SET LOCAL tcp_user_timeout = '20s'; " +
+		"SET LOCAL jit = off; SET LOCAL enable_sort = off; " + t.searchPath()
 	if err := conn.Exec(ctx, begin).Close(); err != nil {
 		return Chunk{}, err
 	}
 	where, err := t.filter(ctx, conn)
 	if err != nil {
+		return Chunk{}, err
+	}
+	// The lock comes before the snapshot. To an older snapshot, a table that ALTER TABLE has rewritten is empty.
+	if err := conn.Exec(ctx, fmt.Sprintf("SELECT FROM %s WHERE %s LIMIT 0", t.name, where)).Close(); err != nil {
 		return Chunk{}, err
 	}
 	if after != nil {

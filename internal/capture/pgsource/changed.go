@@ -79,10 +79,6 @@ func columnChanged(was, now *capture.Table, number int) string {
 	case a.Version != b.Version && (a.Default == 0 || a.Default != b.Default) && allRewritten(&was.Identity, &now.Identity):
 		// Only ALTER COLUMN … USING changes values. It rewrites the table, and stores the default again.
 		return "was altered, and the table was rewritten"
-	case a.Version != b.Version && now.Identity.Reordered && slices.ContainsFunc(now.Identity.Columns, func(c capture.ColumnIdentity) bool {
-		return c.Number != number && c.Type == b.Type && c.Version != columnIdentity(was, c.Number).Version
-	}):
-		return "may have swapped its name with another column for a while"
 	}
 	return ""
 }

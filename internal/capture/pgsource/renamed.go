@@ -12,13 +12,11 @@ func confusable(was, now *capture.Table, number int) bool {
 	if old != current {
 		return copying(was) || now.Column(old) != nil || slices.ContainsFunc(was.EverNamed(current), func(n int) bool { return n != number })
 	}
-	// The rows of a partition don't show that two columns have swapped their names for a while.
-	touched := func(c capture.Column) bool {
-		before := was.Numbered(c.Number)
-		return before != nil && before.Type.SQL == c.Type.SQL && unexplained(columnIdentity(was, c.Number).Version, columnIdentity(now, c.Number).Version)
-	}
-	return now.Identity.Partitioned() && touched(*now.Numbered(number)) &&
-		slices.ContainsFunc(now.Columns, func(c capture.Column) bool { return c.Number != number && touched(c) })
+	// If a partition has an order of its own, its rows don't show that two columns have swapped their names for a while.
+	own := columnIdentity(now, number)
+	touched := func(c capture.ColumnIdentity) bool { return c.Version != columnIdentity(was, c.Number).Version }
+	partner := func(c capture.ColumnIdentity) bool { return c.Number != number && c.Type == own.Type && touched(c) }
+	return now.Identity.Reordered && touched(own) && slices.ContainsFunc(now.Identity.Columns, partner)
 }
 
 // copying reports whether a copy or a repair is reading a table by its names.

@@ -30,6 +30,11 @@ func Repairs(was, now *capture.Table, truncated []uint32) (all []capture.Repair,
 	for _, r := range now.Identity.Relations[1:] {
 		if before[r.OID].Link != r.Link && !slices.Contains(added, r.OID) {
 			repair := capture.Repair{Relations: subtree(now, r.OID)}
+			if slices.ContainsFunc(was.Repairs, capture.Repair.OfKey) { // its reads may have found rows of this partition
+				if repair.Region = regionOf(now, r); repair.Region == nil {
+					return nil, showTable(was.TableName) + " has got a partition just after its key was altered"
+				}
+			}
 			all = append(all, repair)
 			added = append(added, repair.Relations...)
 		}

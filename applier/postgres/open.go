@@ -170,10 +170,12 @@ func adopt(config *pgxpool.Config) (*pgxpool.Config, error) {
 	c := config.Copy()
 	given := hooks{config.Copy()}
 	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-		if err := pgaddress.CheckPath(ctx, conn.PgConn(), conn.Config().RuntimeParams, pgaddress.Creates); err != nil {
+		sent := conn.Config().RuntimeParams
+		dropped := pgaddress.CheckPath(ctx, conn.PgConn(), sent, pgaddress.Creates)
+		if err := given.after(ctx, conn); err != nil || dropped == nil {
 			return err
 		}
-		return given.after(ctx, conn)
+		return pgaddress.CheckPath(ctx, conn.PgConn(), sent, pgaddress.Creates) // the program may have set it again
 	}
 	own := c.ConnConfig
 	own.DefaultQueryExecMode = unprepared

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
@@ -30,7 +32,7 @@ func TestParametersOfOtherClients(t *testing.T) {
 		proxied + "?search_path=public":                                                                          "",
 		proxied + "?search_path=missing":                                                                         "has dropped it",
 		proxied + "?Search_Path=%22My%20Shop%22,public":                                                          "has dropped it",
-		proxied + "?currentSchema=My%20Shop":                                                                     "has dropped it",
+		proxied + "?currentSchema=My%20Shop":                                                                     "names the schema",
 		proxied + "?options=-c%20search_path%3D%22My%5C%20Shop%22":                                               "has dropped it",
 		proxied + "?options=--search-path%3Dmissing":                                                             "has dropped it",
 		direct + "?options=-csearch_path%3D%22My%5C%20Shop%22":                                                   "",
@@ -56,6 +58,17 @@ func TestParametersOfOtherClients(t *testing.T) {
 	var marks int
 	require.NoError(t, admin.QueryRow(t.Context(), `SELECT count(*) FROM "My Shop".waltz_high_water_marks`).Scan(&marks))
 	require.Equal(t, 1, marks)
+
+	// The program itself makes up for the proxy.
+	config, err := pgxpool.ParseConfig(proxied + "?search_path=%22My%20Shop%22")
+	require.NoError(t, err)
+	config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		return conn.PgConn().Exec(ctx, `SET search_path = "My Shop"`).Close()
+	}
+	config, err = adopt(config)
+	require.NoError(t, err)
+	_, err = probe(t.Context(), config)
+	require.NoError(t, err)
 
 	// A Version needs a session of its own.
 	for address, works := range map[string]bool{direct: true, proxied: true, pooled: false} {

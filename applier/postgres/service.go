@@ -113,7 +113,7 @@ func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suff
 
 // refusePooler returns an error if a setting of the connection would reach other clients, or not stay with this one.
 func refusePooler(ctx context.Context, conn *pgx.Conn) error {
-	if own, err := pgaddress.OwnSession(ctx, conn.PgConn(), conn.Config().RuntimeParams); err != nil || own {
+	if own, err := pgaddress.OwnSession(ctx, conn.PgConn(), &conn.Config().Config); err != nil || own {
 		return err
 	}
 	return errors.New("behind a pooler, a Version can't choose its schema: give it a database or a role with a search_path of its own, and set OwnDatabase")

@@ -42,11 +42,10 @@ func New(o Options) (*Capturer, error) {
 // changes the source. Later it retries whatever may pass, and [Capturer.Status] says why.
 func (c *Capturer) Run(ctx context.Context) error {
 	defer c.board.enter(Stopped, "")
-	observer := &observer{board: c.board}
-	observer.open, observer.close = context.WithCancelCause(ctx)
-	source, unfollow := c.source.Follow(c.options.Logger, func() { observer.alerted.Store(true) })
+	source, unfollow := c.source.Follow(c.options.Logger)
 	defer unfollow()
-	observer.source = source
+	observer := &observer{source: source, board: c.board}
+	observer.open, observer.close = context.WithCancelCause(ctx)
 	stop := parallel.Start(ctx, observer.run)
 	defer stop()
 	stopReporting := parallel.Start(ctx, (&reporter{source: source, observer: observer, board: c.board}).run)

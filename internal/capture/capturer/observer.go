@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -19,9 +18,8 @@ const observeTimeMax = 30 * time.Second
 // If the source refuses that, the observer ends all other connections. A shutdown waits until the stream is
 // closed or all of it is confirmed, and a smart shutdown also waits for idle connections.
 type observer struct {
-	source  *pgsource.Source
-	board   *board
-	alerted atomic.Bool // the source may be shutting down
+	source *pgsource.Source
+	board  *board
 
 	mu    sync.Mutex
 	open  context.Context // ends with the capturer, or when the source refuses a connection
@@ -44,7 +42,7 @@ func (o *observer) whileOpen(ctx context.Context, do func(context.Context) error
 // run keeps the board's figures of the slot up to date, until ctx ends. They matter most while the log is down.
 func (o *observer) run(ctx context.Context) {
 	for retry.Sleep(ctx, o.board.poll) == nil {
-		if !o.alerted.Swap(false) && !o.board.stale() {
+		if !o.board.stale() {
 			continue
 		}
 		err := o.ask(ctx, func(ctx context.Context, conn *pgsource.Conn) error {

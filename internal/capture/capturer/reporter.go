@@ -55,7 +55,6 @@ func (r *reporter) run(ctx context.Context) {
 				return nil
 			})
 		})
-		r.searched = time.Time{}
 		r.samples = nil // the next primary may have lower positions
 		r.board.stalls("")
 	}
@@ -91,9 +90,10 @@ func (r *reporter) beat(ctx context.Context, conn *pgsource.Conn) error {
 
 // search finds the slots on the other hosts, and logs the new ones.
 func (r *reporter) search(ctx context.Context) {
-	found := r.source.Strays(ctx)
+	found := r.source.Strays(ctx, r.strays...)
 	for _, stray := range found {
-		if !slices.Contains(r.strays, stray) {
+		same := func(was pgsource.Stray) bool { return was.Host == stray.Host && was.Unknown == stray.Unknown }
+		if !slices.ContainsFunc(r.strays, same) {
 			r.board.logger.Warn("the source's set-up has a risk", "risk", stray.Text(r.source.ObjectName()))
 		}
 	}

@@ -79,20 +79,13 @@ func New(address string, name capture.Name) (*Source, error) {
 }
 
 // Follow returns a copy of the source whose connections break when the address leads to another
-// primary, until stop is called. That does not apply to [Source.Pool].
-// closing is called when a server refuses one of the periodic probes, because it starts or shuts down.
-func (s *Source) Follow(log *slog.Logger, closing func()) (following *Source, stop func()) {
+// primary or the server shuts down, until stop is called. That does not apply to [Source.Pool].
+func (s *Source) Follow(log *slog.Logger) (following *Source, stop func()) {
 	o := primary.Options{Period: s.checkPeriod, Address: s.shown, Logger: log}
 	following = new(*s)
 	following.follower = pgfollow.New(o, func(context.Context) (*pgconn.Config, error) {
 		config := &s.sessionConfig().Config
 		config.AfterConnect = nil
-		config.OnPgError = func(_ *pgconn.PgConn, e *pgconn.PgError) bool {
-			if e.Code == codeCannotConnect {
-				closing()
-			}
-			return true // the probe closes its connection
-		}
 		return config, nil
 	})
 	return following, following.follower.Close
@@ -237,7 +230,7 @@ func requirePrimary(ctx context.Context, conn *pgconn.PgConn) error {
 // prepareSession checks a new connection, and applies all settings. Sent at the start, they could be dropped by
 // a proxy, and would hide the role's own search path and time zone from Inspect.
 func (s *Source) prepareSession(ctx context.Context, conn *pgconn.PgConn) error {
-	if own, err := pgaddress.OwnSession(ctx, conn, s.config.RuntimeParams); !own {
+	if own, err := pgaddress.OwnSession(ctx, conn, &s.config.Config); !own {
 		return cmp.Or(err, ErrPooler)
 	}
 	if err := pgaddress.CheckPath(ctx, conn, s.config.RuntimeParams, pgaddress.Reads); err != nil {

@@ -24,7 +24,9 @@ type Stray struct {
 	Host    string `json:"host"`
 	Unknown bool   `json:"unknown,omitempty"` // the host can't be asked
 	Synced  bool   `json:"synced,omitempty"`  // by PostgreSQL
-	Behind  bool   `json:"behind,omitempty"`  // far behind the primary's slot, or the primary has none
+	Behind  bool   `json:"behind,omitempty"`  // nothing keeps it up to date
+
+	lagsAt int64 // its position, if the primary's slot is ahead
 }
 
 // Text describes the stray, with a remedy.
@@ -88,14 +90,28 @@ func (s *Source) askHosts(ctx context.Context) []host {
 	return hosts
 }
 
-// Strays returns the slots on the other hosts, except synchronized ones that are up to date.
-func (s *Source) Strays(ctx context.Context) (strays []Stray) {
-	hosts := s.askHosts(ctx)
+// Strays returns the slots on the other hosts, except synchronized ones that are up to date. With the
+// result of an earlier call, a slot is also behind if it has not moved since.
+func (s *Source) Strays(ctx context.Context, earlier ...Stray) []Stray {
+	return straysOf(s.askHosts(ctx), earlier)
+}
+
+func straysOf(hosts []host, earlier []Stray) (strays []Stray) {
 	primary := xslices.Find(hosts, func(h host) bool { return h.Started != "" && !h.Standby })
 	for _, h := range hosts {
-		stray := Stray{Host: h.name, Unknown: h.Started == "", Synced: h.Synced && h.Standby}
-		stray.Behind = h.Exists && (!primary.Exists || primary.Confirmed-h.Confirmed > strayBytesMax)
-		if stray.Unknown || h.Exists && h.Started != primary.Started && (!stray.Synced || stray.Behind) {
+		if h.Started == "" {
+			strays = append(strays, Stray{Host: h.name, Unknown: true})
+		}
+		if !h.Exists || h.Started == primary.Started {
+			continue
+		}
+		stray := Stray{Host: h.name, Synced: h.Synced && h.Standby, Behind: primary.Started != "" && !primary.Exists}
+		if lag := primary.Confirmed - h.Confirmed; lag > 0 {
+			stray.lagsAt = h.Confirmed
+			still := slices.ContainsFunc(earlier, func(was Stray) bool { return was.Host == h.name && was.lagsAt == h.Confirmed })
+			stray.Behind = still || lag > strayBytesMax
+		}
+		if !stray.Synced || stray.Behind {
 			strays = append(strays, stray)
 		}
 	}

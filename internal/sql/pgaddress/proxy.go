@@ -14,15 +14,29 @@ import (
 )
 
 // OwnSession reports whether a connection has a session to itself, so that its settings last and reach no
-// other client. sent has the parameters of its start.
+// other client. config is that of the connection, which must be outside of a transaction.
 //
-// Poolers and some proxies make up the process ID. But a proxy starts the session with the client's
-// application_name. A pooler can only SET that, since its sessions are started for all clients.
-func OwnSession(ctx context.Context, conn *pgconn.PgConn, sent map[string]string) (bool, error) {
-	const query = `SELECT pg_catalog.pg_backend_pid() = %d OR EXISTS (SELECT FROM pg_catalog.pg_settings
-		WHERE name = 'application_name' AND source = 'client' AND setting <> '' AND setting = %s::name::text)`
-	own, err := values(ctx, conn, fmt.Sprintf(query, conn.PID(), sqldialect.PostgreSQL.QuoteText(sent["application_name"])))
-	return err == nil && own[0] == "t", err
+// Poolers and some proxies make up the process ID. But a proxy starts the session with the client's application_name,
+// and starts another one for the next client although the first is idle. A pooler in session mode gets false,
+// because no client can tell it from a busy one in transaction mode.
+func OwnSession(ctx context.Context, conn *pgconn.PgConn, config *pgconn.Config) (bool, error) {
+	const query = `SELECT pg_catalog.pg_backend_pid() = %d; SELECT extract(epoch FROM pg_catalog.clock_timestamp())`
+	found, err := values(ctx, conn, fmt.Sprintf(query, conn.PID()))
+	if err != nil || found[0] == "t" {
+		return err == nil, err
+	}
+	config = config.Copy()
+	config.AfterConnect = nil
+	next, err := pgconn.ConnectConfig(ctx, config)
+	if err != nil {
+		return false, err
+	}
+	const fresh = `SELECT EXISTS (SELECT FROM pg_catalog.pg_settings, pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())
+		WHERE name = 'application_name' AND source = 'client' AND setting <> '' AND setting = %s::name::text AND extract(epoch FROM backend_start) > %s)`
+	quote := sqldialect.PostgreSQL.QuoteText
+	found, err = values(ctx, next, fmt.Sprintf(fresh, quote(config.RuntimeParams["application_name"]), quote(found[1])))
+	_ = next.Close(ctx) // the answer is valid anyway
+	return err == nil && found[0] == "t", err
 }
 
 // CheckSchema returns an error if tables would be in another schema than [Address.Schema]. The
@@ -64,8 +78,9 @@ func CheckPath(ctx context.Context, conn *pgconn.PgConn, sent map[string]string,
 	if err != nil || strings.HasPrefix(found[0]+", ", found[2]+", ") {
 		return err
 	}
-	return fmt.Errorf("the address has the search path %s, but the connection has %q, because a pooler or proxy has dropped it: "+
-		"create the schema, and run ALTER ROLE %s SET search_path = %[1]s; for a role that only Waltz uses", path, found[0], pgx.Identifier{found[1]}.Sanitize())
+	return fmt.Errorf("the address has the search path %s, but the connection has %q, because a pooler or proxy has dropped it. "+
+		"If your tables are in %[2]q, remove the search path from the address: then all stays as it is. "+
+		"Otherwise create the schema, and run ALTER ROLE %[3]s SET search_path = %[1]s; for a role that only Waltz uses", path, found[0], pgx.Identifier{found[1]}.Sanitize())
 }
 
 var (

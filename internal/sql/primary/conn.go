@@ -17,7 +17,14 @@ type Server struct {
 	ID string
 	// Primary is false for a replica.
 	Primary bool
+	// Host is its network address, if connections must not hold up its shutdown: see [ClosedError].
+	Host string
 }
+
+// ClosedError is the error of a probe that some hosts have refused, because they start or shut down.
+type ClosedError struct{ Hosts []string }
+
+func (*ClosedError) Error() string { return "the server takes no connections" }
 
 // Conn is a connection that a [Watcher] tracks.
 type Conn struct {

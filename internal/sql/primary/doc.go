@@ -16,6 +16,6 @@
 //
 // If the address keeps returning to primaries that it has left, connections are only retired.
 //
-// A probe that fails changes nothing. To its user, a closed connection looks like a network failure,
-// so a COMMIT has an unknown outcome.
+// A probe that fails changes nothing, unless a possible source of a capture is shutting down, and would wait for
+// the connections. To its user, a closed connection looks like a network failure, so a COMMIT has an unknown outcome.
 package primary

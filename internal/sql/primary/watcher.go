@@ -3,6 +3,8 @@ package primary
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 )
@@ -114,6 +116,7 @@ func (w *Watcher) check(ctx context.Context) outcome {
 	at := time.Now()
 	found, err := w.options.Probe(ctx)
 	if err != nil {
+		w.leaveClosed(ctx, err)
 		return failed
 	}
 	if !w.observe(found, at) {
@@ -130,6 +133,34 @@ func (w *Watcher) check(ctx context.Context) outcome {
 		}
 	}
 	return w.moveTo(found, at)
+}
+
+// leaveClosed retires the connections to a server that shuts down, and closes those that were retired before.
+func (w *Watcher) leaveClosed(ctx context.Context, refusal error) {
+	for range confirmations {
+		if len(w.onClosed(refusal)) == 0 {
+			return
+		}
+		_, refusal = w.options.Probe(ctx)
+	}
+	for _, c := range w.onClosed(refusal) {
+		if c.retired.Swap(true) {
+			c.interrupt()
+		}
+	}
+}
+
+// onClosed returns the connections to the hosts of a [ClosedError].
+func (w *Watcher) onClosed(err error) (conns []*Conn) {
+	closed, is := errors.AsType[*ClosedError](err)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for c := range w.conns {
+		if is && slices.Contains(closed.Hosts, c.server.Host) {
+			conns = append(conns, c)
+		}
+	}
+	return conns
 }
 
 func (w *Watcher) idle() bool {

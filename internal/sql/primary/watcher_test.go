@@ -33,6 +33,9 @@ func watch(t *testing.T, o Options, servers ...Server) *address {
 		if len(a.servers) == 0 {
 			return Server{}, errors.New("too many connections")
 		}
+		if s := a.servers[n%len(a.servers)]; s.ID == "" {
+			return Server{}, &ClosedError{Hosts: []string{s.Host}}
+		}
 		return a.servers[n%len(a.servers)], nil
 	}
 	a.Watcher = Watch(o)
@@ -154,5 +157,20 @@ func TestBalancerByFewestConnectionsInterruptsOnlyAtFirst(t *testing.T) {
 			require.Equal(t, want, a.connect(busy)(backoffMax*PeriodDefault), "round %d", round)
 			busy, free = free, busy
 		}
+	})
+}
+
+func TestConnectionsLeaveAServerThatShutsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := Server{ID: "a", Primary: true, Host: "h"}
+		a := watch(t, Options{}, Server{Host: "other"})
+		after := a.connect(source)
+		ordinary := a.connect(primary("a"))
+		require.Equal(t, keep, after(time.Minute))
+		a.lead(source, Server{Host: "h"})
+		require.Equal(t, keep, after(time.Minute), "the address balances")
+		a.lead(Server{Host: "h"})
+		require.Equal(t, interrupt, after(time.Minute))
+		require.Equal(t, keep, ordinary(0))
 	})
 }

@@ -20,8 +20,9 @@ func PgBouncer(t testing.TB, server *Server, mode string) *Server {
 	return own(t, func() (*Server, error) { return newPgBouncer(server.Addr(), mode) })
 }
 
+// Its sessions start with the same application_name as those of Waltz, which makes the pooler harder to detect.
 const pgbouncerConfig = `[databases]
-* = host=%s port=%s user=%s
+* = host=%s port=%s user=%s application_name=waltz
 [pgbouncer]
 listen_addr = 127.0.0.1
 listen_port = %s

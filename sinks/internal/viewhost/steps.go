@@ -112,7 +112,7 @@ func (o owner) BuildIndex(ctx context.Context, index *ivm.Index) error {
 	var own bool
 	err = conn.Raw(func(c any) (err error) {
 		if c, is := c.(*stdlib.Conn); is {
-			own, err = pgaddress.OwnSession(ctx, c.Conn().PgConn(), c.Conn().Config().RuntimeParams)
+			own, err = pgaddress.OwnSession(ctx, c.Conn().PgConn(), &c.Conn().Config().Config)
 		}
 		return err
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"sync/atomic"
 
@@ -117,7 +118,17 @@ func (f *Follower) probe(ctx context.Context) (primary.Server, error) {
 	}
 	d := &dialer{next: config.DialFunc}
 	config.DialFunc = d.dial
+	var closed primary.ClosedError
+	config.OnPgError = func(conn *pgconn.PgConn, e *pgconn.PgError) bool {
+		if e.Code == "57P03" { // cannot_connect_now
+			closed.Hosts = append(closed.Hosts, fmt.Sprint(conn.Conn().RemoteAddr()))
+		}
+		return true // the connection is closed anyway
+	}
 	conn, err := f.hosts.connect(ctx, config)
+	if err != nil && closed.Hosts != nil {
+		return primary.Server{}, &closed
+	}
 	if err != nil {
 		return primary.Server{}, err
 	}
@@ -133,7 +144,7 @@ func (f *Follower) probe(ctx context.Context) (primary.Server, error) {
 // identity needs no privilege. A physical copy has the same system identifier, but not the same
 // microsecond of its start. A role whose transactions are read-only still follows the primary.
 const identity = `SELECT pg_catalog.to_char(pg_catalog.pg_postmaster_start_time() AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US'),
-	pg_catalog.pg_is_in_recovery()`
+	pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('wal_level', true)`
 
 // identify asks a server who it is.
 func identify(ctx context.Context, conn *pgconn.PgConn) (primary.Server, error) {
@@ -141,9 +152,13 @@ func identify(ctx context.Context, conn *pgconn.PgConn) (primary.Server, error) 
 	if err != nil {
 		return primary.Server{}, err
 	}
-	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) != 2 {
+	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) != 3 {
 		return primary.Server{}, errors.New("the server does not answer like PostgreSQL")
 	}
 	row := results[0].Rows[0]
-	return primary.Server{ID: "started " + string(row[0]) + " UTC", Primary: string(row[1]) == "f"}, nil
+	server := primary.Server{ID: "started " + string(row[0]) + " UTC", Primary: string(row[1]) == "f"}
+	if string(row[2]) == "logical" { // it may be the source of a capture
+		server.Host = fmt.Sprint(conn.Conn().RemoteAddr())
+	}
+	return server, nil
 }

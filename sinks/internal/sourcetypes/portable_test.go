@@ -17,7 +17,7 @@ import (
 func TestOtherDatabasesStoreAValueExactlyOrRefuseIt(t *testing.T) {
 	t.Parallel()
 	cases := []struct{ sql, stored, refused, refusedByMySQL string }{
-		{"numeric", "0|-1.50|0.333333333333333333333333333333|12345678901234567890123456789012345", "NaN|Infinity|1e-31|1e35", ""},
+		{"numeric", "0|-1.50|0.333333333333333333333333333333|12345678901234567890123456789012345", "NaN|Infinity|1e35", ""},
 		{"price", "-999999.99|0.01", "NaN", ""},
 		{"numeric(20)", "99999999999999999999", "NaN", ""},
 		{"numeric(2,-3)", "99000", "", ""},

@@ -32,6 +32,10 @@ func TestReadersViewsOutlastAWiderType(t *testing.T) {
 	admin.exec("REFRESH MATERIALIZED VIEW copied")
 	require.Equal(t, "7 7", admin.ask("SELECT theirs.amount, copied.amount FROM theirs, copied"))
 
+	versions, err := r.sink(1, plainSum).Versions(t.Context())
+	require.NoError(t, err)
+	require.Len(t, versions[0].Warnings, 3, "theirs, copied and lent")
+
 	require.Equal(t, "7", asReader.ask("SELECT * FROM lent"))
 	r.exec("REVOKE SELECT ON v FROM " + reader)
 	require.Contains(t, asReader.ask("SELECT * FROM lent"), "may no longer read")

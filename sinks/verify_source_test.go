@@ -60,7 +60,10 @@ func newAudited(t *testing.T, db, views string) *audited {
 
 // start runs the sink until readers see it.
 func (a *audited) start() (stop func()) {
-	log := applier.FromClient(waltztest.New(a.T, 1).Client())
+	return a.startOn(applier.FromClient(waltztest.New(a.T, 1).Client()))
+}
+
+func (a *audited) startOn(log applier.Log) (stop func()) {
 	ctx, cancel := context.WithCancel(a.Context())
 	var running sync.WaitGroup
 	running.Go(func() {

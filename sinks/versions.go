@@ -31,6 +31,8 @@ type Version struct {
 
 	Materialized []MaterializedView `json:"materialized,omitempty"` // those that the database has, and broken plain views; sorted by name
 	Clock        time.Time          `json:"clock,omitzero"`         // the present time for them, if one reads it
+
+	Warnings []string `json:"warnings,omitempty"` // about what readers have built on its views
 }
 
 // Precedes reports whether another version is a later one. A replacement has the place of its file's number, so
@@ -138,6 +140,11 @@ func (v *Version) readViews(ctx context.Context, r *registry.Registry) error {
 	stored, err := r.Find(ctx, v.Sink, v.Version)
 	if err != nil {
 		return err
+	}
+	if v.Shown {
+		if v.Warnings, err = r.Adapted(ctx, stored.Views()); err != nil {
+			return err
+		}
 	}
 	states, err := viewhost.States(ctx, r, stored, new(upkeep.Keeper))
 	if err != nil {

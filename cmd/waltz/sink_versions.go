@@ -140,7 +140,7 @@ func printSinkStatus(stdout io.Writer, out sinkStatus) error {
 	return w.Flush()
 }
 
-// printMaterialized prints the materialized views of a version that are not ready, and their clock.
+// printMaterialized prints the materialized views of a version that are not ready, its warnings, and its clock.
 func printMaterialized(w io.Writer, v *sinks.Version) {
 	for _, view := range v.Materialized {
 		switch view.State {
@@ -150,6 +150,9 @@ func printMaterialized(w io.Writer, v *sinks.Version) {
 		case sinks.ViewFilling:
 			fmt.Fprintf(w, "version %d: view %s is being filled\n", v.Version, view.Name)
 		}
+	}
+	for _, text := range v.Warnings {
+		fmt.Fprintln(w, "warning:", text)
 	}
 	if !v.Clock.IsZero() {
 		fmt.Fprintf(w, "version %d: the clock of the materialized views is at %s\n", v.Version, v.Clock.Format(time.RFC3339))

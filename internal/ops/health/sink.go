@@ -138,6 +138,9 @@ func (v *View) ofSink(source Source, versions []sinks.Version) *sinks.Version {
 			v.addBroken(view.Name, view.Reason)
 		}
 	}
+	for _, text := range stored.Warnings {
+		v.add(Warn, "The "+text+".", "")
+	}
 	if v.Role == Retired {
 		v.add(Note, "Readers see a later version. To remove this one:", fmt.Sprintf("%s --version %d", source.Command("drop"), v.Version))
 	} else if v.Paused {

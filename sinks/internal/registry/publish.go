@@ -260,3 +260,8 @@ BEGIN
     END LOOP;
   END LOOP;
 END $$`
+
+// Adapted returns [sqlviews.Publisher.Adapted] for some views.
+func (r *Registry) Adapted(ctx context.Context, views []sqlView) ([]string, error) {
+	return r.publisher().Adapted(ctx, sqlviews.Names(views))
+}

@@ -133,7 +133,7 @@ func (c *compiler) windowType(e *expr) typ {
 		args[0].null = true
 		return args[0]
 	}
-	return opaqueType(e.name, args)
+	return c.opaqueType(e.name, args)
 }
 
 // limit plans ORDER BY with LIMIT. All rows are stored with an index in that order.

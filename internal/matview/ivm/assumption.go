@@ -139,8 +139,10 @@ func (t *table) written(c *column) string {
 func (c *compiler) seal(t *table) {
 	for _, col := range t.with(value) {
 		switch e := t.parts[0].exprs[col]; {
+		case col.typ.json != "":
+			t.storeAsText(col)
 		case col.typ.incomparable && (e.kind == sqltree.Column || e.kind == sqltree.Operator):
-			refuse(e.place, "PostgreSQL can't compare values of this type, such as json, xml or point: cast them to text or jsonb")
+			refuse(e.place, "PostgreSQL can't compare values of this type, such as xml or point: cast them to text or jsonb")
 		case col.typ.incomparable:
 			refuse(e.place, "PostgreSQL can't compare the results of this function: cast them to text or jsonb")
 		case e.name == "row" && e.kind == sqltree.Other:

@@ -156,7 +156,7 @@ func (c *compiler) readable(q *query) bool {
 	timeless := func(e *expr) bool {
 		return e.kind == sqltree.Column || !e.has(func(part *expr) bool {
 			k := c.typeOf(part).kind
-			return k == moment || k == unknown || part.kind == sqltree.Subquery || part.kind == timed
+			return k == moment || k == unknown || part.kind == sqltree.Subquery || part.kind == timed || c.Functions[part.name].Digest != ""
 		})
 	}
 	return len(q.items) == 1 && q.items[0].table.form != base && len(q.where) == 0 && every(q.exprs(), timeless)

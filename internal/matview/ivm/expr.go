@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Kinds of expressions beyond those of the parser.
@@ -112,6 +113,9 @@ func braced(e *expr) *expr {
 
 // sql returns the text of an expression. name gives that of a column.
 func (e *expr) sql(name func(*expr) string) string {
+	if e.kind == sqltree.Column && e.column.asText {
+		return "CAST(" + name(e) + " AS " + e.column.typ.json + ")"
+	}
 	if e.kind == sqltree.Column || e.like != nil {
 		return name(e)
 	}
@@ -280,6 +284,9 @@ func (e *expr) strict(it *item) bool {
 // spelled returns an aggregate or a window function as an ordinary expression. more comes after its order.
 func (e *expr) spelled(more []*expr) *expr {
 	out := &expr{kind: made, text: []string{e.name + "("}}
+	if schema, name, qualified := strings.Cut(e.name, "."); qualified {
+		out.text[0] = sqldialect.PostgreSQL.Quote(schema) + "." + sqldialect.PostgreSQL.Quote(name) + "("
+	}
 	write := func(text string) { out.text[len(out.text)-1] += text }
 	list := func(before string, keys []sortKey) {
 		for _, key := range keys {

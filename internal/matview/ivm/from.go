@@ -214,6 +214,9 @@ func (c *compiler) leftJoin(at place, b, other *block, fields []field) *item {
 // are null if its columns are.
 func (c *compiler) nullable(at place, b *block, fields []field) *block {
 	c.attachFields(b, fields)
+	for i := range fields {
+		fields[i].outer = true
+	}
 	if len(b.items) == 1 && every(fields, func(f field) bool { return f.expr.strict(b.items[0]) }) {
 		return b
 	}

@@ -6,6 +6,7 @@ import (
 	"unicode"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -42,6 +43,10 @@ func (c *compiler) resultOf(e *expr) typ {
 	if k, listed := functions[e.name]; listed {
 		return typ{kind: k, null: true, short: slices.Contains(shortFunctions, e.name)}
 	}
+	if f, own := c.Functions[e.name]; own {
+		k := nativeKinds[f.Result]
+		return nativeType(schema.Type{Null: true, Native: &schema.NativeType{Base: f.Result, Loose: k != integer && k != boolean && f.Result != "text"}})
+	}
 	t, _ := c.immutable(e)
 	return t
 }
@@ -67,7 +72,7 @@ var (
 		percentile_cont percentile_disc regr_avgx regr_avgy regr_count regr_intercept regr_r2 regr_slope regr_sxx regr_sxy regr_syy
 		std stddev stddev_pop stddev_samp sum total var_pop var_samp variance`)
 	// lists are the aggregates that do.
-	lists = strings.Fields("array_agg group_concat json_arrayagg jsonb_agg jsonb_object_agg string_agg")
+	lists = strings.Fields("array_agg group_concat json_agg json_arrayagg json_object_agg jsonb_agg jsonb_object_agg string_agg")
 
 	// ranks are window functions that give tied rows the same value. positions don't.
 	ranks     = strings.Fields("cume_dist dense_rank percent_rank rank")
@@ -80,6 +85,11 @@ var (
 	}
 )
 
+// listing reports whether a function is an aggregate that may depend on the order of rows.
+func (c *compiler) listing(name string) bool {
+	return slices.Contains(lists, name) || c.Functions[name].Aggregate
+}
+
 // checkFunction refuses a function that can't be kept.
 func (c *compiler) checkFunction(e *expr) {
 	_, listed := functions[e.name]
@@ -89,8 +99,9 @@ func (c *compiler) checkFunction(e *expr) {
 		refuse(e.place, "the result of %s changes while a statement runs: compare with now()", e.name)
 	case e.name == "age" && len(e.args) == 1:
 		refuse(e.place, "the result of age changes every day: compare the column with the present time, as in born < current_date - interval '18 years'")
-	case slices.Contains([]string{"json_agg", "json_object_agg", "json_build_array", "json_build_object", "to_json"}, e.name):
-		refuse(e.place, "PostgreSQL can't compare values of the type json: write %s", strings.Replace(e.name, "json", "jsonb", 1))
+	case c.Functions[e.name].Digest != "", slices.Contains(jsonBuilders, e.name) && (c.Dialect == sqldialect.PostgreSQL || c.Foreign):
+	case !listed && !immutable && c.Remedy != nil:
+		refuse(e.place, "%s is not known to depend only on its arguments: %s", e.name, c.Remedy(e.name))
 	case !listed && !immutable:
 		if c.Service {
 			refuse(e.place, "%s is not known to depend only on its arguments: store the value in a column, or apply the function when you read the report", e.name)
@@ -143,7 +154,7 @@ func (c *compiler) takesTime(e *expr, position int) bool {
 		return bare(e.text[0]) == "case" && isMoment(e.args[0])
 	case e.name == "date" || e.name == "timestamp" || e.name == "timestamptz":
 		return true
-	case e.name == "||" || slices.Contains([]string{"to_char", "format", "concat", "concat_ws", "jsonb_build_array", "jsonb_build_object"}, e.name):
+	case slices.Contains(jsonBuilders, e.name), e.name == "||", slices.Contains([]string{"to_char", "format", "concat", "concat_ws", "jsonb_build_array", "jsonb_build_object"}, e.name):
 		return false
 	}
 	return slices.ContainsFunc(e.args, isMoment)

@@ -295,13 +295,13 @@ func (g *grouping) recomputed(call *expr) *expr {
 		t.find = g.findBy(t, t.key)
 	}
 	l := *g.rows
-	t := opaqueType(call.name, mapped(call.arguments(), g.typeOf))
+	t := g.opaqueType(call.name, mapped(call.arguments(), g.typeOf))
 	if call.call.within {
-		t = opaqueType(call.name, mapped(sorted(call.order()), g.typeOf))
+		t = g.opaqueType(call.name, mapped(sorted(call.order()), g.typeOf))
 	}
 	stored := g.compiler.lift(l.item, l.lift(call))
 	var tieBreak []*expr
-	if slices.Contains(lists, call.name) {
+	if g.listing(call.name) {
 		if !call.call.distinct {
 			tieBreak = l.item.cols(l.item.table.key)
 		} else if len(call.call.directions) == 0 {

@@ -53,6 +53,7 @@ type field struct {
 	expr        *expr
 	merged      bool // by USING, so it has to be named with its table
 	whole       bool // the name of its table means it, too
+	outer       bool // an outer join may have no row of its table
 	filled      bool // it is null only where an outer join has no row of its table
 }
 
@@ -104,7 +105,7 @@ func (s *scope) star(e *sqltree.Expr) []field {
 func (s *scope) marker(e *sqltree.Expr) *expr {
 	filled := only(s.star(e), func(f field) bool { return f.filled })
 	if len(filled) == 0 {
-		refuse(place{s.view, e.At}, "each column of %s may be null: count one that tells its rows from a missing one", e.Table)
+		refuse(place{s.view, e.At}, "each column of %s may be null: select its key, too, or use a column that tells its rows from a missing one", e.Table)
 	}
 	return braced(filled[0].expr)
 }
@@ -153,7 +154,7 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 		return nil
 	}
 	out := &expr{place: place{s.view, e.At}, kind: e.Kind, name: e.Name, text: e.Text}
-	switch isAggregate := slices.Contains(aggregates, e.Name) || slices.Contains(lists, e.Name) || e.Name == "grouping"; {
+	switch isAggregate := slices.Contains(aggregates, e.Name) || c.listing(e.Name) || e.Name == "grouping"; {
 	case e.Kind == sqltree.Star:
 		refuse(out.place, "* can't stand here: name the columns")
 	case e.Kind == sqltree.Column:
@@ -161,7 +162,7 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 	case e.Kind == sqltree.Function && (e.Call != nil || isAggregate && (len(e.Args) == 1 || e.Name != "min" && e.Name != "max")):
 		return c.bindCall(out, e, s, isAggregate)
 	}
-	out.args = mapped(e.Args, func(arg *sqltree.Expr) *expr { return c.bind(arg, s) })
+	out.args = mapped(e.Args, func(arg *sqltree.Expr) *expr { return c.argument(e, arg, s) })
 	out.args = c.withoutSubtypes(e, out.args)
 	c.checkTimes(out)
 	if clocked := c.bindClock(out); clocked != nil {
@@ -177,9 +178,9 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 		}
 	case e.Kind == sqltree.Function:
 		c.checkFunction(out)
-	case e.Kind == sqltree.Cast && c.Dialect == sqldialect.PostgreSQL && slices.Contains([]string{"json", "money", "bit", "varbit", "xml", "point"}, e.Name):
+	case e.Kind == sqltree.Cast && c.Dialect == sqldialect.PostgreSQL && slices.Contains([]string{"money", "bit", "varbit", "xml", "point"}, e.Name):
 		refuse(out.place, "PostgreSQL can't hash values of the type %s: use jsonb, numeric or text", e.Name)
-	case e.Kind == sqltree.Cast && strings.HasPrefix(e.Name, "reg"):
+	case e.Kind == sqltree.Cast && slices.Contains(catalogTypes, strings.TrimSuffix(e.Name, "[]")):
 		refuse(out.place, "the type %s reads the database's catalog: "+sqltree.Unmaterialize, e.Name)
 	}
 	if c.Dialect == sqldialect.MySQL && out.divides() { // a division by zero gives null in a SELECT, but an error in an INSERT
@@ -230,7 +231,7 @@ func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bo
 			case arg.Kind == sqltree.Star && e.Name == "count" && !clauses.Distinct && c.Dialect == sqldialect.PostgreSQL:
 				out.args = append(out.args, s.marker(arg))
 			default:
-				out.args = append(out.args, c.bind(arg, s))
+				out.args = append(out.args, c.argument(e, arg, s))
 			}
 			n++
 		}
@@ -239,8 +240,10 @@ func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bo
 	out.call = &call{distinct: clauses.Distinct, within: clauses.Within, frame: clauses.Frame, separator: clauses.Separator}
 	out.call.arguments, out.call.filters, out.call.partition = bind(e.Args...), bind(clauses.Filter), bind(clauses.Partition...)
 	for _, by := range clauses.Order {
-		bind(by.Expr)
-		out.call.directions = append(out.call.directions, by.Direction)
+		for _, key := range c.orderKeys(by.Expr, &clauses, s) {
+			out.args = append(out.args, key)
+			out.call.directions = append(out.call.directions, by.Direction)
+		}
 	}
 	for _, arg := range out.args {
 		if arg.contains(window) || out.kind == aggregate && arg.contains(aggregate) {
@@ -255,6 +258,33 @@ func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bo
 	}
 	c.checkTimes(out)
 	return out
+}
+
+// orderKeys resolves an element of a call's ORDER BY. In a window, MariaDB takes a bare name for an output first,
+// and MySQL for a column. Both run the same plan, so the server chooses.
+func (c *compiler) orderKeys(e *sqltree.Expr, clauses *sqltree.Call, s *scope) []*expr {
+	key := c.bind(e, s)
+	if c.Dialect != sqldialect.MySQL || !clauses.Over || e.Kind != sqltree.Column || e.Table != "" {
+		return []*expr{key}
+	}
+	i := slices.IndexFunc(s.tree.Columns, func(o sqltree.Output) bool { return strings.EqualFold(o.Name, e.Name) && !hasWindow(o.Expr) })
+	if i < 0 {
+		return []*expr{key}
+	}
+	const onMariaDB = "CASE WHEN 0 /*M! + 1*/ THEN "
+	output := c.bind(s.tree.Columns[i].Expr, &scope{environment: s.environment, fields: s.fields})
+	types := []typ{c.typeOf(output), c.typeOf(key)}
+	switch {
+	case output.same(key):
+		return []*expr{key}
+	case strings.HasPrefix(bare(clauses.Frame), "range") && strings.ContainsAny(clauses.Frame, "0123456789"): // it takes only one key
+		return []*expr{compose(common(types), onMariaDB+"? ELSE ? END", output, key)}
+	}
+	return []*expr{compose(orNull(types[:1]), onMariaDB+"? END", output), compose(orNull(types[1:]), onMariaDB+"NULL ELSE ? END", key)}
+}
+
+func hasWindow(e *sqltree.Expr) bool {
+	return e.Call != nil && e.Call.Over || slices.ContainsFunc(e.Args, hasWindow)
 }
 
 // scalar is like bind, for a clause that is about single rows.

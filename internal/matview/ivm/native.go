@@ -37,6 +37,9 @@ func nativeType(t schema.Type) typ {
 	out := typ{null: t.Null, varied: n.Loose, enum: n.Base == schema.EnumBase, incomparable: slices.Contains(incomparableNatives, n.Base)}
 	out.folded = n.Nondeterministic || n.Base == "citext.citext"
 	out.hashless = slices.Contains(hashlessTypes, n.Base) || strings.Contains(n.Base, ".") && !slices.Contains(hashedExtensions, n.Base)
+	if n.Base == "json" {
+		out.json = n.SQL
+	}
 	if n.Array || out.folded {
 		return out
 	}
@@ -51,7 +54,7 @@ func nativeType(t schema.Type) typ {
 }
 
 // inherit gives the type of an expression what it keeps of the native types of its operands.
-func inherit(t typ, e *expr, operands []typ) typ {
+func (c *compiler) inherit(t typ, e *expr, operands []typ) typ {
 	for _, from := range operands {
 		copies := t.kind == from.kind && (t.kind != text || t.textType == "bpchar")
 		t.varied = t.varied || from.varied && (copies || t.kind == unknown || t.kind == decimal || t.kind == blob)
@@ -62,6 +65,7 @@ func inherit(t typ, e *expr, operands []typ) typ {
 			t = typ{null: t.null, varied: true, folded: true}
 		}
 	}
+	t.json = c.jsonType(e, operands)
 	return t
 }
 

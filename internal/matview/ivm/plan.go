@@ -34,6 +34,23 @@ type Catalog struct {
 	Service bool   // the tables are those of a service, not of a sink; this changes only the problems
 	Tables  []Table
 	Views   []Definition // each reads only tables and the views before it
+
+	Objects
+}
+
+// Objects are what the views of a captured sink use of the application's own types and functions.
+type Objects struct {
+	Enums     []string
+	Functions map[string]Function // by schema.name
+	// Remedy says what to do about a function that can't be kept. It may be nil.
+	Remedy func(function string) string
+}
+
+// Function is an immutable function of PostgreSQL that is not built in.
+type Function struct {
+	Digest    string // of its definition; it is a part of the names of the steps that call it
+	Result    string // the name of its type in pg_type, or ""
+	Aggregate bool
 }
 
 // ClockTable returns the name of the table whose one row has the present time, in the column now.

@@ -58,6 +58,7 @@ type column struct {
 	typ      typ
 	role     role
 	computed bool               // no column of the sink has its type
+	asText   bool               // see [table.storeAsText]
 	declared schema.Kind        // in a table of the sink
 	native   *schema.NativeType // likewise; nil for other kinds
 

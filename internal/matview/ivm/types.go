@@ -46,6 +46,7 @@ type typ struct {
 
 	divided      bool   // PostgreSQL: its number of digits depends on those of values that a sum once had
 	incomparable bool   // PostgreSQL: its type has no equality, as json and xml
+	json         string // PostgreSQL: json or json[], if that is its type
 	textType     string // PostgreSQL: varchar or bpchar, for a text that does not have the type text
 
 	// Only native types, and what is computed from them, have these.
@@ -146,20 +147,20 @@ func (c *compiler) typeOf(e *expr) typ {
 		return c.constantType(e)
 	case sqltree.Operator:
 		args := mapped(e.args, c.typeOf)
-		return inherit(c.operatorType(e, args), e, args)
+		return c.inherit(c.operatorType(e, args), e, args)
 	case sqltree.Cast:
 		from := c.typeOf(e.args[0])
-		return inherit(c.castType(e, from), e, []typ{from})
+		return c.inherit(c.castType(e, from), e, []typ{from})
 	case sqltree.Function:
 		args := mapped(e.args, c.typeOf)
-		return inherit(c.functionType(e, args), e, args)
+		return c.inherit(c.functionType(e, args), e, args)
 	case sqltree.Case:
 		return orNull(mapped(e.results(), c.typeOf))
 	case sqltree.Subquery:
 		return e.sub.typ
 	case sqltree.Other:
 		args := mapped(e.args, c.typeOf)
-		return inherit(typ{null: true, short: every(args, func(t typ) bool { return narrow(t) && t.kind != text })}, e, args)
+		return c.inherit(typ{null: true, short: every(args, func(t typ) bool { return narrow(t) && t.kind != text })}, e, args)
 	}
 	return typ{null: true}
 }
@@ -205,6 +206,7 @@ func common(all []typ) typ {
 		out.folded = out.folded || t.folded
 		out.enum = out.enum || t.enum
 		out.hashless = out.hashless || t.hashless
+		out.json = cmp.Or(out.json, t.json)
 		out.textType = cmp.Or(out.textType, t.textType)
 	}
 	out.mixed = out.kind == decimal && slices.ContainsFunc(all, func(t typ) bool { return t.mixed || t.kind == integer && !t.zero })
@@ -264,12 +266,16 @@ func (c *compiler) textFromJSON() typ {
 	return t
 }
 
+// catalogTypes name the objects of a database.
+var catalogTypes = strings.Fields("regclass regcollation regconfig regdictionary regnamespace regoper regoperator regproc regprocedure regrole regtype")
+
 // fixedTypes have no kind of their own, and only short values.
 var fixedTypes = strings.Fields("bool cidr inet interval macaddr time timetz uuid year")
 
 func (c *compiler) castType(e *expr, from typ) typ {
 	t := typ{null: from.null || c.Dialect == sqldialect.MySQL || from.kind == blob || from.kind == unknown} // JSON has a null of its own
 	t.short = narrow(from) || slices.Contains(fixedTypes, e.name)
+	t.enum = slices.Contains(c.Enums, strings.TrimSuffix(e.name, "[]"))
 	name := e.name
 	if c.Dialect == sqldialect.SQLite && (name == "signed" || name == "unsigned") { // only a name with INT makes a whole number
 		name = "numeric"
@@ -364,8 +370,12 @@ func (c *compiler) textType(name string, args []typ) typ {
 }
 
 // opaqueType returns the type of an aggregate or a window function whose kind is not known.
-func opaqueType(name string, args []typ) typ {
-	switch all := common(args); {
+func (c *compiler) opaqueType(name string, args []typ) typ {
+	switch all, json := common(args), c.jsonType(&expr{name: name}, args); {
+	case json != "":
+		return typ{null: true, json: json}
+	case c.Functions[name].Aggregate:
+		return c.resultOf(&expr{name: name})
 	case slices.Contains(lists, name):
 		return typ{null: true, collation: all.collation, varied: all.varied, folded: all.folded, hashless: all.hashless}
 	case slices.Contains([]string{"min", "max", "mode", "percentile_disc"}, name):

@@ -3,6 +3,7 @@ package ivm
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -117,6 +118,11 @@ func (w *writer) nameSteps() {
 		}
 		if t.form != stream && slices.ContainsFunc(t.columns, func(c *column) bool { return w.keepsIntegers(t, c) }) {
 			definition = append(definition, "integers") // under the name without this, SQLite has reals
+		}
+		for _, function := range slices.Sorted(maps.Keys(w.Functions)) {
+			if strings.Contains(strings.ReplaceAll(w.definition(t), `"`, ""), function) {
+				definition = append(definition, w.Functions[function].Digest)
+			}
 		}
 		if w.Typed {
 			definition = append(definition, w.typesIn(w.definition(t)))

@@ -28,7 +28,7 @@ var (
 
 // notInMySQL are aggregates of the other databases. Other functions can't be ruled out, because
 // they may be stored in the database.
-var notInMySQL = strings.Fields(`array_agg bool_and bool_or corr covar_pop covar_samp every jsonb_agg jsonb_object_agg mode
+var notInMySQL = strings.Fields(`array_agg bool_and bool_or corr covar_pop covar_samp every json_agg json_object_agg jsonb_agg jsonb_object_agg mode
 	regr_avgx regr_avgy regr_count regr_intercept regr_r2 regr_slope regr_sxx regr_sxy regr_syy string_agg total`)
 
 func inSQLite(name string) bool {

@@ -44,6 +44,8 @@ func (c *checker) findTypes(ctx context.Context) error {
 	divides := lex(c.dialect, c.Select).hasAnywhere(quotients...)
 	for i, t := range types {
 		switch name := t.DatabaseTypeName(); {
+		case c.dialect == sqldialect.PostgreSQL && (name == "JSON" || name == "_JSON"):
+			c.printed = append(c.printed, i)
 		case name == "FLOAT4":
 			c.numbers[i] = Single
 		case slices.Contains([]string{"FLOAT8", "FLOAT", "DOUBLE"}, name):

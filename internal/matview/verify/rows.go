@@ -66,6 +66,9 @@ func (c *checker) unequal(first, second string) string {
 	for i, column := range c.Columns {
 		name := fmt.Sprint("c", i)
 		renamed = append(renamed, "a."+c.dialect.Quote(column)+" AS "+name)
+		if slices.Contains(c.printed, i) {
+			name += "::text"
+		}
 		all = append(all, name)
 		if c.numbers[i] == Exact {
 			exact = append(exact, name)

@@ -43,6 +43,7 @@ type checker struct {
 	tx      *sql.Tx
 	dialect sqldialect.Dialect
 	numbers []Precision // by column
+	printed []int       // the columns that have no equality, so that their texts are compared
 	spelled []int       // the columns whose strings must have the same bytes, whatever their collation is
 
 	remote *Remote // has the view's rows instead of Stored; may be nil

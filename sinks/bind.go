@@ -86,6 +86,8 @@ func (src *captureSource) bind(c *capture.Catalog, version int, invalid ...bindi
 		b.Views = src.selects.Digests()
 	}
 	b.Invalid = bound.binding.Invalid
+	b.Functions = bound.compiled.Functions
+	b.Named = binding.Files{src.selects}.Objects()
 	b.Renamed = bound.compiled.Renamed
 	for _, m := range bound.warnings {
 		if m.Code == binding.CodeDiffers {
@@ -103,7 +105,7 @@ func (src *captureSource) sourceCatalog(ctx context.Context, log *waltz.Client, 
 	if src.postgres != "" {
 		var state *pgsource.State
 		err := src.withSource(ctx, func(conn *pgsource.Conn) (err error) {
-			state, err = conn.InspectBound(ctx, src.selects.Tables(), names)
+			state, err = conn.InspectBound(ctx, src.selects.Tables(), names, binding.Files{src.selects}.Objects()...)
 			return err
 		})
 		if err != nil {

@@ -90,6 +90,9 @@ func NeedsOf(sinks ...*Sink) SourceNeeds {
 // Tables returns the names of the tables, as the SELECTs write them.
 func (n SourceNeeds) Tables() []capture.TableName { return n.files.Tables() }
 
+// Objects returns the names of the types and functions, as the SELECTs write them.
+func (n SourceNeeds) Objects() []capture.ObjectName { return n.files.Objects() }
+
 // Temporary reports whether the source must compile SELECTs as temporary views, because a target is not PostgreSQL.
 func (n SourceNeeds) Temporary() bool { return n.temporary }
 

@@ -71,13 +71,17 @@ func (src *captureSource) tryViews(ctx context.Context, r *registry.Registry, m 
 			return wrong
 		}
 		// The source has judged by its present catalog, which the next migration may have changed.
-		now, err := source.InspectBound(ctx, src.selects.Tables(), m.Names)
+		now, err := source.InspectBound(ctx, src.selects.Tables(), m.Names, binding.Files{src.selects}.Objects()...)
 		if err != nil {
 			return err
 		}
 		same := func(a, b capture.Column) bool { return a.Name == b.Name && a.Type.SQL == b.Type.SQL }
+		behind := slices.ContainsFunc(now.Objects, func(o capture.Object) bool {
+			seen := m.Object(o.Written)
+			return seen != nil && (seen.Name != o.Name || seen.Function.Digest != o.Function.Digest)
+		})
 		for _, mirror := range b.binding.Mirrors {
-			if t := now.Find(mirror.Table.TableName); t == nil || !slices.EqualFunc(t.Columns, mirror.Table.Columns, same) {
+			if t := now.Find(mirror.Table.TableName); behind || t == nil || !slices.EqualFunc(t.Columns, mirror.Table.Columns, same) {
 				return captured.WaitFor("the capturer has not seen the source's last migration yet")
 			}
 		}

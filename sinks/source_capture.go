@@ -285,7 +285,7 @@ func (src *captureSource) withCapturer(ctx context.Context, client *waltz.Client
 	needs := binding.Files{src.selects}
 	c, err := capturer.New(capturer.Options{
 		Name: src.name, Source: src.postgres, Log: client, Tables: needs.Tables(), Needs: needs.Needs, Logger: log,
-		Names: needs.Names, FirstNames: src.storedNames(ctx),
+		Objects: needs.Objects(), Names: needs.Names, FirstNames: src.storedNames(ctx),
 	})
 	if err != nil {
 		return err

@@ -69,9 +69,9 @@ func runSourceCheck(ctx context.Context, cmd *invocation, args []string) error {
 func checkSource(ctx context.Context, cmd *invocation, c *sourceCapture) (result sourceCheckResult, err error) {
 	wanted := sinks.NeedsOf(c.sinks...)
 	err = c.ask(ctx, cmd, func(ctx context.Context, conn *pgsource.Conn) error {
-		state, err := conn.Inspect(ctx, wanted.Tables())
+		state, err := conn.InspectBound(ctx, wanted.Tables(), nil, wanted.Objects()...)
 		if err == nil && wanted.Unfit(&state.Catalog) != nil { // the names may be bound
-			state, err = conn.InspectBound(ctx, wanted.Tables(), wanted.StoredNames(ctx))
+			state, err = conn.InspectBound(ctx, wanted.Tables(), wanted.StoredNames(ctx), wanted.Objects()...)
 		}
 		if err != nil {
 			return err

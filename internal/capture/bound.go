@@ -13,8 +13,21 @@ import (
 // follows a rename, and also a swap under the same name.
 type Names map[string][]BoundTable
 
-// BoundTable is a place where a SELECT names a table.
+// TypeOID returns the OID to which the name of a type is bound in the source with a publication, or 0.
+func (n Names) TypeOID(written TableName, publication uint32) (oid uint32) {
+	for _, places := range n {
+		for _, b := range places {
+			if b.Type && b.Written == written && b.Publication == publication {
+				oid = max(oid, b.OID)
+			}
+		}
+	}
+	return oid
+}
+
+// BoundTable is a place where a SELECT names a table, or a type.
 type BoundTable struct {
+	Type    bool          `json:"type,omitempty"`
 	At      int           `json:"at"` // offset in the SELECT
 	Written TableName     `json:"written"`
 	Last    TableName     `json:"last"`    // the table's last known name, which outlasts a dump

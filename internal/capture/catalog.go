@@ -12,6 +12,7 @@ type Catalog struct {
 	Database Database `json:"database"`
 	Tables   []Table  `json:"tables"`
 	Names    Names    `json:"names,omitempty"`
+	Objects  []Object `json:"objects,omitempty"`
 }
 
 // Database has the settings of the source on which the result of a SELECT depends.

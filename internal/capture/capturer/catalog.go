@@ -27,7 +27,7 @@ type catalog struct {
 
 // read reads the catalog, and makes the publication fit it.
 func (c *catalog) read(ctx context.Context) error {
-	state, err := c.conn.InspectBound(ctx, c.Tables, c.names)
+	state, err := c.conn.InspectBound(ctx, c.Tables, c.names, c.Objects...)
 	if err != nil {
 		return err
 	}

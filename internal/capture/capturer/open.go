@@ -96,7 +96,7 @@ func (o *opener) head(ctx context.Context) (capture.Head, error) {
 
 // check returns what is wrong with the needs or the set-up. It changes nothing.
 func (o *opener) check(ctx context.Context) error {
-	state, err := o.conn.InspectBound(ctx, o.Tables, o.names)
+	state, err := o.conn.InspectBound(ctx, o.Tables, o.names, o.Objects...)
 	if err != nil {
 		return err
 	}

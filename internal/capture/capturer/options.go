@@ -10,7 +10,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Options of a [Capturer]. The first five are required.
+// Options of a [Capturer]. Name, Source, Log, Tables and Needs are required.
 type Options struct {
 	Name   capture.Name
 	Source string // the address of the PostgreSQL database
@@ -18,6 +18,8 @@ type Options struct {
 
 	// Tables are the names of all tables that the views mention, as they are written there.
 	Tables []capture.TableName
+	// Objects are the names of the types and functions in the views. It may be empty.
+	Objects []capture.ObjectName
 	// Needs says which columns the views use. It is called again whenever the catalog changes. If it can
 	// resolve only some views, it returns their needs together with an error.
 	Needs func(*capture.Catalog) ([]capture.Need, error)

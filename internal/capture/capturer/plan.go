@@ -26,6 +26,7 @@ type causes struct {
 func plan(was *capture.Manifest, state *pgsource.State, wanted map[capture.TableName][]int, why causes) *capture.Manifest {
 	m := *was
 	m.Database = state.Database
+	m.Objects = state.Objects
 	m.Tables = slices.Clone(state.Tables)
 	for i := range m.Tables {
 		t := &m.Tables[i]

@@ -74,7 +74,7 @@ type watched struct {
 }
 
 func watch(s *State) watched {
-	var w watched
+	w := watched{types: slices.Clone(s.types)}
 	for _, table := range s.Tables {
 		t := s.trees[table.Identity.OID]
 		root := t.root()
@@ -125,6 +125,10 @@ func lookSQL(s *State) string {
 	sumOf("pg_constraint", "oid", "NOT convalidated AND conrelid", slices.Collect(maps.Keys(s.refusals)))
 	sumOf("pg_type", "oid", "oid", w.types)
 	sumOf("pg_enum", "oid", "enumtypid", w.types)
+	if names := s.objectNames(); names != nil {
+		sum("pg_type", "oid", "typname = ANY ("+nameArray(names)+")")
+		sum("pg_proc", "oid", "pronamespace <> 'pg_catalog'::regnamespace AND proname = ANY ("+nameArray(names)+")")
+	}
 	sumOf("pg_collation", "oid", "oid", w.collations)
 	sum("pg_class", "oid", "relname = 'pg_dist_partition'") // a hypertable shows by its first chunk
 	if s.citus {

@@ -41,6 +41,12 @@ func (c *Conn) Migrations(ctx context.Context, s *State) ([]Finding, error) {
 	if len(full.SQL) > 0 {
 		all = append(all, full)
 	}
+	for _, o := range s.Objects {
+		if o.Written.Call {
+			all = append(all, Finding{Text: fmt.Sprintf("a view calls function %s, so change it in the target, too. If the target is in this database, "+
+				"DROP FUNCTION can fail, as with any view. Use CREATE OR REPLACE, or first take the call out of the sink's file.", o.Name)})
+		}
+	}
 	refused := "SET UNLOGGED"
 	if s.session.Version >= versionGenerated {
 		refused += ", and SET EXPRESSION of a virtual column,"

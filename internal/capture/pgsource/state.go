@@ -18,6 +18,8 @@ type State struct {
 	Publication     uint32                       // its OID, or 0 if there is none
 
 	names       []capture.TableName
+	objects     []capture.ObjectName
+	types       []uint32 // within the objects
 	session     session
 	publication publication
 	trees       map[uint32]tree     // of the tables and of the publication's members, by OID
@@ -33,10 +35,11 @@ func (c *Conn) Inspect(ctx context.Context, names []capture.TableName) (*State, 
 	return c.InspectBound(ctx, names, nil)
 }
 
-// InspectBound is like Inspect, but also finds the renamed tables to which those names are bound.
-func (c *Conn) InspectBound(ctx context.Context, names []capture.TableName, bound capture.Names) (*State, error) {
+// InspectBound is like Inspect, but also finds the renamed tables to which those names are bound, and some objects.
+func (c *Conn) InspectBound(ctx context.Context, names []capture.TableName, bound capture.Names, objects ...capture.ObjectName) (*State, error) {
 	s := &State{names: slices.Clone(names), Missing: map[capture.TableName]string{}, refusals: map[uint32]Finding{}}
 	s.Names = bound
+	s.objects = objects
 	options := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 	if err := pgx.BeginTxFunc(ctx, c.Conn, options, func(pgx.Tx) error { return c.inspect(ctx, s) }); err != nil {
 		return nil, fmt.Errorf("read the catalog of the source %s: %w", c.source, err)
@@ -68,6 +71,11 @@ func (c *Conn) inspect(ctx context.Context, s *State) (err error) {
 	}
 	for _, oid := range oids {
 		s.addTable(s.trees[oid])
+	}
+	for _, name := range s.objects {
+		if err := c.addObject(ctx, s, name); err != nil {
+			return err
+		}
 	}
 	s.lookSQL = lookSQL(s)
 	if s.Look, err = c.Look(ctx, s); err != nil {

@@ -27,7 +27,8 @@ func (c *compiler) jsonType(e *expr, operands []typ) string {
 		return e.name
 	case slices.Contains(jsonBuilders, e.name), slices.Contains(jsonResults, e.name), c.Functions[e.name].Result == "json":
 		return "json"
-	case e.name == "array_agg" && from != "":
+	case from == "":
+	case e.name == "array_agg", e.kind == sqltree.Other && strings.HasPrefix(bare(e.text[0]), "array["):
 		return "json[]"
 	case e.name == "coalesce", e.is("->"), e.is("#>"):
 		return from
@@ -76,5 +77,6 @@ func (c *compiler) argument(of, e *sqltree.Expr, s *scope) *expr {
 
 // reaches reports whether a name means a column of the scope, or of a query around it.
 func (s *scope) reaches(e *sqltree.Expr) bool {
-	return s.has(e) || s.around != nil && s.around.scope != nil && s.around.scope.reaches(e)
+	o := s.around
+	return s.has(e) || o != nil && (slices.Contains(o.names, [2]string{"", e.Name}) || o.scope != nil && o.scope.reaches(e))
 }

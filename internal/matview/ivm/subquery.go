@@ -242,7 +242,7 @@ func (c *compiler) array(b *block, e *expr) *expr {
 		}
 		return []*expr{call}
 	})
-	return compose(typ{}, "COALESCE(?, '{}')", list[0])
+	return compose(typ{json: c.typeOf(list[0]).json}, "COALESCE(?, '{}')", list[0])
 }
 
 func aggregateOf(at place, name string, args ...*expr) *expr {

@@ -26,6 +26,7 @@ type Binding struct {
 	Database capture.Database
 	Mirrors  []Mirror // sorted by name, as the compiled sink's tables are
 	Names    capture.Names
+	Objects  []capture.Object
 	Invalid  []Invalid
 }
 
@@ -88,7 +89,7 @@ func fitRow(d sqldialect.Dialect, columns []rules.Column, keys int) {
 
 // catalog returns the part of the source that the binding describes.
 func (b *Binding) catalog() *capture.Catalog {
-	c := &capture.Catalog{Database: b.Database, Names: b.Names}
+	c := &capture.Catalog{Database: b.Database, Names: b.Names, Objects: b.Objects}
 	for _, m := range b.Mirrors {
 		c.Tables = append(c.Tables, m.Table)
 	}

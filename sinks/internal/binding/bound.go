@@ -18,7 +18,7 @@ func (f *File) resolveBound(q query, env resolve.Environment) *resolve.Result {
 	}
 	env.Names = env.Catalog.Names[q.digest]
 	bound := q.parsed.Resolve(env)
-	if written.Same(bound) || !f.file.SecondEdition() && (q.valid(written) || !q.valid(bound) || len(bound.Renamed) > 0) {
+	if written.Same(bound) || !f.file.SecondEdition() && (q.valid(written) || !q.valid(bound) || len(bound.Renamed) > len(written.Renamed)) {
 		return written
 	}
 	return bound
@@ -47,7 +47,15 @@ func (files Files) Names(c *capture.Catalog) capture.Names {
 			} else if !known {
 				continue
 			}
-			names[q.digest] = xslices.Map(tables, func(t capture.BoundTable) capture.BoundTable { return t.Follow(c) })
+			tables = slices.DeleteFunc(slices.Clone(tables), func(t capture.BoundTable) bool { return t.Type })
+			tables = xslices.Map(tables, func(t capture.BoundTable) capture.BoundTable { return t.Follow(c) })
+			for _, o := range result.Objects {
+				if o.Found != nil && !o.Written.Call && len(c.Tables) > 0 {
+					publication := c.Tables[0].Identity.Publication
+					tables = append(tables, capture.BoundTable{Type: true, At: o.At, Written: o.Written.TableName, OID: o.Found.OID, Publication: publication})
+				}
+			}
+			names[q.digest] = tables
 		}
 	}
 	return names
@@ -64,6 +72,12 @@ func forSource(r *resolve.Result) string {
 			Columns: xslices.Map(t.Found.Columns, func(c capture.Column) string { return c.Name }),
 		}
 	}
-	rewritten, _ := r.Rewrite(d, tables) // only other databases and the names of mirrors cause problems
+	var edits []func(resolve.Editor)
+	for _, o := range r.Objects {
+		if o.Found != nil {
+			edits = append(edits, o.Rename(d.Quote(o.Found.Name.Schema)+"."+d.Quote(o.Found.Name.Name)))
+		}
+	}
+	rewritten, _ := r.Rewrite(d, tables, edits...) // only other databases and the names of mirrors cause problems
 	return rewritten.SQL
 }

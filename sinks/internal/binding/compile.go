@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -19,7 +20,7 @@ import (
 // Bind returns the mirrors that the file needs of a source. The error is a [mistake.Error].
 func (f *File) Bind(c *capture.Catalog) (*Binding, error) {
 	l := f.Mistakes()
-	b := &Binding{Sink: f.file.Sink.Value, Database: c.Database, Names: c.Names}
+	b := &Binding{Sink: f.file.Sink.Value, Database: c.Database, Names: c.Names, Objects: c.Objects}
 	for _, q := range f.queries {
 		if q.invalid != nil {
 			b.Invalid = append(b.Invalid, *q.invalid)
@@ -88,6 +89,8 @@ type Sink struct {
 	Mirrors []Compiled
 	// Selects describes the views for [sourcetypes.Target.Check].
 	Selects sourcetypes.Views
+	// Functions has the digests of the application's functions that the SELECTs call.
+	Functions map[capture.TableName]string
 	// Renamed describes the names in the file that the source no longer has.
 	Renamed []string
 	// Warnings has what only the second edition refuses.
@@ -125,6 +128,10 @@ func (f *File) Compile(unbound *rules.Sink, b *Binding, version int, d sqldialec
 	compiled.Version = version
 	s.Rules = &compiled
 	s.Warnings = l
+	if d == sqldialect.PostgreSQL {
+		s.Functions = map[capture.TableName]string{}
+		compiled.Objects = ivm.Objects{Functions: map[string]ivm.Function{}, Remedy: sourcetypes.Remedy}
+	}
 	s.rewrite(b, results, d, l)
 	if err := l.Err(); err != nil {
 		return nil, err
@@ -190,6 +197,10 @@ func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Diale
 		for _, p := range result.Renamed {
 			s.Renamed = append(s.Renamed, fmt.Sprintf("%s:%d: %s", s.file.path, s.file.place(i, p.At).Line, p.Text))
 		}
+		var objects []*capture.Object
+		if d == sqldialect.PostgreSQL {
+			objects, translated[i].Edits = s.useObjects(i, result)
+		}
 		rewritten, problems := result.Rewrite(d, mirrors, translated[i].Edits...)
 		if !s.refuses(l, i, translated[i].Problems) {
 			s.file.report(l, i, problems)
@@ -199,10 +210,10 @@ func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Diale
 			continue
 		}
 		v := &views[i]
-		if result.Bound {
+		if result.Bound || len(result.Renamed) > 0 {
 			v.SQL = forSource(result)
 		}
-		s.Selects.Selects = append(s.Selects.Selects, sourcetypes.Select{View: v.Name, Original: v.SQL, Rewritten: rewritten.SQL, Materialized: v.Materialized})
+		s.Selects.Selects = append(s.Selects.Selects, sourcetypes.Select{View: v.Name, Original: v.SQL, Rewritten: rewritten.SQL, Materialized: v.Materialized, Objects: objects})
 		s.rewritten[v.Name] = rewritten
 		v.SQL = rewritten.SQL
 	}

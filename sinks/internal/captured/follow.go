@@ -91,6 +91,7 @@ func (f *follower) open(ctx context.Context) error {
 	f.gate.endsBatch = func(m *capture.Manifest) bool { return len(v.changedColumns(m, hasNewLabels)) > 0 }
 	f.gate.applied = func(ctx context.Context, id waltz.ID) error { return f.applier.WaitFor(ctx, capture.Partition, id) }
 	f.writer = &writer{store: f.store, reader: f.reader, version: v, mirrors: mirrors, refused: func() { (*f.cancel.Load())() }}
+	f.writer.functions = f.bound.Functions
 	f.writer.progress = func(text string) { f.Monitor.showApplying(f.Logger, text) }
 	f.applier, err = f.openApplier(ctx, f.writer)
 	if err != nil || v.Seeded {
@@ -322,6 +323,11 @@ func (f *follower) watch(ctx, running context.Context, st *state, stops <-chan s
 			return nil
 		}
 		if err := f.observe(ctx, st); err != nil {
+			return err
+		}
+		if reason, err := changedFunction(ctx, f.store.pool(), f.bound.Functions); reason != "" {
+			f.obstacle = reason
+			f.verdict = verdict{}
 			return err
 		}
 		if p.Shown && f.recovers(ctx) {

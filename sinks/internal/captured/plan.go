@@ -24,7 +24,7 @@ func planVersion(b *Bound, head *capture.Head, parent *version) plan {
 	manifest := head.Manifest
 	v := &version{
 		position:   position{Version: b.Layout.Sink.Version, ID: rand.Text()},
-		definition: definition{Format: format, Mirrors: mirrorsOf(b), Manifest: manifest.ID, Goal: head.LSN},
+		definition: definition{Format: format, Mirrors: mirrorsOf(b), Objects: objectsOf(b), Manifest: manifest.ID, Goal: head.LSN},
 		catalog:    manifest,
 	}
 	p := plan{version: v}

@@ -73,7 +73,8 @@ func (s *Store) removeTypes(ctx context.Context) error {
 	if s.dialect != sqldialect.PostgreSQL {
 		return nil
 	}
-	return s.registry.Prepare(ctx, []string{s.target().RemoveUnused()})
+	cast := "(SELECT json_agg(definition::json->'objects') FROM " + s.versions + ")" // PostgreSQL does not know what the plans use
+	return s.registry.Prepare(ctx, []string{s.target().RemoveUnused(cast)})
 }
 
 // DropAll removes everything that the target has of the sink. If it is interrupted, it can be called again.

@@ -181,7 +181,7 @@ func (r *Runner) step(ctx context.Context) error {
 		return r.mistake(err)
 	}
 	b, err := r.Bind(&v.catalog.Catalog, v.Version, v.Invalid...)
-	if err != nil || !v.fits(b) {
+	if err != nil || !v.fits(b) || r.lacksObjects(ctx, v, b) {
 		return r.succeed(ctx, st, "the views use other columns")
 	}
 	if r.over[v.ID] == reasonOtherLog {

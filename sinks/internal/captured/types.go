@@ -50,7 +50,7 @@ func (s *Store) addLabels(ctx context.Context, v *version, m *capture.Manifest) 
 	return nil
 }
 
-// changedColumns returns the mirrored columns whose types in a manifest differ in some way from those that the
+// changedColumns returns the mirrored columns and the casts whose types in a manifest differ in some way from those that the
 // version was loaded with.
 func (v *version) changedColumns(m *capture.Manifest, differ func(was, now *capture.Type) bool) (changed []*capture.Column) {
 	for _, mirror := range v.Mirrors {
@@ -62,6 +62,11 @@ func (v *version) changedColumns(m *capture.Manifest, differ func(was, now *capt
 			if was, now := before.Numbered(c.Number), after.Numbered(c.Number); was != nil && now != nil && differ(&was.Type, &now.Type) {
 				changed = append(changed, now)
 			}
+		}
+	}
+	for _, was := range v.catalog.Objects {
+		if now := m.Object(was.Written); now != nil && differ(&was.Column.Type, &now.Column.Type) {
+			changed = append(changed, &now.Column)
 		}
 	}
 	return changed

@@ -27,6 +27,9 @@ type Bound struct {
 	Invalid []binding.Invalid // those among them that have a stand-in
 	Renamed []string          // see [binding.Sink.Renamed]
 
+	Named     []capture.ObjectName         // see [binding.Files.Objects]
+	Functions map[capture.TableName]string // see [binding.Sink.Functions]
+
 	Differences []string // where a SELECT may have another result than on the source
 }
 
@@ -48,6 +51,8 @@ type definition struct {
 	Manifest waltz.ID `json:"manifest"`
 	// Goal is the position that the log had then.
 	Goal capture.LSN `json:"goal"`
+	// Objects has the enums to which the views cast, and the digests of the functions that they call.
+	Objects []string `json:"objects,omitempty"`
 	// Damaged names the mirrors in which an [auditor] has missed rows.
 	Damaged []string `json:"damaged,omitempty"`
 	// Views has the digests of the views that have worked. Only those can become invalid; others are refused.
@@ -124,9 +129,9 @@ func mirrorsOf(b *Bound) []mirror {
 	return all
 }
 
-// fits reports whether a binding has the mirrors of the version.
+// fits reports whether a binding has the mirrors and objects of the version.
 func (d *definition) fits(b *Bound) bool {
-	return slices.EqualFunc(d.Mirrors, mirrorsOf(b), func(a, b mirror) bool {
+	return slices.Equal(d.Objects, objectsOf(b)) && slices.EqualFunc(d.Mirrors, mirrorsOf(b), func(a, b mirror) bool {
 		return a.Name == b.Name && a.Table == b.Table && slices.Equal(a.Columns, b.Columns)
 	})
 }
@@ -170,7 +175,8 @@ func tableOf(m *capture.Manifest, id int64) *capture.Table {
 
 // sameCatalog reports whether two manifests differ at most in their position and their copies.
 func sameCatalog(a, b *capture.Manifest) bool {
-	return reflect.DeepEqual(a.Database, b.Database) && reflect.DeepEqual(a.Names, b.Names) && slices.EqualFunc(a.Tables, b.Tables, func(a, b capture.Table) bool {
+	same := reflect.DeepEqual(a.Database, b.Database) && reflect.DeepEqual(a.Names, b.Names) && reflect.DeepEqual(a.Objects, b.Objects)
+	return same && slices.EqualFunc(a.Tables, b.Tables, func(a, b capture.Table) bool {
 		a.Copy = b.Copy
 		return reflect.DeepEqual(a, b)
 	})

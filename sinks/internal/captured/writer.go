@@ -1,6 +1,7 @@
 package captured
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,6 +67,8 @@ type writer struct {
 	progress func(string)       // see [Monitor.showApplying]
 
 	standing bool // see [position.Standing]; it changes only between the applier's runs
+
+	functions map[capture.TableName]string // see [Bound.Functions]
 }
 
 // handler returns a writer as the handler of an applier. in gives it the applier's SQL transaction.
@@ -112,6 +115,9 @@ func (b *batch) apply(ctx context.Context, records []record) error {
 	if !allowed {
 		b.refused()
 		return applier.WithClass(applier.ClassRetry, errChanged)
+	}
+	if reason, err := changedFunction(ctx, b.tx.Conn(), b.functions); reason != "" { // the follower ends the version
+		return cmp.Or(err, applier.WithClass(applier.ClassBackOff, errors.New(reason)))
 	}
 	var manifest *capture.Manifest
 	var changes capture.Decoder

@@ -51,6 +51,9 @@ func (p *Publication) tryLayout(ctx context.Context, l tables.Layout, which []sq
 
 // standIns returns queries with the columns of those tables of a layout that don't exist yet.
 func (p *Publication) standIns(ctx context.Context, l tables.Layout) (missing []sqlView, possible bool, _ error) {
+	if len(l.Sink.CreateTypes) > 0 { // as for hasOwnType
+		return nil, false, nil
+	}
 	v := VersionOf(l)
 	found, err := p.registry.publisher().Objects(ctx, v.TableNames())
 	if err != nil {

@@ -25,7 +25,10 @@ func (r *resolver) expr(s *scope, m proto.Message) {
 	case *ast.A_Indirection:
 		r.indirection(s, n)
 	case *ast.FuncCall:
+		r.object(n.Funcname, n.Location, true)
 		r.call(s, n)
+	case *ast.TypeName:
+		r.object(n.GetNames(), n.GetLocation(), false)
 	default:
 		r.children(s, m)
 	}

@@ -27,7 +27,7 @@ func (r *resolver) from(n *ast.Node, before []relation, outer *scope) []relation
 		}
 		return []relation{r.aliased(r.selectStmt(sub.Subquery.GetSelectStmt(), lateral, nil), sub.Alias, 0)}
 	case *ast.Node_RangeFunction:
-		r.exprs(lateral, node.RangeFunction.Functions)
+		r.exprs(lateral, slices.Concat(node.RangeFunction.Functions, node.RangeFunction.Coldeflist))
 		return []relation{r.aliased(functionResult(node.RangeFunction), node.RangeFunction.Alias, 0)}
 	case *ast.Node_RangeTableSample:
 		r.refuse(int(node.RangeTableSample.Location), "a sample of a mirror has other rows than one of the source: remove TABLESAMPLE")

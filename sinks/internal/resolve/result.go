@@ -30,6 +30,7 @@ type View struct {
 // Result says what a query reads. If there are problems, it has what could be found.
 type Result struct {
 	Tables   []*Table // in the order of the text
+	Objects  []Object // likewise
 	Problems []Problem
 	Bound    bool      // it comes from [Environment.Names]
 	Renamed  []Problem // the bound names that the source no longer has

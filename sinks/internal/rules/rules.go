@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
@@ -118,6 +119,9 @@ type Sink struct {
 	Views   []*View
 	Derived []Derived
 	Verify  []Check
+	// Objects has the types and functions of a captured source that the SELECTs name. CreateTypes creates those types.
+	Objects     ivm.Objects
+	CreateTypes []string
 	// Kept has the tables that the version shares with earlier ones.
 	Kept viewstate.Kept
 	// MarkBroken says that a materialized view whose SELECT fails does not fail the batch.

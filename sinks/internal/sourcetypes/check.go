@@ -42,6 +42,7 @@ type Select struct {
 	Rewritten string // it reads the mirrors
 
 	Materialized bool
+	Objects      []*capture.Object // that it names
 }
 
 // Problem is a reason why a view would not have the result of its SELECT on the source.
@@ -69,7 +70,7 @@ func (t Target) Check(ctx context.Context, target *sql.DB, source *pgx.Conn, vie
 	}
 	defer func() { _ = tx.Rollback() }() // nothing is to stay
 	// With names of its own, a check waits for no other one, and for no sink.
-	c := &checker{Views: views, trial: trial{tx: tx, Target: Target{Dialect: postgres, Sink: rand.Text()}}, source: source}
+	c := &checker{Views: views, trial: trial{tx: tx, Target: Target{Dialect: postgres, Sink: rand.Text()}}, sink: t, source: source}
 	if err := c.run(ctx); err != nil {
 		return nil, fmt.Errorf("compare the meaning of the views in source and target: %w", err)
 	}
@@ -80,6 +81,7 @@ func (t Target) Check(ctx context.Context, target *sql.DB, source *pgx.Conn, vie
 type checker struct {
 	Views
 	trial
+	sink   Target    // whose names the SELECTs have
 	source *pgx.Conn // may be nil
 
 	settings settings          // of the target
@@ -112,6 +114,11 @@ func (c *checker) checkSelect(ctx context.Context, i int) error {
 	query := plain.View{Name: s.View, SQL: s.Rewritten}
 	if slices.ContainsFunc(c.Selects[:i], func(before Select) bool { return query.Mentions(before.View) && !c.has(before.View) }) {
 		return nil // it reads a view that the target has refused
+	}
+	known := len(c.problems)
+	var err error
+	if query.SQL, err = c.tryObjects(ctx, s); err != nil || len(c.problems) > known {
+		return err
 	}
 	v, refused, err := c.compile(ctx, query)
 	if err != nil {

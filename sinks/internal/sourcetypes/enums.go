@@ -55,6 +55,11 @@ func carryEnums(was *capture.Catalog, now *capture.Manifest) {
 			take(c.Type, &old.Type)
 		}
 	}
+	for _, o := range now.Objects {
+		if old := was.Object(o.Written); old != nil && old.OID == o.OID {
+			take(o.Column.Type, &old.Column.Type)
+		}
+	}
 	for _, c := range columnsOf(&now.Catalog) {
 		if c.Type.Labels == nil {
 			continue

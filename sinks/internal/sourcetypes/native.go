@@ -140,12 +140,12 @@ func literal(s string) string {
 }
 
 // RemoveUnused returns a statement for PostgreSQL that drops those of the sink's types and collations that
-// nothing uses any more.
-func (t Target) RemoveUnused() string { return dropUnused(t.prefix()) }
+// nothing uses any more. Each of kept is an SQL expression whose text has names that must stay.
+func (t Target) RemoveUnused(kept ...string) string { return dropUnused(t.prefix(), kept...) }
 
 // dropUnused is RemoveUnused for the names with a prefix. It does not try to drop an object that is in use,
 // because that locks all its users before it fails.
-func dropUnused(prefix string) string {
+func dropUnused(prefix string, kept ...string) string {
 	const body = `DECLARE object text; wait text := current_setting('lock_timeout'); BEGIN
 SET LOCAL lock_timeout = '50ms';
 FOR object IN
@@ -155,9 +155,10 @@ FOR object IN
     SELECT 'COLLATION ' || oid::regcollation, collname, collnamespace, tableoid, ARRAY[oid] FROM pg_collation) AS o (described, name, schema, class, ids)
   WHERE starts_with(o.name, %s) AND o.schema::regnamespace::text = quote_ident(current_schema())
     AND NOT EXISTS (SELECT FROM pg_depend WHERE refclassid = o.class AND refobjid = ANY (o.ids) AND deptype <> 'i')
+    AND strpos(concat(%s), o.name) = 0
 LOOP
   BEGIN EXECUTE 'DROP ' || object; EXCEPTION WHEN dependent_objects_still_exist OR lock_not_available THEN NULL; END;
 END LOOP;
 PERFORM set_config('lock_timeout', wait, true); END`
-	return "DO " + literal(fmt.Sprintf(body, literal(prefix)))
+	return "DO " + literal(fmt.Sprintf(body, literal(prefix), strings.Join(append(kept, "''"), ", ")))
 }

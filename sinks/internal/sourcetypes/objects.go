@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/sinks/internal/pgtree"
 )
 
@@ -13,10 +15,11 @@ import (
 func remedyFor(code string) string {
 	switch code {
 	case "42883", "42846", "3F000": // no such function, cast or schema
-		return "; it has none of the source's own functions, operators and casts: write the expression with built-in ones. " +
-			"If an extension has it, create that in the target, in its search_path"
+		return "; it has none of the source's own operators and casts: write the expression with built-in ones. " +
+			"If an extension has it, create that in the target, in its search_path. " + ownFunctions
 	case "42704": // no such object
-		return "; it has none of the source's own types and collations by their names: leave out the cast or COLLATE, or cast to a built-in type"
+		return "; of the source's own types and collations, it has only enums and domains: leave out the cast or COLLATE, or cast to a built-in type. " +
+			"After an edit, restart a shared capturer with this file"
 	}
 	return ": correct the SELECT"
 }
@@ -57,8 +60,7 @@ FROM (SELECT d.refclassid AS class, coalesce(t.typelem, d.refobjid) AS oid FROM 
 	pg_identify_object(r.class, r.oid, 0) AS o, pg_identify_object_as_address(r.class, r.oid, 0) AS a
 WHERE %s IS NULL AND strpos(o.identity, '%s') = 0 AND (o.type, o.schema) <> ('collation', 'pg_catalog')`
 
-// checkObjects reports the target's own objects. A function of the same name may be another one, or read
-// tables that are ahead of the mirrors.
+// checkObjects reports the target's own objects, apart from the functions that were compared with the source's.
 func (c *checker) checkObjects(ctx context.Context, s Select, v *compiled) error {
 	var objects []struct {
 		Kind, Identity string
@@ -67,9 +69,12 @@ func (c *checker) checkObjects(ctx context.Context, s Select, v *compiled) error
 	err := c.read(ctx, &objects, fmt.Sprintf(objectsQuery, v.name, firstUserOID, extensionOf, c.prefix()))
 	for _, o := range objects {
 		name := strings.Join(o.Names, ".")
+		if slices.ContainsFunc(s.Objects, func(own *capture.Object) bool { return own.Written.Call && own.Name.String() == name }) {
+			continue
+		}
 		name = strings.Trim(name[strings.LastIndexByte(name, '.')+1:], `"`)
 		c.report(s, spot{word: name}, "the %s %s is not built in and belongs to no extension, so the sink can't follow what it means in the source: "+
-			"write the expression with built-in functions and types", o.Kind, o.Identity)
+			"write the expression with built-in functions and types. "+ownFunctions, o.Kind, o.Identity)
 	}
 	return err
 }

@@ -24,7 +24,7 @@ func (t Target) Carry(was, m *capture.Manifest, roomy bool) *capture.Manifest {
 		old := predecessor(&was.Catalog, table, c)
 		grown := old != nil && c.Type.Holds(&old.Type)
 		switch {
-		case c.Type.Labels != nil:
+		case c.Type.Labels != nil, table.Name == "": // a cast needs no room
 		case grown && serves(mirrored(old), &c.Type):
 			if kept := mirrored(old); kept.SQL != c.Type.SQL {
 				c.Mirrored = kept
@@ -106,8 +106,8 @@ var tellsText = regexp.MustCompile(`(?i)\b(?:n?char|character|bpchar|pg_typeof|r
 func ForSelects(stored *capture.Catalog, selects []string) *capture.Catalog {
 	exact := cloneColumns(*stored)
 	tells := slices.ContainsFunc(selects, tellsText.MatchString)
-	for _, c := range columnsOf(&exact) {
-		tells = tells || c.Since > 0 && (c.Type.Is("bpchar") || c.Type.Array && c.Type.Is("text", "varchar"))
+	for table, c := range columnsOf(&exact) {
+		tells = tells || (c.Since > 0 || table.Name == "") && (c.Type.Is("bpchar") || c.Type.Array && c.Type.Is("text", "varchar"))
 		if c.Type.Labels == nil && mirrored(c).Name != c.Type.Name {
 			c.Mirrored = nil
 		}
@@ -129,6 +129,7 @@ func Converts(was, now *capture.Column, key bool) bool {
 }
 
 func cloneColumns(c capture.Catalog) capture.Catalog {
+	c.Objects = slices.Clone(c.Objects)
 	c.Tables = slices.Clone(c.Tables)
 	for i := range c.Tables {
 		c.Tables[i].Columns = slices.Clone(c.Tables[i].Columns)
@@ -136,8 +137,14 @@ func cloneColumns(c capture.Catalog) capture.Catalog {
 	return c
 }
 
+// columnsOf also yields the types that the SELECTs name, as columns of a table without a name.
 func columnsOf(c *capture.Catalog) iter.Seq2[*capture.Table, *capture.Column] {
 	return func(yield func(*capture.Table, *capture.Column) bool) {
+		for i := range c.Objects {
+			if !yield(&capture.Table{}, &c.Objects[i].Column) {
+				return
+			}
+		}
 		for i := range c.Tables {
 			for j := range c.Tables[i].Columns {
 				if !yield(&c.Tables[i], &c.Tables[i].Columns[j]) {

@@ -72,6 +72,7 @@ func (l Layout) NewTables() []*rules.View {
 // Create returns the statements that create the tables, one after the other.
 func (l Layout) Create() []string {
 	all := typeStatements(l.Sink.Views, func(n *schema.NativeType) []string { return n.Create })
+	all = append(all, l.Sink.CreateTypes...)
 	for _, v := range l.NewTables() {
 		all = append(all, l.createTable(v))
 		if slices.Contains(l.Sink.Private, v.Table) {

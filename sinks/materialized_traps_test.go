@@ -383,3 +383,11 @@ func TestMaterializedWindowOrderWithTheNameOfAnAlias(t *testing.T) {
 		s.has("ranked", s.shows("SELECT rank() OVER (ORDER BY g) AS r, -g AS g FROM items"))
 	})
 }
+
+func TestMaterializedJSONOfWholeRows(t *testing.T) {
+	t.Parallel()
+	file := stockWith("lists: SELECT i.id, json_agg(t.*) AS l FROM items i LEFT JOIN tags t USING (g) GROUP BY i.id;")
+	s := startJudged(t, servers.PostgreSQL(t).NewDatabase(t), file, 1)
+	s.commit(stockChange{"items": {{"id": 1, "g": 1}, {"id": 2}}, "tags": {{"name": "a", "g": 1}}})
+	s.has("(SELECT id, json_typeof(l->0), l->0->>'name' FROM lists) x", `1 "object" "a", 2 "null" null`)
+}

@@ -83,7 +83,8 @@ func TestPastedViews(t *testing.T) {
 
 	paste(true, "SELECT s, sum(gross(q)), product(q) FROM t GROUP BY s",
 		`SELECT id, j FROM t WHERE s = ANY ('{paid}') AND size::x."Size" < 'l'`,
-		"SELECT a.s, json_agg(b ORDER BY a.id), jsonb_agg(a ORDER BY a.id) FROM t a LEFT JOIN t b ON b.id = a.q GROUP BY a.s",
+		"SELECT a.s, json_agg(b ORDER BY a.id), jsonb_agg(a ORDER BY a.id) FROM t a LEFT JOIN t b ON b.q = a.id GROUP BY a.s",
+		"SELECT a.j, to_json(b) FROM t a LEFT JOIN t b ON b.q > a.q",
 		"SELECT row_to_json(x), to_jsonb(x) FROM (SELECT json_build_object('q', q) AS o FROM t UNION ALL SELECT j FROM t) x")
 	stop := start()
 	change()

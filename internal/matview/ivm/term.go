@@ -171,7 +171,11 @@ func (x *term) begin(displaced bool) (own []*expr) {
 		}
 		return "CASE WHEN 1 = 0 THEN " + x.col(name, c) + " END AS " + x.col("", c)
 	})
-	fmt.Fprintf(&x.joins, "(SELECT DISTINCT %s FROM %s%s) AS %s", commas(columns), x.changedRows(), where(x.unindexed(own)...), name)
+	on := ""
+	if slices.ContainsFunc(used, func(e *expr) bool { return e.item == r && e.column.typ.json != "" }) { // not even its nulls can be compared
+		on = "ON (" + commas(x.cols(name, a.columns)) + ") "
+	}
+	fmt.Fprintf(&x.joins, "(SELECT DISTINCT %s FROM %s%s) AS %s", on+commas(columns), x.changedRows(), where(x.unindexed(own)...), name)
 	same := &item{place: r.place, table: r.table}
 	partner := append(rewrite(own, func(e *expr) *expr {
 		if e.item == r {
@@ -277,11 +281,18 @@ func (x *term) displaced(exprs []*expr) (from string, name func(*expr) string) {
 		return fmt.Sprint("n.c", slices.IndexFunc(columns, e.same))
 	}
 	selected := []string{"1 AS one"}
+	compared := []string{"1"} // by position; the keys determine a json
 	for i, e := range columns {
 		selected = append(selected, fmt.Sprint(e.rewrite(x.nulled).sql(x.name), " AS c", i))
+		if e.column.typ.json == "" {
+			compared = append(compared, fmt.Sprint(len(selected)))
+		}
 	}
 	if single {
 		return fmt.Sprintf(" FROM (SELECT %s%s) AS n", commas(selected), x.from()), name
+	}
+	if len(compared) < len(selected) {
+		selected[0] = "ON (" + commas(compared) + ") " + selected[0]
 	}
 	return fmt.Sprintf(" FROM (SELECT DISTINCT %s%s) AS n WHERE %s", commas(selected), x.from(), x.noPartner(r, r.on, others, name)), name
 }

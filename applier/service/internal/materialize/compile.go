@@ -20,7 +20,12 @@ import (
 type Query string
 
 // SQL returns the SELECT.
-func (q Query) SQL() string { return string(q) }
+func (q Query) SQL() string {
+	if sql, ended := strings.CutSuffix(strings.TrimRight(string(q), " \t\r\n"), ";"); ended { // it becomes a subquery
+		return sql
+	}
+	return string(q)
+}
 
 // Plain implements report.Query.
 func (q Query) Plain(p *model.Program, r *model.Report, now time.Time) (string, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
@@ -23,7 +24,7 @@ func (src *captureSource) invalidViews(ctx context.Context, r *registry.Registry
 		return nil, err
 	}
 	for {
-		err := src.tryViews(ctx, r, m, all)
+		err := src.tryViews(ctx, r, m, accepted, all)
 		if pgsource.Transient(err) {
 			return nil, captured.WaitFor("the views can't be checked yet: " + err.Error())
 		}
@@ -57,10 +58,16 @@ func standIn(ctx context.Context, r *registry.Registry, v binding.Invalid) (stri
 }
 
 // tryViews returns the mistakes that the file has for a manifest, apart from those of some invalid views.
-func (src *captureSource) tryViews(ctx context.Context, r *registry.Registry, m *capture.Manifest, invalid []binding.Invalid) error {
+func (src *captureSource) tryViews(ctx context.Context, r *registry.Registry, m *capture.Manifest, accepted []string, invalid []binding.Invalid) error {
 	b, err := src.boundTo(&m.Catalog, 1, invalid...)
 	if err == nil && m.Problem != "" {
 		err = src.selects.With(invalid).CheckCaptured(&m.Catalog, "waltz source check says why, and what to do")
+	}
+	for i, d := range src.rules.Derived {
+		broken := slices.ContainsFunc(invalid, func(v binding.Invalid) bool { return v.View == d.Name })
+		if err == nil && !broken && slices.Contains(accepted, src.selects.Digests()[i]) {
+			err = src.checkLostColumns(ctx, r, &m.Catalog, d.Name)
+		}
 	}
 	if err != nil {
 		return err
@@ -87,6 +94,29 @@ func (src *captureSource) tryViews(ctx context.Context, r *registry.Registry, m 
 		}
 		return wrong
 	})
+}
+
+// checkLostColumns returns a mistake if a view would lose a column, and a reader's view prevents that.
+func (src *captureSource) checkLostColumns(ctx context.Context, r *registry.Registry, c *capture.Catalog, view string) error {
+	published, err := r.Catalog().Columns(ctx, "", view)
+	if err != nil {
+		return err
+	}
+	l := src.selects.Mistakes()
+	for _, column := range published {
+		if !src.selects.Lost(c, view, column.Name) {
+			continue
+		}
+		reader, err := sqlviews.Publisher{DB: r.DB, Dialect: r.Dialect}.Holder(ctx, view, column.Name, src.rules.Names())
+		if err != nil {
+			return err
+		}
+		if reader != "" {
+			l.Add(src.selects.Place(view, -1), binding.CodeSelect,
+				"the source no longer has the column %q, and the view %s prevents its removal: drop that view, and create it again once this one works", column.Name, reader)
+		}
+	}
+	return l.Err()
 }
 
 // invalidIn returns those of some published views that have a stand-in.

@@ -23,7 +23,9 @@ edition: 2
 sink: %s
 source: { postgres: %q }
 derived:
-  - { view: faxes, materialized: true, sql: "SELECT id, fax FROM member" }
+  - { view: faxes, materialized: true, sql: "SELECT id, fax, born FROM member" }
+  - { view: members, sql: "SELECT * FROM member" }
+  - { view: with_fax, sql: "SELECT * FROM members" }
   - { view: fax_count, sql: "SELECT count(*) AS n FROM faxes" }
   - { view: spent, materialized: true, sql: "SELECT name, sum(price) AS n FROM visit v JOIN member m ON m.id = v.who GROUP BY name" }
   - { view: visits, sql: "SELECT * FROM visit" }
@@ -34,7 +36,7 @@ func TestAMigrationBreaksOnlyInvalidViews(t *testing.T) {
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	onDatabases(t, func(t *testing.T, db string) {
 		a := &audited{T: t, source: newWorkbench(t, servers.PostgreSQL(t).NewDatabase(t)), target: newWorkbench(t, db)}
-		a.source.exec("CREATE TABLE member (id int PRIMARY KEY, fax varchar(9), name text)", "INSERT INTO member VALUES (1, '7', 'a')",
+		a.source.exec("CREATE TABLE member (id int PRIMARY KEY, fax varchar(9), name text, born date)", "INSERT INTO member VALUES (1, '7', 'a')",
 			"CREATE TABLE visit (id int PRIMARY KEY, who int, price int)", "INSERT INTO visit VALUES (1, 1, 1)")
 		name := "migrated" + a.source.column("SELECT oid FROM pg_database WHERE datname = current_database()")[0]
 		file := fmt.Sprintf(migratedFile, name, a.source.address)
@@ -70,11 +72,12 @@ func TestAMigrationBreaksOnlyInvalidViews(t *testing.T) {
 
 		stop := start(file)
 		await("SELECT n FROM spent", "^1$")
-		a.target.exec("CREATE VIEW theirs AS SELECT fax FROM faxes")
+		a.target.exec("CREATE VIEW theirs AS SELECT fax FROM faxes", "CREATE VIEW holder AS SELECT fax FROM with_fax", "CREATE VIEW other AS SELECT name FROM members")
 		first := copies()
 		a.source.exec("ALTER TABLE member DROP fax, ADD price int", "ALTER TABLE visit ADD twice int GENERATED ALWAYS AS (2 * id) STORED", "UPDATE visit SET price = 2")
 		await("SELECT n FROM spent", "^2$")
-		for _, query := range []string{"fax FROM theirs", "count(*) FROM faxes", "id FROM faxes WHERE fax = '7'", "n FROM fax_count"} {
+		await("SELECT name FROM other", "^a$")
+		for _, query := range []string{"fax FROM holder", "fax FROM theirs", "count(*) FROM faxes", "id FROM faxes WHERE fax = '7'", "n FROM fax_count"} {
 			await("SELECT "+query, broken)
 		}
 
@@ -98,6 +101,7 @@ func TestAMigrationBreaksOnlyInvalidViews(t *testing.T) {
 
 		a.source.exec("ALTER TABLE member ADD fax varchar(9) DEFAULT '8'; ALTER TABLE stay ADD price int DEFAULT 5; DELETE FROM stay WHERE id = 1")
 		await("SELECT fax FROM theirs", "^8$")
+		await("SELECT fax FROM holder", "^8$")
 		await("SELECT n FROM spent", "^10$")
 		a.source.exec("DELETE FROM stay; DROP TABLE member, stay")
 		await("SELECT id FROM visits", broken)

@@ -246,7 +246,11 @@ func (src *captureSource) host(source applier.Log, log *slog.Logger) captured.Ho
 
 // tryOut checks the file against the source's catalog and the target. It changes neither.
 func (src *captureSource) tryOut(ctx context.Context, r *registry.Registry, log *waltz.Client) error {
-	catalog, missing, err := src.sourceCatalog(ctx, log, src.storedNames(ctx))
+	_, names, err := src.store(r, src.rules.Name).Accepted(ctx)
+	if err != nil {
+		return err
+	}
+	catalog, missing, err := src.sourceCatalog(ctx, log, names)
 	if err != nil {
 		return err
 	}
@@ -285,7 +289,7 @@ func (src *captureSource) withCapturer(ctx context.Context, client *waltz.Client
 	needs := binding.Files{src.selects}
 	c, err := capturer.New(capturer.Options{
 		Name: src.name, Source: src.postgres, Log: client, Tables: needs.Tables(), Needs: needs.Needs, Logger: log,
-		Objects: needs.Objects(), Names: needs.Names, FirstNames: src.storedNames(ctx),
+		Objects: needs.Objects(), Names: needs.Names, FirstNames: src.storedNames,
 	})
 	if err != nil {
 		return err

@@ -104,7 +104,8 @@ func (c *sourceCapture) run(ctx context.Context, cmd *invocation, started func(*
 	defer func() { err = errors.Join(err, client.Close()) }()
 	needs := sinks.NeedsOf(c.sinks...)
 	writer, err := capturer.New(capturer.Options{
-		Name: c.name, Source: c.address, Log: client, Tables: needs.Tables(), Objects: needs.Objects(), Needs: needs.Of, Names: needs.Names, Logger: cmd.logger,
+		Name: c.name, Source: c.address, Log: client, Tables: needs.Tables(), Objects: needs.Objects(), Needs: needs.Of,
+		Names: needs.Names, FirstNames: needs.StoredNames, Logger: cmd.logger,
 	})
 	if err != nil {
 		return err

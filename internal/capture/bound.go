@@ -2,6 +2,7 @@ package capture
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
@@ -9,9 +10,24 @@ import (
 
 // Names says what the names in some SELECTs are bound to, by a digest of each SELECT.
 //
-// A name means the table or column that has it. If none has, it means the one that had it last. So a SELECT
-// follows a rename, and also a swap under the same name.
+// A name means the table or column that has it. If none has, it stands for the name to which it was last
+// renamed. So a SELECT follows a rename, and also a swap under the old or the new name.
 type Names map[string][]BoundTable
+
+// ByNameOnly returns a copy for a source that may have been restored. There, the same numbers may mean other
+// tables and columns.
+func (n Names) ByNameOnly() Names {
+	plain := maps.Clone(n)
+	for digest, tables := range n {
+		plain[digest] = xslices.Map(tables, func(b BoundTable) BoundTable {
+			if !b.Type { // a type has no last name
+				b.OID = 0
+			}
+			return b
+		})
+	}
+	return plain
+}
 
 // TypeOID returns the OID to which the name of a type is bound in the source with a publication, or 0.
 func (n Names) TypeOID(written TableName, publication uint32) (oid uint32) {
@@ -48,13 +64,22 @@ func (b *BoundTable) is(t Table) bool {
 	return b.OID != 0 && t.Identity.OID == b.OID && t.Identity.Publication == b.Publication
 }
 
-// Table returns the table that is meant, or nil. A migration may leave a view under the old name, so views come last.
+// Table returns the table that is meant, or nil. A migration may leave a view under an old name, so views come last.
 func (b *BoundTable) Table(c *Catalog) *Table {
-	named := c.Find(b.Written)
-	if named != nil && !named.Identity.View {
-		return named
+	named, last := c.Find(b.Written), c.Find(b.Last)
+	if last == nil || last.Identity.View {
+		last = cmp.Or(xslices.FindPointer(c.Tables, b.is), last)
 	}
-	return cmp.Or(xslices.FindPointer(c.Tables, b.is), c.Find(b.Last), named)
+	if named == nil || last == nil || last.Identity.View {
+		return cmp.Or(named, last)
+	}
+	// A rename may uncover a table of the same name, later in the search path. Nobody has given it that name.
+	path := c.Database.SearchPath
+	i := slices.Index(path, last.Schema)
+	if uncovered := b.Written.Schema == "" && i >= 0 && i < slices.Index(path, named.Schema); uncovered || named.Identity.View {
+		return last
+	}
+	return named
 }
 
 // Column returns the column that is meant, or nil. t is the result of [BoundTable.Table].
@@ -63,7 +88,7 @@ func (b *BoundTable) Column(t *Table, c BoundColumn) *Column {
 	if b.is(*t) {
 		same = t.Numbered(c.Number)
 	}
-	return cmp.Or(t.Column(c.Written), same, t.Column(c.Last))
+	return cmp.Or(t.Column(c.Written), t.Column(c.Last), same)
 }
 
 // Follow returns a copy with the names and numbers of a later catalog.
@@ -82,7 +107,7 @@ func (b BoundTable) Follow(c *Catalog) BoundTable {
 	return b
 }
 
-// FormerName is the name that a column had before it was renamed or dropped.
+// FormerName is the name that a column had before it was renamed, altered or dropped.
 type FormerName struct {
 	Name   string `json:"name"`
 	Number int    `json:"number"`
@@ -91,11 +116,18 @@ type FormerName struct {
 // KeepNames makes a table remember the names that its columns have had in an earlier manifest.
 func (t *Table) KeepNames(was *Table) {
 	t.Former = slices.Clip(was.Former)
-	for _, c := range was.Columns {
-		if !slices.Contains(t.EverNamed(c.Name), c.Number) {
-			t.Former = append(t.Former, FormerName{c.Name, c.Number})
+	for i, c := range was.Columns {
+		old := was.Identity.Columns[i]
+		untouched := func(now ColumnIdentity) bool { return now.Number == old.Number && now.Version == old.Version }
+		if !slices.ContainsFunc(t.Identity.Columns, untouched) {
+			t.Former = xslices.AppendNew(t.Former, FormerName{c.Name, c.Number})
 		}
 	}
+}
+
+// NeverRenamed reports whether a column is known to have had its name all the time under the table's ID.
+func (t *Table) NeverRenamed(number int) bool {
+	return !slices.ContainsFunc(t.Former, func(f FormerName) bool { return f.Number == number })
 }
 
 // EverNamed returns the numbers of the columns that have or had a name.

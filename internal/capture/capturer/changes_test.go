@@ -1,6 +1,7 @@
 package capturer_test
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"slices"
@@ -188,6 +189,25 @@ func TestSchemaChangesGiveNewIDs(t *testing.T) {
 		require.Greater(t, r.id(c.table), before, c.sql)
 	}
 	require.Equal(t, other, r.id("other"))
+}
+
+func TestAPassingNameOfAnUnusedColumnNeedsNoCopy(t *testing.T) {
+	r := newRig(t, two, map[string][]string{"t": {"w"}})
+	r.start()
+	r.agree()
+	before := r.id("t")
+	r.exec("ALTER TABLE t RENAME v TO old; ALTER TABLE t ADD v text; UPDATE t SET v = old, w = 7; ALTER TABLE t DROP old")
+	r.agree()
+	require.Equal(t, before, r.id("t"))
+}
+
+// Without its slot, the source may be a restored one in which the numbers happen to match.
+func TestNamesComeFromElsewhereWithoutTheirNumbers(t *testing.T) {
+	r := newRig(t, two, map[string][]string{"t": nil})
+	r.options.FirstNames = func(context.Context) capture.Names { return capture.Names{"view": {{At: 7, OID: 1}}} }
+	r.start()
+	r.agree()
+	require.Equal(t, capture.Names{"view": {{At: 7}}}, r.manifest.Names)
 }
 
 func TestANeedThatCantBeMetStopsNothingElse(t *testing.T) {

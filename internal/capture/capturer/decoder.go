@@ -154,6 +154,7 @@ func (d *decoder) explain(ctx context.Context, oid uint32) error {
 	if err := d.await(ctx); err != nil {
 		return err
 	}
+	d.routes.cover(oid)
 	tables, known := d.routes.doubts(oid, d.at)
 	if known || len(tables) == 0 {
 		return d.renew(ctx, tables, "the source has sent rows with other columns or another key")

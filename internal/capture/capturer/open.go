@@ -51,6 +51,9 @@ func (o *opener) open(ctx context.Context) (_ *session, err error) {
 	if _, err := o.head(ctx); err != nil {
 		return nil, err
 	}
+	if o.empty && o.names == nil && o.FirstNames != nil {
+		o.names = o.FirstNames(ctx)
+	}
 	if o.conn, err = o.source.Connect(ctx); err != nil {
 		return nil, err
 	}
@@ -87,8 +90,7 @@ func (o *opener) head(ctx context.Context) (capture.Head, error) {
 		return head, fmt.Errorf("read capture %s from the log: %w", o.Name, err)
 	}
 	o.empty = head.Manifest == nil
-	o.names = o.FirstNames
-	if !o.empty && head.Manifest.Names != nil {
+	if !o.empty {
 		o.names = head.Manifest.Names
 	}
 	return head, nil
@@ -129,6 +131,9 @@ func (o *opener) begin(ctx context.Context) (_ *session, err error) {
 	head, err := o.head(ctx) // another capturer may have appended until now
 	if err != nil {
 		return nil, err
+	}
+	if !slot.Exists { // a dump has no slots
+		o.names = o.names.ByNameOnly()
 	}
 	c := &catalog{Options: o.Options, names: o.names, conn: o.conn, publication: o.source.ObjectName()}
 	err = c.read(ctx)

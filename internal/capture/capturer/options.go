@@ -2,6 +2,7 @@ package capturer
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"time"
 
@@ -25,8 +26,8 @@ type Options struct {
 	Needs func(*capture.Catalog) ([]capture.Need, error)
 	// Names returns what the views' names are bound to. The catalog has its last result. Default: none are bound.
 	Names func(*capture.Catalog) capture.Names
-	// FirstNames stands in for that result if the log has no manifest.
-	FirstNames capture.Names
+	// FirstNames returns that result from elsewhere, if the log has no manifest. It may be nil.
+	FirstNames func(context.Context) capture.Names
 
 	// Logger gets changes of state and the progress of copies. Default: no log output.
 	Logger *slog.Logger

@@ -12,13 +12,19 @@ import (
 
 // routes finds the captured tables and columns for the relations that the stream names.
 type routes struct {
-	described   map[uint32][]pgstream.Column // by the stream
-	tables      map[uint32][]*capture.Table  // of each leaf; empty for a relation that is known, but not captured
+	described   map[uint32]description
+	tables      map[uint32][]*capture.Table // of each leaf; empty for a relation that is known, but not captured
 	partitioned []*capture.Table
 	cache       map[uint32][]*route
 }
 
-func newRoutes() *routes { return &routes{described: map[uint32][]pgstream.Column{}} }
+// description is what the stream has said about a relation.
+type description struct {
+	columns []pgstream.Column
+	covered bool // the manifest comes from a later look at the catalog
+}
+
+func newRoutes() *routes { return &routes{described: map[uint32]description{}} }
 
 // use makes the routes lead to the tables of a manifest.
 func (r *routes) use(m *capture.Manifest) {
@@ -52,7 +58,13 @@ func (r *routes) ignore(oid uint32) {
 }
 
 func (r *routes) describe(oid uint32, columns []pgstream.Column) {
-	r.described[oid] = columns
+	r.described[oid] = description{columns: columns}
+	delete(r.cache, oid)
+}
+
+// cover notes that the manifest is newer than the description of a relation.
+func (r *routes) cover(oid uint32) {
+	r.described[oid] = description{columns: r.described[oid].columns, covered: true}
 	delete(r.cache, oid)
 }
 
@@ -142,13 +154,17 @@ type field struct {
 	labels map[string]uint32 // see [capture.Enum.Writers]
 }
 
-func newRoute(t *capture.Table, described []pgstream.Column) *route {
+func newRoute(t *capture.Table, relation description) *route {
+	described := relation.columns
 	r := &route{table: t, reads: pgcopy.NewTable(t), width: len(described)}
 	named := xslices.Map(described, func(d pgstream.Column) []int { return t.EverNamed(d.Name) })
 	for i, c := range r.reads.Columns {
 		f := field{column: c.Number, isNew: c.Since == t.Copy.Number}
 		identity := slices.IndexFunc(t.Identity.Columns, func(id capture.ColumnIdentity) bool { return id.Number == c.Number })
 		f.place = placeOf(t, c.Number, named)
+		if relation.covered && t.NeverRenamed(c.Number) {
+			f.place = slices.IndexFunc(described, func(d pgstream.Column) bool { return d.Name == c.Name })
+		}
 		if f.place >= 0 && (identity < 0 || !t.Identity.Columns[identity].Had(described[f.place].Type)) {
 			f.place = -1
 		}

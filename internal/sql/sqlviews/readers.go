@@ -61,6 +61,34 @@ func (p Publisher) CheckReaders(ctx context.Context, c *Change, future []View) e
 	return context.Cause(ctx)
 }
 
+// findUnchangeable selects the views and materialized views of PostgreSQL that read a view, and that this user can't replace.
+const findUnchangeable = `SELECT c.relname::text FROM pg_depend AS d
+	JOIN pg_rewrite AS w ON d.classid = w.tableoid AND d.objid = w.oid JOIN pg_class AS c ON c.oid = w.ev_class
+	WHERE d.refclassid = c.tableoid AND d.refobjid = to_regclass(quote_ident($1)) AND (c.relkind <> 'v' OR NOT pg_has_role(c.relowner, 'USAGE'))`
+
+// Holder returns a reader's view that keeps a view from losing a column, or "". own has the names of the owner's views.
+func (p Publisher) Holder(ctx context.Context, view, column string, own []string) (string, error) {
+	conn := sqltable.Standard(p.DB)
+	readers, err := sqltable.Strings(ctx, conn, 2, fmt.Sprintf(findReaders[p.Dialect], p.Dialect.QuoteText(view)))
+	if err != nil {
+		return "", fmt.Errorf("look for readers' views: %w", err)
+	}
+	for _, row := range readers {
+		words := sqllex.Words(row[1])
+		lacks := func(word string) bool { return !slices.Contains(words, word) }
+		if !slices.Contains(own, row[0]) && !lacks(view) && !slices.ContainsFunc(sqllex.Words(column), lacks) {
+			return row[0], nil
+		}
+	}
+	if p.Dialect != sqldialect.PostgreSQL {
+		return "", nil
+	}
+	if readers, err = sqltable.Strings(ctx, conn, 1, findUnchangeable, view); len(readers) == 0 {
+		return "", err
+	}
+	return readers[0][0], err
+}
+
 // whyBroken says why a reader's view, as the catalog has it, would not work with some views. Otherwise it returns "".
 func (p Publisher) whyBroken(ctx context.Context, schema string, reader View, future []View, anyType bool) string {
 	if p.Dialect == sqldialect.SQLite { // it stores the whole statement

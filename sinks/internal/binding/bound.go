@@ -24,12 +24,12 @@ func (f *File) resolveBound(q query, env resolve.Environment) *resolve.Result {
 	return bound
 }
 
-// valid reports whether a result has no problems, and uses only columns that can be captured.
+// valid reports whether a result has no problems, and uses only columns that some target can have.
 func (q query) valid(r *resolve.Result) bool {
 	refused := func(t *resolve.Table) bool {
 		return slices.ContainsFunc(t.Found.Columns, func(c capture.Column) bool {
 			_, used := t.Used[c.Number]
-			return used && c.Refusal != ""
+			return used && (c.Refusal != "" || c.Type.Is("money") && !c.Type.Array)
 		})
 	}
 	return len(r.Problems) == 0 && (q.view == "" || len(r.Duplicates()) == 0) && !slices.ContainsFunc(r.Tables, refused)

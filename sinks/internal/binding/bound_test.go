@@ -14,7 +14,7 @@ import (
 )
 
 // migrated returns a catalog such as "a x y, b z". Tables and columns are identified by their places. A - is
-// a dropped column, and one named generated can't be captured.
+// a dropped column, and those named generated and money can't be mirrored.
 func migrated(tables string, names capture.Names) *capture.Catalog {
 	c := &capture.Catalog{Database: capture.Database{SearchPath: []string{"public"}}, Names: names}
 	for i, text := range strings.Split(tables, ",") {
@@ -25,6 +25,9 @@ func migrated(tables string, names capture.Names) *capture.Catalog {
 			column := capture.Column{Number: j + 10, Name: name, Type: t.Columns[0].Type}
 			if name == "generated" {
 				column.Refusal = "it is generated"
+			}
+			if name == "money" {
+				column.Type.Name = name
 			}
 			if name != "-" {
 				t.Columns = append(t.Columns, column)
@@ -44,6 +47,7 @@ func TestNamesStayBound(t *testing.T) {
 		{1, "SELECT x, z FROM a, b", "a x y, b z y x", `(SELECT "z" FROM "public"."b")`},
 		{1, "SELECT * FROM a", "a x y more", "SELECT * FROM a"},
 		{1, "SELECT * FROM a", "a x y more; a x y more generated", `"y", "more" FROM`},
+		{1, "SELECT * FROM a", "a x y money", `"x", "y" FROM`},
 		{1, "SELECT x FROM a", "a renamed y", `no column "x"`},
 		{2, "SELECT * FROM a", "a x y more", `"x", "y" FROM`},
 		{2, "SELECT * FROM a", "a x -", "SELECT * FROM a"},
@@ -56,6 +60,11 @@ func TestNamesStayBound(t *testing.T) {
 		{2, "SELECT x FROM a", "a old y new; a old y x", "SELECT x FROM a"},
 		{2, "SELECT x FROM a", "a old y x; a old y -", `no column "x"`},
 		{2, "SELECT x FROM a", "old x y; old x y, a x", "SELECT x FROM a"},
+		{2, "SELECT x FROM a", "a second y; a old y second", `"second" AS "x"`},
+		{2, "SELECT x FROM a", "c x y; old x y, c x", `FROM "public"."c"`},
+		{2, "SELECT y - x FROM a", "a old x", `no column "y"`},
+		{2, "SELECT * FROM a", "a - x", "SELECT * FROM a"},
+		{2, "SELECT y FROM a UNION ALL SELECT y FROM b", "old x y, a z y", `no longer has the table "b"`},
 	} {
 		f, unbound, err := read(fmt.Sprintf("edition: %d\n%s", c.edition, fileOf(c.query)))
 		require.NoError(t, err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
@@ -50,6 +51,18 @@ func (f *File) With(invalid []Invalid) *File {
 		return q
 	})
 	return &other
+}
+
+// Lost reports whether a view lacks a column that the source has had, as after a drop under *.
+func (f *File) Lost(c *capture.Catalog, view, column string) bool {
+	gone := func(t capture.BoundTable) bool {
+		return slices.ContainsFunc(t.Columns, func(b capture.BoundColumn) bool { return b.Written == column && (b.Number == 0 || b.Last != column) })
+	}
+	if !slices.ContainsFunc(f.queries, func(q query) bool { return slices.ContainsFunc(c.Names[q.digest], gone) }) {
+		return false
+	}
+	i := slices.IndexFunc(f.queries, func(q query) bool { return q.view == view })
+	return f.resolve(c, f.Mistakes())[i].Lacks(column)
 }
 
 // Blame returns the view or check that has a mistake, without a stand-in. If there is none, its digest is "".

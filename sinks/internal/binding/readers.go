@@ -25,6 +25,9 @@ func (s *Sink) protectReaders(b *Binding, results []*resolve.Result) {
 			if used != nil && m.Table.RowSecurity {
 				s.Rules.Private = xslices.AppendNew(s.Rules.Private, v.Name)
 			}
+			if s.file.queries[j].invalid != nil { // a guard would hide that it is a stand-in
+				continue
+			}
 			for k, number := range m.Columns {
 				if second && s.Mirrors[i].Columns[k].Narrow && slices.Contains(used, number) {
 					s.Rules.Guarded[v.Name] = append(s.Rules.Guarded[v.Name], unstorable.Column(m.Table.ID, number))

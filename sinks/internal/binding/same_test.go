@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -106,8 +108,51 @@ func TestRewrittenSelectsHaveTheSameResult(t *testing.T) {
 			files = slices.Concat(portable, own)
 		}
 		for i, text := range files {
-			t.Run(fmt.Sprint(d, "/", i), func(t *testing.T) { compare(t, begin(t, source), begin(t, target), d, strings.Split(text, "; ")) })
+			selects := strings.Split(text, "; ")
+			t.Run(fmt.Sprint(d, "/", i), func(t *testing.T) { compare(t, begin(t, source), begin(t, target), d, selects) })
+			if d == sqldialect.PostgreSQL {
+				t.Run(fmt.Sprint("renamed/", i), func(t *testing.T) { compareRenamed(t, begin(t, source), selects) })
+			}
 		}
+	}
+}
+
+// compareRenamed renames all tables and columns that some SELECTs read, and compares their results before and after.
+func compareRenamed(t *testing.T, source *sql.Tx, selects []string) {
+	const pg = sqldialect.PostgreSQL
+	exec(t, source, "SET LOCAL search_path = public, sales")
+	uncached := " -- " + t.Name()
+	var before []result
+	for i, q := range selects {
+		exec(t, source, "CREATE VIEW v%d AS %s", i+1, q)
+		before = append(before, query(t, source, q+uncached))
+	}
+	f, unbound, err := read("edition: 2\n" + fileOf(selects...))
+	require.NoError(t, err)
+	c := catalog()
+	c.Names = binding.Files{f}.Names(c)
+	needs, err := binding.Files{f}.Needs(c)
+	require.NoError(t, err)
+	for i, need := range needs {
+		table := c.Find(need.Table)
+		table.Name = fmt.Sprint("t", i)
+		exec(t, source, "ALTER TABLE %s.%s RENAME TO %s", table.Schema, pg.Quote(need.Table.Name), table.Name)
+		for j, column := range table.Columns {
+			table.Columns[j].Name = fmt.Sprint("c", j)
+			exec(t, source, "ALTER TABLE %s RENAME %s TO c%d", table.Name, pg.Quote(column.Name), j)
+		}
+	}
+	b, err := f.Bind(c)
+	require.NoError(t, err)
+	s, err := f.Compile(unbound, b, 1, pg)
+	require.NoError(t, err)
+	for _, m := range b.Mirrors {
+		columns := xslices.Join(m.Sources(), ", ", func(c *capture.Column) string { return c.Name })
+		exec(t, source, "CREATE VIEW %s AS SELECT %s FROM %s", m.Name, columns, m.Table.Name)
+	}
+	for i, v := range s.Selects.Selects {
+		require.Equal(t, before[i], query(t, source, v.Original+uncached), v.Original)
+		require.Equal(t, before[i], query(t, source, v.Rewritten+uncached), v.Rewritten)
 	}
 }
 

@@ -73,8 +73,9 @@ func (t table) create() string {
 // catalog describes the tests' source, and some tables that can't be captured.
 func catalog() *capture.Catalog {
 	c := &capture.Catalog{Database: capture.Database{SearchPath: []string{"public", "sales"}}}
-	for _, t := range sourceTables {
+	for i, t := range sourceTables {
 		c.Tables = append(c.Tables, t.described())
+		c.Tables[i].Identity.OID = uint32(i + 1)
 	}
 	view := table{"public", "recent", "id:int4", ""}.described()
 	view.Refusal = "it is a view: write its SELECT as a view of the file"

@@ -58,7 +58,7 @@ func (f *follower) warn() {
 		f.Logger.Warn("a view may differ from its SELECT on the source", "reason", text)
 	}
 	for _, text := range f.bound.Renamed {
-		f.Logger.Warn("the file uses an old name: the view continues, but correct the file, because a new sink knows only the new name", "name", text)
+		f.Logger.Warn("the file uses an old name: the view continues, but correct the file, because the view would switch to whatever gets that name next", "name", text)
 	}
 }
 

@@ -41,16 +41,43 @@ func (r *resolver) find(t *Table) {
 		return
 	}
 	if t.Found != r.Catalog.Find(t.Written) {
+		if r.sharesTable(bound, t.Found) {
+			t.Found = nil
+			return
+		}
 		r.Renamed = append(r.Renamed, problemf(t.At, "table %s is now %s", t.Written, t.Found.TableName))
 	}
 	for i, was := range bound.Columns {
 		c := bound.Column(t.Found, was)
+		if c != nil && c.Name != was.Written && r.sharesColumn(was, t.Found, c) {
+			c = nil
+		}
 		show(i, was.Written, c)
 		if c != nil && c.Name != was.Written {
 			r.Renamed = append(r.Renamed, problemf(t.At, "column %q of table %s is now %q", was.Written, t.Found.TableName, c.Name))
 		}
 	}
 }
+
+// sharesTable reports whether a renamed table has taken the place of another one in the query. Its old name then
+// means nothing, or the query would read one table instead of two.
+func (r *resolver) sharesTable(was *capture.BoundTable, t *capture.Table) bool {
+	return slices.ContainsFunc(r.Names, func(b capture.BoundTable) bool {
+		return !b.Type && b.Written.Name != was.Written.Name && b.Table(r.Catalog) == t
+	})
+}
+
+// sharesColumn is like sharesTable, for a renamed column.
+func (r *resolver) sharesColumn(was capture.BoundColumn, t *capture.Table, c *capture.Column) bool {
+	return slices.ContainsFunc(r.Names, func(b capture.BoundTable) bool {
+		return b.Table(r.Catalog) == t && slices.ContainsFunc(b.Columns, func(other capture.BoundColumn) bool {
+			return other.Written != was.Written && b.Column(t, other) == c
+		})
+	})
+}
+
+// Lacks reports whether the result is known to have no column with a name.
+func (r *Result) Lacks(column string) bool { return !r.outputs.open && named(column, r.outputs) == nil }
 
 // mayRead reports whether the query may name a column without its table.
 func (q *Query) mayRead(column string) bool {

@@ -8,8 +8,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
 func TestTypesOfASourceGrow(t *testing.T) {
@@ -59,4 +61,21 @@ edition: 2
 		migrate(0, "ALTER TYPE status RENAME VALUE 'held' TO 'stopped'; ALTER TABLE item ALTER n TYPE bigint")
 		require.ElementsMatch(t, []string{"new", "stopped"}, a.target.column("SELECT state FROM dashboard"))
 	})
+}
+
+func TestOneDeployAddsALabelAndAViewThatNamesIt(t *testing.T) {
+	testrun.Also(testrun.OnPostgreSQL)
+	t.Parallel()
+	const views = "\n  - { view: chosen, materialized: true, sql: SELECT id FROM item WHERE state = '%s' }"
+	a := newAudited(t, servers.PostgreSQL(t).NewDatabase(t), fmt.Sprintf(views, "new"))
+	a.source.exec("CREATE TYPE state AS ENUM ('new'); CREATE TABLE item (id int PRIMARY KEY, state state)")
+	log := applier.FromClient(waltztest.New(t, 1).Client())
+	stop := a.startOn(log)
+	stop()
+	a.source.exec("ALTER TYPE state ADD VALUE 'held'", "INSERT INTO item VALUES (1, 'held')")
+	a.sink = a.target.sink(fmt.Sprintf("\nsink: %s\nsource: { postgres: %q }\nderived:"+views, a.sink.Name(), a.source.address, "held"))
+	a.startOn(log)
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		assert.NoError(c, a.target.pool.QueryRowContext(t.Context(), "SELECT id FROM chosen").Scan(new(int)))
+	}, 2*time.Minute, 20*time.Millisecond)
 }

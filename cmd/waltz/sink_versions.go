@@ -135,12 +135,15 @@ func printSinkStatus(stdout io.Writer, out sinkStatus) error {
 		if v.Paused {
 			fmt.Fprintf(w, "version %d is paused: waltz sink resume lets it go on\n", v.Version)
 		}
+		for _, text := range v.Warnings {
+			fmt.Fprintln(w, "warning:", text)
+		}
 		printMaterialized(w, &v)
 	}
 	return w.Flush()
 }
 
-// printMaterialized prints the materialized views of a version that are not ready, its warnings, and its clock.
+// printMaterialized prints the materialized views of a version that are not ready, and their clock.
 func printMaterialized(w io.Writer, v *sinks.Version) {
 	for _, view := range v.Materialized {
 		switch view.State {
@@ -150,9 +153,6 @@ func printMaterialized(w io.Writer, v *sinks.Version) {
 		case sinks.ViewFilling:
 			fmt.Fprintf(w, "version %d: view %s is being filled\n", v.Version, view.Name)
 		}
-	}
-	for _, text := range v.Warnings {
-		fmt.Fprintln(w, "warning:", text)
 	}
 	if !v.Clock.IsZero() {
 		fmt.Fprintf(w, "version %d: the clock of the materialized views is at %s\n", v.Version, v.Clock.Format(time.RFC3339))

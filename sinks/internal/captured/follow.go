@@ -77,6 +77,11 @@ func (f *follower) open(ctx context.Context) error {
 	if !v.Shown && !v.exactAt(&v.position) {
 		f.tell(Copying, "")
 	}
+	if !v.Seeded && v.Parent != 0 { // the views are tried on the kept mirrors
+		if err := f.store.addLabels(ctx, v.changedColumns(v.catalog, isEnum)); err != nil {
+			return err
+		}
+	}
 	if !v.Seeded {
 		err := viewhost.New(f.store.registry, l).Installer(f.store.reached(&v.position)).Install(ctx, func(context.Context) ([]int64, error) { return []int64{int64(v.start())}, nil })
 		if err != nil {
@@ -88,7 +93,7 @@ func (f *follower) open(ctx context.Context) error {
 		return err
 	}
 	f.gate = &gate{Log: f.Log, parser: parserOf(f.Capture), obstacle: f.obstacles()}
-	f.gate.endsBatch = func(m *capture.Manifest) bool { return len(v.changedColumns(m, hasNewLabels)) > 0 }
+	f.gate.endsBatch = func(m *capture.Manifest) bool { return len(v.relabeled(m)) > 0 }
 	f.gate.applied = func(ctx context.Context, id waltz.ID) error { return f.applier.WaitFor(ctx, capture.Partition, id) }
 	f.writer = &writer{store: f.store, reader: f.reader, version: v, mirrors: mirrors, refused: func() { (*f.cancel.Load())() }}
 	f.writer.functions = f.bound.Functions
@@ -215,6 +220,9 @@ func (f *follower) promote(ctx context.Context, p *position) error {
 	var err error
 	if f.checked != f.version.ID { // the views may have been edited since it began
 		err = f.bound.Check(ctx, f.store.registry)
+	}
+	if err != nil && f.endIfOutdated(ctx) {
+		return errChanged
 	}
 	if err == nil {
 		f.checked = f.version.ID
@@ -419,12 +427,16 @@ func (f *follower) release(ctx context.Context, applied waltz.ID) {
 }
 
 // endIfOutdated ends the version if it can't continue with the log's newest manifest, and reports that.
+// It is called after an error. So a new label also counts, because an edited view may name it.
 func (f *follower) endIfOutdated(ctx context.Context) bool {
 	head, err := f.reader.Head(ctx)
 	if err != nil || head.Manifest == nil {
 		return false
 	}
 	reason := f.obstacles()(head.Manifest)
+	if reason == "" && len(f.version.changedColumns(head.Manifest, hasNewLabels)) > 0 {
+		reason = "an enum has new labels"
+	}
 	if reason != "" {
 		f.end(f.version, reason)
 	}

@@ -32,13 +32,13 @@ func (s *Store) carryNewest(ctx context.Context, st *state, m *capture.Manifest)
 	return s.carry(v.catalog, m), nil
 }
 
-// addLabels gives the target's enums the labels of a carried manifest. A batch allows no DDL, so this uses
+// addLabels gives the target's enums the labels of some carried columns. A batch allows no DDL, so this uses
 // another connection. The batch of the manifest is open meanwhile, so a failover can't lose only the labels.
-func (s *Store) addLabels(ctx context.Context, v *version, m *capture.Manifest) error {
+func (s *Store) addLabels(ctx context.Context, enums []*capture.Column) error {
 	if s.dialect != sqldialect.PostgreSQL {
 		return nil
 	}
-	for _, changed := range v.changedColumns(m, hasNewLabels) {
+	for _, changed := range enums {
 		typed, err := s.target().Column(&capture.Table{}, changed)
 		if err != nil {
 			return err
@@ -71,6 +71,15 @@ func (v *version) changedColumns(m *capture.Manifest, differ func(was, now *capt
 	}
 	return changed
 }
+
+// relabeled returns the enums of a manifest whose copies may lack labels. If the version has had the manifest
+// before, a failover of the target has lost it, and perhaps its labels.
+func (v *version) relabeled(m *capture.Manifest) []*capture.Column {
+	again := v.Manifest < m.ID && m.ID <= v.Record
+	return v.changedColumns(m, func(was, now *capture.Type) bool { return hasNewLabels(was, now) || again && isEnum(was, now) })
+}
+
+func isEnum(_, now *capture.Type) bool { return now.Labels != nil }
 
 func hasNewLabels(was, now *capture.Type) bool { return len(now.Labels) > len(was.Labels) }
 

@@ -135,7 +135,7 @@ func (b *batch) apply(ctx context.Context, records []record) error {
 	}
 	if manifest != nil && manifest.ID > b.version.Manifest {
 		manifest = b.store.carry(b.version.catalog, manifest)
-		if err := b.store.addLabels(ctx, b.version, manifest); err != nil {
+		if err := b.store.addLabels(ctx, b.version.relabeled(manifest)); err != nil {
 			return err
 		}
 		if err := b.store.setManifest(ctx, b.tx.Conn(), b.version.Version, manifest); err != nil {

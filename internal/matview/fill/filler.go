@@ -54,6 +54,7 @@ type Filler struct {
 
 	HostTables []string // have the prefix, but belong to the host
 	Private    []string // tables whose rows default privileges must not open
+	ClockInUse bool     // steps of another plan read the clock, so a fill must not move it
 }
 
 // Stale returns the steps of the plan that a stored one, which may be nil, lacks or skips.
@@ -207,7 +208,7 @@ func (f *Filler) fillLocked(ctx context.Context, tx *sql.Tx, stored *ivm.Plan, a
 
 // startClock sets the clock, unless a view that is kept reads it.
 func (f *Filler) startClock(ctx context.Context, c sqltable.Conn, stored *ivm.Plan) error {
-	if f.Plan.Clock() == "" || stored.Clock() != "" {
+	if f.Plan.Clock() == "" || stored.Clock() != "" || f.ClockInUse {
 		return nil
 	}
 	now, err := f.Now(ctx, c)

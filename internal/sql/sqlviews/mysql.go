@@ -84,6 +84,11 @@ func (p Publisher) stageAndSwap(ctx context.Context, c *Change) error {
 	for i, name := range c.Locks {
 		used = append(used, rename{name, p.Staging.name(p.Staging.Old, i, name)})
 	}
+	if c.Within != nil {
+		if err := brieflyMySQL(ctx, p.DB, drains(used)); err != nil {
+			return err
+		}
+	}
 	bound := p.Bound(c)
 	for i, v := range c.Stale {
 		if slices.Contains(bound, v) {

@@ -29,12 +29,14 @@ func publishPostgreSQL(ctx context.Context, db *sql.DB, c *Change) error {
 	change := "replace(" + sqldialect.PostgreSQL.QuoteText(string(text)) + ", '" + ownTransaction + "', pg_current_xact_id()::text)"
 	views := []string{"SELECT set_config('waltz.change', " + change + ", true)", prepareRetyping(), block}
 	script := slices.Concat(c.Record, views, c.Then)
+	endingWith := func(end ...string) func(sqltable.Conn) error {
+		return func(tx sqltable.Conn) error { return brieflyPostgreSQL(ctx, tx, slices.Concat(script, end), c.Guards) }
+	}
 	var err error
 	if c.Within == nil {
-		err = brieflyPostgreSQL(ctx, sqltable.Standard(db), script, c.Guards)
-	} else {
-		script = append(script, "COMMIT AND CHAIN")
-		err = c.Within(ctx, func(tx sqltable.Conn) error { return brieflyPostgreSQL(ctx, tx, script, c.Guards) })
+		err = endingWith()(sqltable.Standard(db))
+	} else if err = sqltable.InTransaction(ctx, db, endingWith("ROLLBACK AND CHAIN")); err == nil {
+		err = c.Within(ctx, endingWith("COMMIT AND CHAIN"))
 	}
 	switch sqltable.SQLState(err) {
 	case codeWrongSQL:

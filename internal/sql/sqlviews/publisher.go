@@ -1,8 +1,10 @@
 package sqlviews
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -86,6 +88,7 @@ type Change struct {
 	Version   int      // PostgreSQL: a view gets the comments of the table NAME__vVERSION, if that exists
 
 	// Within is a transaction that writes rows which readers must see together with the change. It may be nil.
+	// It may be long, so it begins only after a dry run has found no reader and no reader's view in the way.
 	// MySQL swaps the views just before its commit, so there the new views must fail without those rows.
 	Within Transaction `json:"-"`
 
@@ -146,10 +149,14 @@ func (p Publisher) Publish(ctx context.Context, c *Change) error {
 		return p.publishMySQL(ctx, c)
 	}
 	publish := func(tx sqltable.Conn) error { return p.publishSQLite(ctx, tx, c) }
-	if c.Within != nil {
-		return c.Within(ctx, publish)
+	if c.Within == nil {
+		return sqltable.InTransaction(ctx, p.DB, publish)
 	}
-	return sqltable.InTransaction(ctx, p.DB, publish)
+	undo := errors.New("dry run")
+	if err := sqltable.InTransaction(ctx, p.DB, func(tx sqltable.Conn) error { return cmp.Or(publish(tx), undo) }); !errors.Is(err, undo) {
+		return err
+	}
+	return c.Within(ctx, publish)
 }
 
 // breaks warns that a change breaks a reader's view, or returns the [ErrNeeded] that refuses the change.

@@ -25,7 +25,7 @@ func (r rename) String() string {
 // which it need not wait. Then, and on MySQL, which has no such option, long transactions are waited
 // for on one view at a time.
 func swap(ctx context.Context, db *sql.DB, used, staged []rename) error {
-	var pairs, drains []string
+	var pairs []string
 	for _, r := range slices.Concat(used, staged) {
 		pairs = append(pairs, r.String())
 	}
@@ -43,8 +43,13 @@ func swap(ctx context.Context, db *sql.DB, used, staged []rename) error {
 			return nil
 		}
 	}
+	return brieflyMySQL(ctx, db, append(drains(used), all))
+}
+
+// drains returns statements that wait for the readers of one view each, and change nothing.
+func drains(used []rename) (statements []string) {
 	for _, r := range used {
-		drains = append(drains, "RENAME TABLE "+r.String()+", "+rename{from: r.to, to: r.from}.String())
+		statements = append(statements, "RENAME TABLE "+r.String()+", "+rename{from: r.to, to: r.from}.String())
 	}
-	return brieflyMySQL(ctx, db, append(drains, all))
+	return statements
 }

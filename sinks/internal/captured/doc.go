@@ -17,9 +17,10 @@
 //
 // # Kept mirrors
 //
-// A version keeps each table of its parent that has the columns it needs, and so the steps that read only such
+// A version keeps each table of its parent that has just the columns it needs, and so the steps that read only such
 // tables. Readers still see those, so the version's batches skip them. Its new steps are filled from that mixed state.
 // Then one transaction applies the skipped changes, with the upkeep of all steps, and publishes the views.
+// If some rows make the fill or that transaction fail, the next version keeps nothing.
 //
 // MySQL can't change views in a transaction. There they are swapped just before the commit, and those of new
 // tables fail until then. If the process dies in between, the next one repeats the transaction.

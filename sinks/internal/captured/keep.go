@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -36,15 +37,28 @@ func stageIs(standing bool) string {
 	return fmt.Sprint("seeded = ", stageApplying)
 }
 
-// keep makes an inherited mirror use the table of its parent, if that has all its columns as they are.
-func (v *version) keep(m *mirror, parent *version) {
-	old := xslices.Find(parent.Mirrors, func(old mirror) bool { return old.Name == m.Name && old.Table == m.Table })
-	if slices.ContainsFunc(m.Columns, func(c column) bool { return !slices.Contains(old.Columns, c) }) {
-		return
+// keep makes the inherited mirrors use the tables of the parent that have the same columns. A table with a further
+// column is not kept, because the values of that column must leave the target.
+func (v *version) keep(parent *version) {
+	for i := range v.Mirrors {
+		m := &v.Mirrors[i]
+		if old := parent.mirrorOf(m.Table); m.Inherited && old.Name == m.Name && slices.Equal(old.Columns, m.Columns) {
+			m.KeptFrom = cmp.Or(old.KeptFrom, parent.Version)
+			v.StepsFrom = cmp.Or(parent.StepsFrom, parent.Version)
+			v.Format = formatKept
+		}
 	}
-	m.KeptFrom = cmp.Or(old.KeptFrom, parent.Version)
-	v.StepsFrom = cmp.Or(parent.StepsFrom, parent.Version)
-	v.Format = formatKept
+}
+
+// reasonRefusedRows is the reason for a version that keeps nothing. Its views never meet a mixed state, and its
+// applier reports a record that can't be applied.
+const reasonRefusedRows = "the kept tables can't be brought up to date"
+
+// refusesRows reports whether the values of rows are the cause of an error.
+func (s *Store) refusesRows(err error) bool {
+	_, wrong := errors.AsType[dataError](err)
+	fault, known := sqldb.Fault(s.dialect, err)
+	return wrong || known && fault.Class == driver.ClassData
 }
 
 // kept returns what the version keeps of earlier ones.
@@ -91,27 +105,26 @@ func (s *Store) setStage(ctx context.Context, c sqltable.Conn, version, stage in
 
 // withCatchUp applies the changes that the kept mirrors lack, and calls publish in the same transaction.
 func (f *follower) withCatchUp(ctx context.Context, publish func(sqltable.Conn) error) error {
+	broken := upkeep.Broken{} // the keeper would forget them while a repetition skips a large copy
 	for {
 		err := f.store.registry.Transaction(ctx, func(tx *sql.Tx) error {
-			began := time.Now()
-			if err := f.catchUp(ctx, tx); err != nil {
+			if err := f.catchUp(ctx, tx, broken); err != nil {
 				return err
 			}
-			return f.awaitReaders(ctx, sqltable.Standard(tx), patience*time.Since(began), publish)
+			return f.awaitReaders(ctx, sqltable.Standard(tx), publish)
 		})
-		if class, is := driver.ClassOf(err); !is || class != driver.ClassRetry { // it has found a broken view
+		if !broken.Add(err) {
 			return err
 		}
 	}
 }
 
-// patience is how much longer a publication waits for readers than its catch-up has taken. Each further attempt
-// repeats the catch-up, so this bounds the share of lost work.
-const patience = 10
+// patiencePolls is how long a finished catch-up waits for readers. Meanwhile no other sink can change its views.
+const patiencePolls = 120
 
 // awaitReaders calls publish until no reader is in its way, for at most some time.
-func (f *follower) awaitReaders(ctx context.Context, tx sqltable.Conn, most time.Duration, publish func(sqltable.Conn) error) error {
-	end := time.Now().Add(most)
+func (f *follower) awaitReaders(ctx context.Context, tx sqltable.Conn, publish func(sqltable.Conn) error) error {
+	end := time.Now().Add(patiencePolls * f.poll)
 	if err := tx.Exec(ctx, "SAVEPOINT caught_up"); err != nil {
 		return err
 	}
@@ -130,7 +143,7 @@ func (f *follower) awaitReaders(ctx context.Context, tx sqltable.Conn, most time
 }
 
 // catchUp brings the kept mirrors to the position of the version. It takes the locks of a batch.
-func (f *follower) catchUp(ctx context.Context, tx *sql.Tx) error {
+func (f *follower) catchUp(ctx context.Context, tx *sql.Tx, broken upkeep.Broken) error {
 	s, v, c := f.store, f.version, sqltable.Standard(tx)
 	if err := viewstate.On(c, s.dialect).LockMarks(ctx, viewstate.View{Name: s.sink, Version: v.Version}); err != nil {
 		return err
@@ -143,6 +156,9 @@ func (f *follower) catchUp(ctx context.Context, tx *sql.Tx) error {
 	if err != nil || p.Ended || !p.Standing || !v.exactAt(&p) {
 		return cmp.Or(err, errChanged)
 	}
+	if reason, err := changedFunction(ctx, c, f.bound.Functions); reason != "" { // the follower ends the version
+		return cmp.Or(err, errChanged)
+	}
 	if err := s.setStage(ctx, c, v.Version, stageApplying); err != nil || !p.Behind {
 		return err
 	}
@@ -150,23 +166,17 @@ func (f *follower) catchUp(ctx context.Context, tx *sql.Tx) error {
 	b.standing = false
 	b.mirrors = maps.Clone(b.mirrors)
 	maps.DeleteFunc(b.mirrors, func(_ int64, m *decoder) bool { return m.KeptFrom == 0 })
-	restore, err := f.bound.Layout.Store().KeepSettings(ctx, c)
-	if err == nil {
-		err = b.replay(ctx, v.appliedAt(&p)+1, p.Record)
-	}
-	if err != nil {
-		return s.withoutValues(err)
-	}
-	return restore()
-}
-
-// withoutValues removes the values of rows that a database may quote in an error.
-func (s *Store) withoutValues(err error) error {
-	fault, known := sqldb.Fault(s.dialect, err)
-	if class, is := driver.ClassOf(err); !known || fault.Class != driver.ClassData || is && class == driver.ClassRetry {
+	if err := f.bound.Layout.Store().Mark(ctx, c, broken); err != nil {
 		return err
 	}
-	return fmt.Errorf("a kept table refuses a change (%s %s): correct the source's data, and run waltz sink rebuild", fault.Code, fault.Text)
+	restore, err := f.bound.Layout.Store().KeepSettings(ctx, c)
+	if err != nil {
+		return err
+	}
+	if err := b.replay(ctx, v.appliedAt(&p)+1, p.Record); err != nil {
+		return err
+	}
+	return restore()
 }
 
 // replay applies the commits in a range of the log.

@@ -3,16 +3,24 @@ package captured
 import (
 	"cmp"
 	"context"
+	"iter"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 func (r *rig) number(query string) (n int) {
@@ -44,7 +52,6 @@ func (r *rig) rewriteDebits(amount int, ids ...int) {
 func TestNewVersionKeepsUnrelatedTables(t *testing.T) {
 	onTargets(t, 6, func(r *rig) {
 		s := r.source
-		r.file.columns = []string{"id", "amount", "note"}
 		r.file.views = append(r.file.views,
 			rules.Derived{Name: "credited", Materialized: true, SQL: "SELECT id, amount FROM m_credits"})
 		sink := r.start()
@@ -54,13 +61,16 @@ func TestNewVersionKeepsUnrelatedTables(t *testing.T) {
 		needed := r.newest().Record
 
 		r.rewriteDebits(20, 1, 2, 9)
+		partition := capture.Region{{Columns: []int{1}, In: []string{"5"}}}
+		s.commit(capture.Change{Op: capture.Clear, Table: s.manifest.Tables[credits].ID, Cells: partition.Cells()})
+		delete(s.rows[credits], 5)
+		delete(s.rows[debits], 5)
 		r.rewriteDebits(0, 3)
 		r.wantTotal(before)
 		assert.Equal(r, before, r.number("SELECT sum(amount) FROM credited"))
 		assert.LessOrEqual(r, sink.Needed(), needed)
 
 		sink.stop()
-		r.file.columns = r.file.columns[:2]
 		r.file.views[0].SQL = "SELECT 0 AS off, -sum(amount) AS total FROM m_debits"
 		sink = r.start()
 		r.settle()
@@ -134,4 +144,113 @@ func TestDeathBetweenSwapAndCommit(t *testing.T) {
 	r.start()
 	r.settle()
 	assert.Equal(r, 16, r.number("SELECT sum(amount) FROM credited"))
+}
+
+func TestAnUnusedColumnLeavesTheTarget(t *testing.T) {
+	r := newRig(t, "sqlite", 4)
+	r.file.columns = []string{"id", "amount", "note"}
+	r.settleWith(r.store)
+	r.file.columns = r.file.columns[:2]
+	r.source.book(8, 1)
+	r.settleWith(r.store)
+	r.wantInherited(true, true)
+	assert.Zero(r, r.number(`SELECT count(*) FROM sqlite_schema WHERE sql LIKE '%"note"%'`))
+}
+
+// watchedLog calls a function before each read.
+type watchedLog struct {
+	Log
+	before func()
+}
+
+func (l watchedLog) Read(ctx context.Context, p waltz.Partition, first, last waltz.ID) iter.Seq2[waltz.Committed, error] {
+	l.before()
+	return l.Log.Read(ctx, p, first, last)
+}
+
+// The catch-up begins only when it can be published. It shows its progress, and readers see the old state meanwhile.
+func TestCatchUpWaitsForReaders(t *testing.T) {
+	testrun.Also(testrun.OnMySQL)
+	onTargets(t, 4, func(r *rig) {
+		r.file.views = append(r.file.views, rules.Derived{Name: "removed", SQL: "SELECT id FROM m_debits"})
+		sink := r.start()
+		r.settle()
+		r.rewriteDebits(8, 1, 2, 3)
+		sink.stop()
+		r.file.views = r.file.views[:1]
+		leave := func() { r.exec("DROP VIEW own") }
+		if r.store.dialect == sqldialect.SQLite { // there only a reader's view can be in the way
+			r.exec("CREATE VIEW own AS SELECT id FROM removed")
+		} else {
+			reader, err := r.db.BeginTx(r.ctx, nil)
+			r.must(err)
+			_, err = reader.Exec("SELECT * FROM balance")
+			r.must(err)
+			leave = func() { r.must(reader.Rollback()) }
+		}
+		var refused, begun atomic.Bool
+		runner := r.runner()
+		runner.checked = r.newest().ID
+		waits := runner.Waits
+		runner.Waits = func(err error) bool {
+			refused.Store(true)
+			return waits(err)
+		}
+		runner.reader.Log = watchedLog{r.source.log, func() {
+			if strings.Contains(runner.Monitor.Status().Detail, "are left") && !begun.Swap(true) {
+				total, err := r.read()
+				assert.NoError(r, err)
+				assert.Equal(r, 10, total)
+			}
+		}}
+		r.run(runner)
+		r.source.finishCopies()
+		r.await("the publication is refused", refused.Load)
+		assert.False(r, begun.Load())
+		leave()
+		r.settle()
+		assert.True(r, begun.Load())
+	})
+}
+
+// Without isolation, a view that fails on the mixed state would never be filled.
+func TestAViewThatFailsOnlyOnTheMixedState(t *testing.T) {
+	r := newRig(t, "sqlite", 4)
+	r.file.views = append(r.file.views, rules.Derived{
+		Name: "paired", Materialized: true,
+		SQL: "SELECT c.id FROM m_credits c JOIN m_debits d ON d.id = c.id WHERE json(CASE c.amount + d.amount WHEN 0 THEN '1' ELSE '{' END) = '1'",
+	})
+	runner := r.runner()
+	bind := runner.Bind
+	runner.Bind = func(c *capture.Catalog, version int, _ ...binding.Invalid) (*Bound, error) {
+		b, err := bind(c, version)
+		b.Layout.Sink.MarkBroken = false
+		return b, err
+	}
+	sink := r.run(runner)
+	r.settle()
+	r.rewriteDebits(8, 1)
+	r.source.finishCopies()
+	r.await("a version that keeps nothing", func() bool {
+		assert.Empty(r, sink.Status().Problem)
+		return sink.Status().Version == 3
+	})
+	r.wantTotal(16)
+	r.wantInherited(true, true)
+}
+
+// The steps that readers see depend on the clock, and a later version may keep them.
+func TestANewVersionLeavesTheClockAlone(t *testing.T) {
+	r := newRig(t, "sqlite", 4)
+	r.file.views = append(r.file.views, rules.Derived{Name: "due", Materialized: true, SQL: "SELECT id FROM m_debits WHERE amount < unixepoch(CURRENT_TIMESTAMP)"})
+	sink := r.start()
+	r.settle()
+	r.rewriteDebits(8, 1)
+	sink.stop()
+	l, then := r.layout(), time.Unix(6000, 0)
+	r.must(l.Store().SetClock(r.ctx, r.store.pool(), l.ViewPlan().Clock(), then))
+	assert.ErrorIs(r, viewhost.New(r.store.registry, l).Promote(r.ctx, true, "1 = 0"), errChanged)
+	clock, err := l.Store().Clock(r.ctx, r.store.pool(), l.ViewPlan().Clock())
+	r.must(err)
+	assert.WithinDuration(r, then, clock, 0)
 }

@@ -32,8 +32,7 @@ func planVersion(b *Bound, head *capture.Head, parent *version) plan {
 		m, table := &v.Mirrors[i], &b.Mirrors[i].Table
 		if parent != nil && m.inherit(parent, manifest) {
 			v.Parent = parent.Version
-			v.keep(m, parent)
-			if slices.Contains(parent.Damaged, m.Name) {
+			if slices.Contains(parent.Damaged, parent.mirrorOf(m.Table).Name) {
 				v.Damaged = append(v.Damaged, m.Name)
 			}
 			continue
@@ -55,13 +54,17 @@ func planVersion(b *Bound, head *capture.Head, parent *version) plan {
 	return p
 }
 
+// mirrorOf returns the mirror of the table with an ID, or nil.
+func (d *definition) mirrorOf(table int64) *mirror {
+	return xslices.FindPointer(d.Mirrors, func(m mirror) bool { return m.Table == table })
+}
+
 // inherit makes a mirror take its rows from another version, if that has them all.
 func (m *mirror) inherit(parent *version, manifest *capture.Manifest) bool {
-	i := slices.IndexFunc(parent.Mirrors, func(old mirror) bool { return old.Table == m.Table })
-	if i < 0 || slices.Contains(parent.Pending, m.Table) {
+	old := parent.mirrorOf(m.Table)
+	if old == nil || slices.Contains(parent.Pending, m.Table) {
 		return false
 	}
-	old := &parent.Mirrors[i]
 	for _, c := range m.Columns {
 		j := slices.IndexFunc(old.Columns, func(o column) bool { return o.Number == c.Number })
 		if j < 0 || old.Columns[j].Type != c.Type && !parent.converts(tableOf(manifest, m.Table), c.Number) {
@@ -89,7 +92,7 @@ func seeding(v, parent *version, b *Bound) (statements []string) {
 		if !m.Inherited || m.KeptFrom != 0 {
 			continue
 		}
-		old := xslices.Find(parent.Mirrors, func(old mirror) bool { return old.Table == m.Table })
+		old := parent.mirrorOf(m.Table)
 		columns := xslices.Map(m.Columns, func(c column) string {
 			return xslices.Find(old.Columns, func(o column) bool { return o.Number == c.Number }).Name
 		})

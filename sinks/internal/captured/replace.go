@@ -133,6 +133,9 @@ func (r *Runner) plan(ctx context.Context, st *state, b *Bound, head *capture.He
 		return plan{}, err
 	}
 	p := planVersion(b, head, parent)
+	if parent != nil && r.over[parent.ID] != reasonRefusedRows {
+		p.version.keep(parent)
+	}
 	switch {
 	case p.uncaptured != "" && head.Manifest.Problem != "":
 		return p, fmt.Errorf("capture %s lacks %s: %w", r.Capture, p.uncaptured, capturerError(head.Manifest.Problem))

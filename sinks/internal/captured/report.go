@@ -115,8 +115,9 @@ func (r *Runner) keepReporting(ctx context.Context) {
 			continue
 		}
 		latest.CapturerProblem = cmp.Or(r.CapturerProblem(), latest.CapturerProblem)
+		latest.Detail = r.Monitor.Status().Detail
 		if latest.State == Following {
-			latest.Detail = cmp.Or(r.Monitor.Status().Detail, r.arriving(ctx, &end))
+			latest.Detail = cmp.Or(latest.Detail, r.arriving(ctx, &end))
 		}
 		latest.Contained = latest.State == Following && r.contained.Load() == latest.CapturerProblem
 		latest.Views = r.store.Views

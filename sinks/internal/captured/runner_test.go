@@ -412,10 +412,8 @@ func TestReaderBlocksTheSwap(t *testing.T) {
 	r.await("the new version is applied meanwhile", func() bool { return r.newest().LSN == s.lsn })
 	r.wantTotal(10)
 	r.must(reader.Rollback())
-	r.await("a reader's view is in the way", func() bool { return strings.Contains(r.status().Problem, "theirs.own") })
-	r.wantTotal(10)
-	r.exec("DROP VIEW theirs.own")
 	r.settle()
+	r.exec("SELECT * FROM theirs.own")
 	var granted bool
 	r.must(r.db.QueryRow("SELECT has_table_privilege('public', 'm_debits', 'SELECT')").Scan(&granted))
 	if !granted {

@@ -107,7 +107,7 @@ func (s *Store) Status(ctx context.Context) (_ Status, found bool, err error) {
 	if st.running {
 		status = Status{State: st.report.State, Detail: st.report.Detail, Problem: st.report.Problem, CapturerProblem: st.report.CapturerProblem}
 	}
-	if st.busy && status.State == Following {
+	if st.busy && (status.State == Following || status.State == Publishing) {
 		status.Detail = "applying a large transaction; the sink's log output has the progress"
 	}
 	if s.hasOtherViews(st) {
@@ -157,7 +157,7 @@ func (m *Monitor) Status() Status {
 	defer m.mu.Unlock()
 	status := Status{State: m.report.State, Detail: m.report.Detail, Problem: m.report.Problem, Progress: m.progress}
 	status.State = cmp.Or(status.State, NotRunning)
-	if status.State == Following {
+	if status.State != Copying { // a copy has its own progress
 		status.Detail = cmp.Or(m.applying, status.Detail)
 	}
 	return status

@@ -237,7 +237,8 @@ func (s *Store) load(ctx context.Context, p *position) (*version, error) {
 func (s *Store) add(ctx context.Context, v *version, ended []position) error {
 	err := s.registry.Transaction(ctx, func(tx *sql.Tx) error {
 		for _, p := range ended {
-			if err := sqlviews.Require(ctx, sqltable.Standard(tx), s.hasPosition(&p, fmt.Sprintf("ended = 1 AND record_id = %d", p.Record))); err != nil {
+			same := fmt.Sprintf("ended = 1 AND record_id = %d AND (%s) = %t", p.Record, stageIs(true), p.Standing)
+			if err := sqlviews.Require(ctx, sqltable.Standard(tx), s.hasPosition(&p, same)); err != nil {
 				return err
 			}
 		}

@@ -68,10 +68,10 @@ func (c change) withFills(ctx context.Context, do func(change) error) error {
 // fill makes the database keep the views of the file, beside those that it keeps already. If readers
 // see the version, it leaves long work to a job, and returns a [*claimedError].
 func (c change) fill(ctx context.Context, v registry.Version) error {
-	if err := c.vacateOthers(ctx); err != nil {
+	f := c.filler(v)
+	if err := c.takeOver(ctx, f); err != nil {
 		return err
 	}
-	f := c.filler(v)
 	if err := f.Vacate(ctx); err != nil && (!c.External || !registry.Refused(err)) {
 		return err
 	}

@@ -54,17 +54,23 @@ func (h Host) superseded(ctx context.Context, c sqltable.Conn) (bool, error) {
 	return registry.Superseded(ctx, c, h.Layout)
 }
 
-// vacateOthers returns an error if another version may still write the steps. The caller holds the lock of the registry.
-func (h Host) vacateOthers(ctx context.Context) error {
+// takeOver prepares a filler for the steps that other versions share. It returns an error if one of those may still
+// write them. The caller holds the lock of the registry.
+func (h Host) takeOver(ctx context.Context, f *fill.Filler) error {
 	switch superseded, err := h.superseded(ctx, sqltable.Standard(h.registry.DB)); {
 	case err != nil:
 		return err
 	case superseded:
 		return fill.ErrOvertaken
-	case h.before != nil:
-		return h.before.filler(h.before.version).Vacate(ctx)
+	case h.before == nil:
+		return nil
 	}
-	return nil
+	stored, err := h.before.StoredPlan(ctx, sqltable.Standard(h.registry.DB))
+	if err != nil {
+		return err
+	}
+	f.ClockInUse = stored.Clock() != ""
+	return h.before.filler(h.before.version).Vacate(ctx)
 }
 
 // dropOldIndexes drops the indexes on kept tables that only the predecessor needs. PostgreSQL limits the size of

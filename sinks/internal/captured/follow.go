@@ -246,6 +246,9 @@ func (f *follower) promote(ctx context.Context, p *position) error {
 		f.retryAt = time.Now().Add(readersPolls * f.poll)
 	case f.Transient(err), ctx.Err() != nil, whyUnfit(err) != "":
 		return err
+	case p.Behind && f.store.refusesRows(err):
+		f.end(f.version, reasonRefusedRows)
+		return errChanged
 	default:
 		// Another instance may have dropped the version, or a failover has taken it back.
 		if st, failed := f.read(ctx); failed != nil || !f.current(st) || st.newest().Record < p.Record {

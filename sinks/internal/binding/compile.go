@@ -184,7 +184,7 @@ func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Diale
 	}
 	views := slices.Clone(s.Rules.Derived)
 	checks := slices.Clone(s.Rules.Verify)
-	translated := translate.Queries(d, &b.Database, results)
+	translated := translate.Queries(d, &b.Database, s.Selects.Strict, results)
 	for i, result := range results {
 		if invalid := s.file.queries[i].invalid; invalid != nil {
 			if i < len(views) {
@@ -224,11 +224,11 @@ func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Diale
 // refuses reports the problems of a query's translation, and whether one of them is more than a warning.
 func (s *Sink) refuses(l *mistake.List, query int, problems []translate.Problem) (refused bool) {
 	for _, p := range problems {
-		if at := s.file.place(query, p.At); p.Always || s.Selects.Strict {
+		if at := s.file.place(query, p.At); p.Refused {
 			l.Add(at, CodeDiffers, "%s", p.Text)
 			refused = true
 		} else {
-			l.Warn(at, CodeDiffers, "%s. Edition 2 refuses it", p.Text)
+			l.Warn(at, CodeDiffers, "%s", p.Text)
 		}
 	}
 	return refused

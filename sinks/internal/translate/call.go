@@ -9,6 +9,7 @@ import (
 	"github.com/sqlc-dev/oliphant/ast"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/sinks/internal/resolve"
 )
 
@@ -22,6 +23,14 @@ func (t *translator) call(n *ast.Node, name string, args ...value) value {
 	args = slices.Clone(args)
 	for i := range args {
 		args[i] = t.convert(r, args, i)
+	}
+	if !t.strict && t.template(r) != same && r.traits.has(own|retypes) {
+		if r.traits.has(own) {
+			t.keep(n, subjectOf(name, args))
+			return value{}
+		}
+		r.mysql = same
+		r.sqlite = same
 	}
 	t.compare(n, r.traits, args...)
 	return t.apply(n, r, args)
@@ -61,8 +70,9 @@ func (t *translator) convert(r rule, args []value, i int) value {
 	v, to := args[i], r.param(i)
 	// MySQL compares a time with a date or a string. SQLite has a day just before its midnight.
 	lenient := t.mysql() && r.result == boolean || i == 1 && oneOf(r.name, ">=", "<") || i == 0 && oneOf(r.name, "<=", ">")
-	if v.constant && (v.kind == literal || v.kind.interval()) {
-		v = t.spell(v, to, merged(args).zoned, lenient || t.mysql() && r.name == "::date")
+	keepsType := t.mysql() && !t.strict && r.traits.has(chooses|orders)
+	if v.constant && (v.kind == literal || v.kind.counted()) {
+		v = t.spell(v, to, merged(args).zoned, lenient || keepsType || t.mysql() && r.name == "::date")
 	}
 	c, found := conversion(v, to)
 	if !found || v.kind == to || v.kind == date && lenient {
@@ -78,31 +88,54 @@ func (t *translator) apply(n *ast.Node, r rule, args []value) value {
 	v := r.resultOf(args)
 	v.key = t.key(r.name, xslices.Map(args, func(arg value) int { return arg.key }))
 	v.null = v.null || r.traits.has(aggregate) && !r.traits.has(total) && !t.hasRows(n.GetFuncCall())
-	switch {
-	case r.traits.has(chooses), r.traits.has(smooth) && !t.mysql():
-	case t.mysql() && r.name == "round" && v.scale < 4 && unstored(args[0]):
-		v.deferred = nil
-	default:
+	v.nonzero = t.isNonzero(n, r, args)
+	if r.traits.has(calculates) {
+		v.fields = new(fields)
+	}
+	if !r.traits.has(chooses | smooth) {
 		t.need(args...)
 		v.deferred = nil
 	}
-	inexact := v.kind == numeric && (r.traits.has(divides) || r.traits.has(noisy) && v.scale > 0 && !t.mysql())
+	inexact := t.strict && v.kind == numeric && (r.traits.has(divides) || r.traits.has(noisy) && v.scale > 0)
 	if inexact {
 		v.deferred = []int{v.key}
 	} else if r.traits.has(rounds) {
 		v.deferred = nil
 	}
+	if r.traits.has(aggregate) && n.GetFuncCall().GetOver() == nil {
+		t.aggregates = true
+	}
+	q := t.Query
+	g := t.guardOf(r, args)
+	if g != nil {
+		q.ifFiltered = append(q.ifFiltered, Problem{At: sqltree.Offset(n), Text: g.reason + " is an error in the source, but null in MySQL: exclude such values, as with nullif(x, 0)"})
+	}
 	t.Edits = append(t.Edits, func(e resolve.Editor) {
-		exact := inexact && t.needed[v.key]
-		if exact && t.mysql() { // a quotient has 4 digits more than its dividend
+		if g != nil {
+			t.place(e, q, g, args)
+		}
+		if t.strict && t.mysql() && r.traits.has(divides) { // a quotient has 4 digits more than its dividend
 			wrap(e, args[0].node, "((%s) + 0.0000000000000000)")
 		}
-		t.render(e, n, r, args, v.scale)
-		if exact && !t.mysql() {
+		t.render(e, n, r, args, v)
+		if inexact && !t.mysql() && t.needed[v.key] {
 			wrap(e, n, fmt.Sprintf("round(%%s, %d)", floatScale(v.scale)))
 		}
 	})
 	return v
+}
+
+// isNonzero reports whether the result of a call is sure not to be 0.
+func (t *translator) isNonzero(n *ast.Node, r rule, args []value) bool {
+	switch r.name {
+	case "implicit", "::float":
+		return args[0].nonzero
+	case "nullif":
+		return n.GetAExpr().Rexpr.GetAConst().GetIval() != nil && !args[1].nonzero
+	case "count":
+		return len(args) == 0 && t.hasRows(n.GetFuncCall())
+	}
+	return false
 }
 
 // floatScale returns the digits after the point to which SQLite's decimals are rounded.
@@ -111,11 +144,6 @@ func floatScale(scale int) int {
 		return 10
 	}
 	return scale
-}
-
-// unstored reports whether a value is a quotient that MySQL has not yet rounded to its declared digits.
-func unstored(v value) bool {
-	return slices.Equal(v.deferred, []int{v.key}) && v.node.GetFuncCall().GetOver() == nil
 }
 
 // hasRows reports whether an aggregate is sure to have a row.
@@ -153,7 +181,7 @@ var onStrings = strings.Fields("left right like not_like lpad rpad md5 substr su
 // unlisted reports a call that has no row.
 func (t *translator) unlisted(n *ast.Node, name string, args []value) value {
 	rules := table[name]
-	explained := slices.Contains(shared, name) || rules != nil && hasKind(args, unknown, other, citext, char, single, unrounded)
+	explained := slices.Contains(shared, name) || rules != nil && hasKind(args, unknown, other, interval, citext, char, single, unrounded)
 	switch {
 	case rules != nil && rules[0].traits.has(orders) && slices.ContainsFunc(args, unordered):
 		t.compare(n, orders, args...)
@@ -162,13 +190,17 @@ func (t *translator) unlisted(n *ast.Node, name string, args []value) value {
 		!explained, hasKind(args, seconds, months, duration):
 		t.native = true
 	}
-	if hasKind(args, unknown) && len(t.Problems) > 0 {
+	if hasKind(args, unknown) && t.explained {
 		return value{}
 	}
 	remedy := remedies[name]
 	for _, arg := range args {
 		remedy = cmp.Or(remedy, remedies[string(arg.kind)], remedies[arg.String()])
 	}
-	subject := strings.Replace(name, "::", "a cast to ", 1)
-	return t.refuse(n, fmt.Sprintf("%s (%s)", subject, xslices.Join(args, ", ", value.String)), remedy)
+	return t.refuse(n, subjectOf(name, args), remedy)
+}
+
+// subjectOf describes a call, for messages.
+func subjectOf(name string, args []value) string {
+	return fmt.Sprintf("%s (%s)", strings.Replace(name, "::", "a cast to ", 1), xslices.Join(args, ", ", value.String))
 }

@@ -18,6 +18,7 @@ var (
 	plainPeriod  = regexp.MustCompile(`^\d{4}(?:-\d\d){0,2}$`)
 	plainTime    = regexp.MustCompile(`^[\d-]+(?:[ T][\d:]+(?:\.\d{1,6})?)?$`)
 	caseless     = regexp.MustCompile(`^[^A-Za-z\\]*$`)
+	plainClock   = regexp.MustCompile(`^(?:0|(\d+):(\d\d)(?::(\d\d))?)$`)
 	intervalPart = regexp.MustCompile(`\s*([+-]?\d{1,9})\s*([a-z]+?)s?\b`)
 
 	truths    = map[string]string{"t": "TRUE", "true": "TRUE", "f": "FALSE", "false": "FALSE"}
@@ -46,7 +47,7 @@ func (t *translator) constant(n *ast.Node) value {
 
 func number(digits string) value {
 	_, fraction, point := strings.Cut(digits, ".")
-	v := value{kind: numeric, constant: true, text: digits, scale: len(fraction), float: point}
+	v := value{kind: numeric, constant: true, text: digits, scale: len(fraction), float: point, nonzero: strings.Trim(digits, "-.0") != ""}
 	if _, err := strconv.ParseInt(digits, 10, 32); err == nil {
 		v.kind = integer
 	} else if _, err := strconv.ParseInt(digits, 10, 64); err == nil {
@@ -62,9 +63,16 @@ func (v value) is(param kind) bool {
 		return v.constant && v.kind == integer && v.text[0] != '-' && (param == "digits" || v.text != "0")
 	case param == "pattern", param == "caseless":
 		return v.kind == literal && (param == "pattern" || caseless.MatchString(v.text))
+	case param == "1", param == "2":
+		return v.constant && v.kind == integer && v.text == string(param)
+	case param == "letter":
+		return v.kind == literal && len(v.text) == 1
+	case param == "format":
+		_, known := timeFormat(v.text, false)
+		return v.kind == literal && known
 	case param[0] == '\'':
 		return v.kind == literal && strings.EqualFold(v.String(), string(param))
-	case v.kind == literal:
+	case v.kind == literal, v.constant && v.kind == seconds && param == interval:
 		_, valid := read(v.text, param, false)
 		return valid
 	}
@@ -93,7 +101,12 @@ func read(s string, k kind, zoned bool) (stored string, valid bool) {
 	case timestamp:
 		at, valid := readTime(s, zoned)
 		return at.Format(schema.TimeLayout), valid
+	case interval: // only one of less than a day
+		stored, valid = read(s, seconds, false)
+		count, _ := strconv.ParseInt(stored, 10, 64)
+		return time.Unix(count, 0).UTC().Format(time.TimeOnly), valid && count >= 0 && count < 86400
 	case seconds, months:
+		s = plainClock.ReplaceAllString(s, "0${1}h 0${2}min 0${3}s")
 		return readInterval(strings.ToLower(s), intervals[k])
 	case duration:
 		stored, valid = read(s, seconds, false)
@@ -136,10 +149,11 @@ func (t *translator) spell(v value, to kind, zoned, lenient bool) value {
 	if !valid { // it is a unit or a pattern
 		return v
 	}
+	bare := v.kind == literal
 	v.kind = to
 	sql := t.dialect.QuoteText(stored)
 	switch {
-	case oneOf(to, boolean, integer, bigint, numeric, float), to.interval():
+	case oneOf(to, boolean, integer, bigint, numeric, float), to.counted():
 		sql = "(" + stored + ")"
 		v.scale = number(stored).scale
 	case to == timestamp && lenient && (v.text == stored[:len(time.DateOnly)] || t.mysql() && plainTime.MatchString(v.text)):
@@ -148,12 +162,11 @@ func (t *translator) spell(v value, to kind, zoned, lenient bool) value {
 		sql = "CAST(" + strings.NewReplacer("T", " ", "Z", "").Replace(sql) + " AS datetime(6))"
 	case to == date && t.mysql() && !lenient:
 		sql = "CAST(" + sql + " AS date)"
-	case stored == v.text:
+	case stored == v.text && bare:
 		return v
 	}
 	t.Edits = append(t.Edits, func(e resolve.Editor) {
-		first, last := e.Span(v.node)
-		e.Replace(first, last, sql)
+		replace(e, v.node, sql)
 		e.Translated(v.node.GetTypeCast().GetLocation())
 	})
 	return v

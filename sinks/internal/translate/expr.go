@@ -110,7 +110,8 @@ func (t *translator) reference(n *ast.Node) value {
 	v := t.column(column)
 	v.key = t.key(fmt.Sprintf("%p", column))
 	t.native = t.native || v.native
-	if v.kind == unknown && len(t.Problems) == 0 {
+	t.filtered = t.filtered || v.filtered
+	if v.kind == unknown && !t.explained {
 		t.refuse(n, "a value of an unknown type", "read single columns of tables, or of views without problems")
 	}
 	return v
@@ -118,6 +119,12 @@ func (t *translator) reference(n *ast.Node) value {
 
 func (t *translator) operator(n *ast.Node, e *ast.A_Expr) value {
 	name := nameOf(e.Name)
+	if v, is := t.field(n); is {
+		return v
+	}
+	if items := e.Rexpr.GetAArrayExpr().GetElements(); items != nil && name == "=" && e.Kind == ast.A_Expr_Kind_AEXPR_OP_ANY {
+		return t.among(n, t.expr(e.Lexpr), t.list(items...))
+	}
 	args := t.list(e.Lexpr, e.Rexpr)
 	if e.Kind != ast.A_Expr_Kind_AEXPR_OP {
 		name = cmp.Or(operators[e.Kind], likes[name], name)
@@ -133,6 +140,16 @@ func (t *translator) operator(n *ast.Node, e *ast.A_Expr) value {
 	return v
 }
 
+// among translates x = ANY (ARRAY[…]).
+func (t *translator) among(n *ast.Node, x value, items []value) value {
+	v := t.call(n, "in", append([]value{x}, items...)...)
+	t.Edits = append(t.Edits, func(e resolve.Editor) {
+		list := xslices.Join(items, ", ", func(item value) string { return operand(e, item) })
+		replace(e, n, "("+operand(e, x)+" IN ("+list+"))")
+	})
+	return v
+}
+
 func (t *translator) function(n *ast.Node, call *ast.FuncCall) value {
 	name := nameOf(call.Funcname)
 	args := t.list(call.Args...)
@@ -141,6 +158,9 @@ func (t *translator) function(n *ast.Node, call *ast.FuncCall) value {
 	t.window(call.Over)
 	if call.AggDistinct {
 		t.compare(n, equates, args...)
+	}
+	if name == "string_agg" && t.mysql() {
+		t.warn(n, "MySQL cuts the result at the reader's group_concat_max_len: raise that, or materialize the view")
 	}
 	if name == "date_part" {
 		v := t.call(n, "extract", args...)
@@ -176,6 +196,13 @@ func (t *translator) cast(n *ast.Node, cast *ast.TypeCast) value {
 	case t.mysql() && cast.Location < 0 && plainTime.MatchString(arg.text) && // MySQL has date '…' and timestamp '…', too
 		(name == "date" && plainPeriod.MatchString(arg.text) || name == "timestamp" && strings.Contains(arg.text, ":") && cast.TypeName.Typmods == nil):
 		return value{kind: kinds[name]}
+	case arg.kind == literal && t.enumNamed(name) != nil:
+		v := t.call(n, "::text", arg)
+		v.kind = enum
+		v.declared = t.enumNamed(name)
+		return v
+	case name == "bpchar" && t.mysql(): // MySQL's cast to text
+		t.native = true
 	case cast.TypeName.Typmods == nil:
 		v := t.call(n, "::"+cmp.Or(string(kinds[name]), name), arg)
 		v.zoned = arg.zoned
@@ -184,6 +211,18 @@ func (t *translator) cast(n *ast.Node, cast *ast.TypeCast) value {
 		return t.call(n, "::numeric", arg, number(strconv.Itoa(modifier(cast, 1))))
 	}
 	return t.refuse(n, "a cast to "+name+" with a length", "cast to a type without one, such as text")
+}
+
+// enumNamed returns the enum of a column of the query's tables, or nil.
+func (t *translator) enumNamed(name string) *capture.Type {
+	for _, read := range t.result.Tables {
+		for i := range read.Found.Columns {
+			if typ := &read.Found.Columns[i].Type; typ.Labels != nil && !typ.Array && oneOf(name, typ.Name, typ.Schema+"."+typ.Name) {
+				return typ
+			}
+		}
+	}
+	return nil
 }
 
 func (t *translator) cases(n *ast.Node, e *ast.CaseExpr) value {

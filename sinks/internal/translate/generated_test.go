@@ -35,7 +35,8 @@ var leaves = map[kind]string{
 	"time":    "opens;time '9:00'", "uuid": "u;'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'::uuid", "bytea": "data", enum: "status", citext: "mail", other: "doc",
 	seconds:  "interval '1 day'|interval '-90 minutes'|'2 weeks 1s'::interval|interval '36' hour",
 	months:   "interval '1 month'|interval '-1 year'|interval '13' month",
-	duration: "(at - wall)", unrounded: "f::numeric", "digits": "0|1|2", "positive": "1|2|5",
+	interval: "spent;interval '90 min'", "1": "1", "2": "2", "letter": "'a'|' '", "format": "'YYYY-MM'|'Mon yyyy'|'DD.MM.YYYY HH24:MI:SS'",
+	duration: "(at - wall)|spent;interval '1 day'", unrounded: "f::numeric", "digits": "0|1|2", "positive": "1|2|5",
 	"pattern": `'a%'|'A_'|'a\%'|'%\\%'|'[a]*'|'É'|'a\_b'`, "caseless": "'_'|'1%'|'%é'|'% '",
 }
 
@@ -46,7 +47,7 @@ var forms = map[string]string{
 	"/": "(%s / nullif(%s, 0))", "%": "(%s %% nullif(%s, 0))", "mod": "mod(%s, nullif(%s, 0))", "implicit": "%s",
 	"sqrt": "sqrt(abs(%s))", "ln": "ln(abs(%s) + 1)", "exp": "exp(least(%s, 5))",
 	"^": "((abs(%s) + 1) ^ least(%s, 2))", "power": "power(abs(%s) + 1, least(%s, 2))", "pow": "pow(abs(%s) + 1, least(%s, 2))",
-	"string_agg": "string_agg(%s, %s ORDER BY id)",
+	"position": "position(%[2]s IN %[1]s)", "string_agg": "string_agg(%s, %s ORDER BY id)",
 }
 
 var infix = regexp.MustCompile(`^(\W+|and|or|is_.*|.*like)$`)
@@ -101,7 +102,7 @@ func (g generator) call(r rule, depth int) string {
 		depth = 0
 	}
 	params := r.params
-	if r.repeated {
+	if r.repeated && (params[0] != duration || r.name == "between") {
 		params = append(slices.Clone(params), params[len(params)-1])
 	}
 	var args []string
@@ -115,6 +116,8 @@ func (g generator) call(r rule, depth int) string {
 		return fmt.Sprintf(forms[r.name], values...)
 	case r.name == "::numeric" && len(args) == 2:
 		return fmt.Sprintf("CAST(%s AS numeric(20, %s))", values...)
+	case strings.HasPrefix(r.name, "::") && params[0] == text && r.result != text:
+		return "abs(n % 2)::text" + r.name
 	case strings.HasPrefix(r.name, "::"):
 		return "(" + args[0] + ")" + r.name
 	case infix.MatchString(r.name) && len(args) > 1:
@@ -140,7 +143,7 @@ func (g generator) query(r rule, depth int, use string) string {
 	}
 	switch r.result {
 	case duration:
-		x = "extract(epoch FROM " + x + ")"
+		x += " < spent"
 	case seconds, months:
 		x = "at + " + x
 	case unrounded:
@@ -156,10 +159,15 @@ func TestTargetsAgreeWithTheSource(t *testing.T) {
 		for _, query := range reports {
 			assert.NoError(p, p.compare(query), query)
 		}
+		for x, reason := range failures {
+			sql, _, _ := translated(p.T, p.dialect, p.catalog, true, "SELECT "+x+" FROM t")
+			_, _, err := p.rows(p.target, sql, nil)
+			assert.ErrorContains(p, err, reason, x)
+		}
 		g := generator{Rand: rand.New(rand.NewPCG(*seed, 0)), sizes: map[row]int{}, scalars: map[kind][]rule{}}
 		for _, name := range slices.Sorted(maps.Keys(table)) {
 			for _, r := range table[name] {
-				present := r.params == nil && r.result != bigint
+				present := r.params == nil && !r.traits.has(aggregate|window)
 				if !present && (r.mysql != none || p.dialect != sqldialect.MySQL) {
 					g.rules = append(g.rules, r)
 				}

@@ -12,8 +12,12 @@ import (
 
 // query translates a SELECT, and returns its columns.
 func (t *translator) query(s *ast.SelectStmt) []value {
-	defer func(outer *ast.SelectStmt) { t.current = outer }(t.current)
+	defer func(outer *ast.SelectStmt, aggregates bool) {
+		t.current = outer
+		t.aggregates = aggregates
+	}(t.current, t.aggregates)
 	t.current = s
+	t.aggregates = false
 	whole := &ast.Node{Node: &ast.Node_SelectStmt{SelectStmt: s}}
 	for _, n := range s.WithClause.GetCtes() {
 		if s.WithClause.Recursive {
@@ -32,11 +36,18 @@ func (t *translator) query(s *ast.SelectStmt) []value {
 	outputs := t.result.Values[s]
 	columns := xslices.Map(outputs, func(c *resolve.Value) value { return t.output(whole, c) })
 	t.conditions(t.list(s.WhereClause, s.HavingClause))
+	if t.mysql() && (s.HavingClause != nil || s.WhereClause != nil && s.GroupClause == nil && !t.aggregates) {
+		t.filtered = true
+	}
 	t.list(s.LimitCount, s.LimitOffset)
 	for _, n := range s.WindowClause {
 		t.window(n.GetWindowDef())
 	}
 	for _, n := range s.GroupClause {
+		if n.GetGroupingSet() != nil {
+			t.refuse(n, "a grouping set", "add the totals with UNION ALL")
+			continue
+		}
 		v, _ := t.term(n, outputs)
 		t.compare(n, equates, v)
 	}
@@ -61,11 +72,17 @@ func (t *translator) from(items ...*ast.Node) {
 			for _, using := range t.result.Values[join] {
 				t.compare(join.Rarg, equates, t.output(join.Rarg, using))
 			}
+			if t.mysql() && join.Jointype == ast.JoinType_JOIN_FULL {
+				t.refuse(join.Rarg, "a full join", "write a left join, and add the other rows with UNION ALL")
+			}
 			if !t.mysql() && n != items[0] && oneOf(join.Jointype, ast.JoinType_JOIN_RIGHT, ast.JoinType_JOIN_FULL) {
 				t.refuse(n, "a right or full join after other tables", "write it first")
 			}
 		case n.GetRangeSubselect() != nil:
 			t.query(n.GetRangeSubselect().Subquery.GetSelectStmt())
+			if n.GetRangeSubselect().Alias.GetColnames() != nil {
+				t.refuse(n, "a list of columns after an alias", "name them with AS in the subquery")
+			}
 		case n.GetRangeVar() == nil:
 			t.refuse(n, "a function in FROM", "store its rows in a table of the source")
 		}
@@ -109,11 +126,12 @@ func (t *translator) column(c *resolve.Value) value {
 	if v.kind == literal {
 		v.kind = text
 	}
-	if v.constant && v.kind.interval() {
+	if v.constant && v.kind.counted() {
 		return t.refuse(v.node, "a column with an interval", oneUnit)
 	}
 	v.node = nil
 	v.constant = false
+	v.fields = nil
 	return v
 }
 
@@ -151,54 +169,4 @@ func (t *translator) window(w *ast.WindowDef) {
 // isAlias reports whether the select list gives a name with AS.
 func (t *translator) isAlias(name string) bool {
 	return name != "" && slices.ContainsFunc(t.current.TargetList, func(n *ast.Node) bool { return n.GetResTarget().Name == name })
-}
-
-// sort translates an ORDER BY. Unless it matters, it only sorts the rows of a view, which have no order.
-func (t *translator) sort(terms []*ast.Node, outputs []*resolve.Value, matters bool) {
-	for _, n := range terms {
-		by := n.GetSortBy()
-		v, output := t.term(by.Node, outputs)
-		if matters || unordered(v) {
-			t.compare(n, orders, v)
-		}
-		t.Edits = append(t.Edits, func(e resolve.Editor) { t.placeNulls(e, by, output, matters && v.null) })
-	}
-}
-
-// placeNulls makes null the highest value of a term, unless that says otherwise. In the targets, it is the lowest.
-func (t *translator) placeNulls(e resolve.Editor, by *ast.SortBy, output *resolve.Value, hasNulls bool) {
-	descending := by.SortbyDir == ast.SortByDir_SORTBY_DESC
-	explicit := by.SortbyNulls != ast.SortByNulls_SORTBY_NULLS_DEFAULT
-	first, last := e.Span(by.Node)
-	key := e.Text(first, last)
-	for e.Word(first-1) == "(" && e.Word(last+1) == ")" {
-		first--
-		last++
-	}
-	if by.SortbyDir != ast.SortByDir_SORTBY_DEFAULT {
-		last++
-	}
-	nulls, direction := " NULLS LAST", ""
-	if descending {
-		nulls, direction = " NULLS FIRST", " DESC"
-	}
-	if !t.mysql() {
-		if hasNulls && !explicit {
-			e.Replace(first, last, e.Text(first, last)+nulls)
-		}
-		return
-	}
-	if explicit {
-		e.Replace(last+1, last+2, "")
-		hasNulls = hasNulls && descending == (by.SortbyNulls == ast.SortByNulls_SORTBY_NULLS_FIRST)
-	}
-	switch {
-	case !hasNulls:
-		return
-	case output != nil && output.Expr != nil:
-		key = e.Text(e.Span(output.Expr))
-	case output != nil && by.Node.GetAConst() != nil:
-		key = t.dialect.Quote(output.Name)
-	}
-	e.Replace(first, last, "("+key+") IS NULL"+direction+", "+e.Text(first, last))
 }

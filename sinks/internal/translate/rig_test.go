@@ -49,7 +49,8 @@ var columns = []struct{ name, typ, values string }{
 	{"data", "bytea", `\x|\x00|\x61|\x6120|\xff`},
 	{"status", "state", "new|paid|done"},
 	{"mail", "citext", "a@b|A@B"},
-	{"doc", "jsonb", `{"n": 5}|1.0|1`},
+	{"doc", "jsonb", `{"n": 5}|1.0|1|{"n": "-7", "s": "a"}|{"n": null, "s": "A"}|{"a": {"b": true}, "s": "null"}|{"s": "é\"😀"}|[1]`},
+	{"spent", "interval", "00:00:00|01:30:00|-00:00:00.000001|1 day|100:00:10|1 year 2 mons -3 days +04:05:06.5|-1 mons +2 days|-2 days -10:00:00|11 mons"},
 }
 
 func catalogWith(locale string) *capture.Catalog {
@@ -75,7 +76,7 @@ func catalogWith(locale string) *capture.Catalog {
 }
 
 // translated returns a SELECT over the mirror m, with and without its translation.
-func translated(t *testing.T, d sqldialect.Dialect, c *capture.Catalog, query string) (with, without string, problems []Problem) {
+func translated(t *testing.T, d sqldialect.Dialect, c *capture.Catalog, strict bool, query string) (with, without string, problems []Problem) {
 	parsed, wrong := resolve.Parse(query)
 	require.Empty(t, wrong, query)
 	result := parsed.Resolve(resolve.Environment{Catalog: c})
@@ -86,9 +87,12 @@ func translated(t *testing.T, d sqldialect.Dialect, c *capture.Catalog, query st
 		m.Columns = append(m.Columns, column.Name)
 	}
 	mirrors := map[capture.TableName]resolve.Mirror{c.Tables[0].TableName: m}
-	q := Queries(d, &c.Database, []*resolve.Result{result})[0]
+	q := Queries(d, &c.Database, strict, []*resolve.Result{result})[0]
 	before, _ := result.Rewrite(d, mirrors)
 	after, wrong := result.Rewrite(d, mirrors, q.Edits...)
+	if wrong != nil && strings.Contains(wrong[0].Text, "too long") {
+		q.Problems = append(q.Problems, Problem{Text: wrong[0].Text, Refused: true})
+	}
 	if q.Problems == nil {
 		require.Empty(t, wrong, query)
 	}
@@ -204,21 +208,18 @@ func normal(cell sql.NullString, k kind) string {
 	return strconv.Quote(cell.String)
 }
 
-// alike allows for floats, and for the digits of a quotient in MySQL.
-func (p *pair) alike(want, got string) bool {
+// alike allows for floats.
+func alike(want, got string) bool {
 	x, errX := strconv.ParseFloat(want, 64)
 	y, errY := strconv.ParseFloat(got, 64)
 	tolerance := 1e-9 * max(1, math.Abs(x))
-	if _, fraction, _ := strings.Cut(got, "."); p.dialect == sqldialect.MySQL && len(fraction) >= 4 {
-		tolerance += math.Pow10(-len(fraction))
-	}
 	return want == got || errX == nil && errY == nil && math.Abs(x-y) <= tolerance
 }
 
 // compare fails if the target has another result than the source. It returns why there is nothing to compare.
 func (p *pair) compare(query string) error {
-	sql, _, problems := translated(p.T, p.dialect, p.catalog, query)
-	if problems != nil {
+	sql, _, problems := translated(p.T, p.dialect, p.catalog, true, query)
+	if slices.ContainsFunc(problems, func(p Problem) bool { return p.Refused }) {
 		return fmt.Errorf("refused: %v", problems)
 	}
 	want, types, err := p.rows(p.source, query, nil)
@@ -230,17 +231,17 @@ func (p *pair) compare(query string) error {
 	}
 	got, _, err := p.rows(p.target, sql, types)
 	if err != nil || len(got) != len(want) {
-		p.Errorf("%s\n%s\nhas %d rows instead of %d: %v", query, sql, len(got), len(want), err)
+		p.Errorf("%s\n%.500s\nhas %d rows instead of %d: %v", query, sql, len(got), len(want), err)
 		return nil
 	}
 	for i := range want {
-		if !slices.EqualFunc(want[i], got[i], p.alike) {
-			p.Errorf("%s\n%s\nhas %v instead of %v", query, sql, got[i], want[i])
+		if !slices.EqualFunc(want[i], got[i], alike) {
+			p.Errorf("%s\n%.500s\nhas %v instead of %v", query, sql, got[i], want[i])
 			break
 		}
 	}
-	if tree, err := sqltree.Parse(p.dialect, sql); err != nil || tree.Lacks != nil {
-		p.Errorf("%s\ncan't be materialized: %v", sql, err)
+	if tree, err := sqltree.Parse(p.dialect, sql); len(sql) <= sqltree.BytesMax && (err != nil || tree.Lacks != nil) {
+		p.Errorf("%.500s\ncan't be materialized: %v", sql, err)
 	}
 	return nil
 }

@@ -14,9 +14,11 @@ import (
 // A template is a new name for the function, or an expression with these variables:
 //
 //	$1, $2, $*  an argument, or all of them
-//	$0, $f      the call as it is written, and its name
+//	$f          the name of the call
 //	$p, $s      the precision of a cast, and the scale of the result
 //	$g          the pattern of LIKE, for GLOB
+//	$m, $d, $u  the [fields] of an argument
+//	$D          the microseconds of a day
 type row struct {
 	names, signature string
 	traits           traits
@@ -37,18 +39,21 @@ const (
 	divides                     // the result has any number of digits
 	rounds                      // the result has as many digits after the point as the second argument says, or none
 	micro                       // the result has up to 6 digits after the point
-	numerals                    // all collations agree on the results
 	total                       // the result is never null
 	partial                     // the result may be null although no argument is
 	aggregate
 	window
+	calculates // the result is an interval with [fields]
+	own        // the first edition keeps the target's meaning, with a warning
+	retypes    // the first edition keeps the call, because only its type is not the source's
 
 	ifNotNull    // no argument can be null
 	ifFloat      // SQLite has a float for an argument
 	ifFixed      // the arguments have the same number of digits after the point in all rows
 	ifShort      // there are no digits to round away
 	ifNoDecimal  // PostgreSQL computes it with floats
-	ifDifference // the interval is the difference of two times, so its hours are less than 24
+	ifInterval   // an argument is an interval, and not only a literal
+	ifCalculated // the first argument has [fields]
 )
 
 func (t traits) has(some traits) bool { return t&some != 0 }
@@ -112,8 +117,10 @@ func (r rule) holds(args []value) bool {
 		return args[0].scale <= digitsOf(args)
 	case r.traits.has(ifNoDecimal):
 		return !hasKind(args, numeric) || hasKind(args, float)
-	case r.traits.has(ifDifference):
-		return nameOf(args[1].node.GetAExpr().GetName()) == "-"
+	case r.traits.has(ifInterval):
+		return hasKind(args, interval)
+	case r.traits.has(ifCalculated):
+		return args[0].fields != nil
 	}
 	return true
 }

@@ -40,6 +40,20 @@ var reports = []string{
 	"SELECT day FROM t UNION SELECT '2026-3-1' ORDER BY 1 LIMIT 5",
 	"SELECT id, sum(x / 2) FROM (SELECT id, n AS x FROM t UNION ALL SELECT id, price FROM t) a GROUP BY 1",
 	"SELECT id, (SELECT max(day) FROM t) - day AS x FROM t WHERE price * 3 IN (SELECT price FROM t) OR price > (SELECT avg(price) FROM t)",
+	"SELECT status, sum(spent), avg(spent), min(spent), avg(at - wall) AS a, coalesce(sum(spent) FILTER (WHERE n > 50), interval '0') FROM t GROUP BY 1",
+	"SELECT id, at - wall AS took, sum(spent) OVER (ORDER BY id) FROM t WHERE spent <> '1:30' ORDER BY took, id LIMIT 20",
+	"SELECT avg(floor(f)) FROM t",
+	"SELECT id, status FROM t ORDER BY 2, spent DESC, id LIMIT 15",
+	"SELECT id, doc->>'s' AS s, doc->>'s' = 'a' AS a, doc->>'n' = '5' AS b, (doc->>'n')::int / 2 AS c, (doc->'a'->>'b')::bool AS d FROM t",
+	"SELECT id, CASE WHEN n <> 0 THEN id / n END AS a, nullif(n, 0) / n AS b, n / 30000.0 AS c, s = ANY (ARRAY['a', 'B']) AS d, status = 'paid'::state AS e FROM t",
+	"SELECT id FROM (SELECT id, n FROM t WHERE n <> 0) a WHERE id / n > 1",
+	"SELECT status, 100.0 * count(*) / sum(count(*)) OVER () AS share FROM t GROUP BY 1",
+}
+
+// failures fail on the source, and must do so on the target.
+var failures = map[string]string{
+	"id / n": "division by zero", "price % n": "division by zero", "sqrt(n)": "square root", "ln(abs(n))": "logarithm",
+	"price::text::int": "invalid input", "s::numeric": "invalid input", "s::bool": "invalid input",
 }
 
 // dialectsOf splits a case that may begin with the only target for which it is.
@@ -56,16 +70,16 @@ func dialectsOf(c string) ([]sqldialect.Dialect, string) {
 func TestProblemsHaveAPlaceAndARemedy(t *testing.T) {
 	for c, want := range map[string]string{
 		"SELECT »max(status) FROM t":                                         "number them with CASE",
-		"SELECT id FROM t ORDER BY »status":                                  "number them with CASE",
+		"SELECT id FROM t ORDER BY n, »s LIMIT 1":                            "sorts strings by their bytes",
+		"SELECT »doc->'n' FROM t":                                            "as text",
+		"SELECT DISTINCT »spent FROM t":                                      "extract(epoch",
 		"SELECT id FROM t ORDER BY »s LIMIT 1":                               `COLLATE "C"`,
 		"SELECT count(*) FROM t GROUP BY »mail":                              "lower(x::text)",
 		"SELECT a.id FROM t a JOIN »t b USING (mail)":                        "lower(x::text)",
 		"SELECT DISTINCT »doc FROM t":                                        "jsonb",
 		"SELECT »doc FROM t UNION SELECT doc FROM t":                         "jsonb",
 		"SELECT count(*) OVER (PARTITION BY »mail) FROM t":                   "citext",
-		"SELECT id FROM t WHERE »doc->>'n' = '5'":                            "store the field",
 		"SELECT id FROM t WHERE »code LIKE 'a'":                              "cast it to text",
-		"SELECT id, »at - wall FROM t":                                       "extract(epoch",
 		"SELECT at + »interval '1 month 1 day' FROM t":                       "either months or",
 		"SELECT »f::numeric FROM t":                                          "give it digits",
 		"SELECT »day FROM t UNION SELECT at FROM t":                          "one type",
@@ -77,11 +91,11 @@ func TestProblemsHaveAPlaceAndARemedy(t *testing.T) {
 	} {
 		dialects, query := dialectsOf(c)
 		for _, d := range dialects {
-			_, _, problems := translated(t, d, catalogWith("en_US.UTF-8"), strings.Replace(query, "»", "", 1))
+			_, _, problems := translated(t, d, catalogWith("en_US.UTF-8"), true, strings.Replace(query, "»", "", 1))
 			if assert.Len(t, problems, 1, query) {
 				assert.Equal(t, strings.Index(query, "»"), problems[0].At, query)
 				assert.Contains(t, problems[0].Text, want)
-				assert.Equal(t, strings.Contains(query, "status"), problems[0].Always, query)
+				assert.Equal(t, !oneOf(want, "A to Z", "sorts strings by their bytes"), problems[0].Refused, query)
 			}
 		}
 	}
@@ -96,13 +110,32 @@ func TestWhatAgreesOrIsWrittenForTheTargetKeepsItsText(t *testing.T) {
 		"SELECT ifnull(n, 0), n / 2, day - day FROM t ORDER BY n LIMIT 1",
 		"SELECT substr(at, 1, 7) FROM t ORDER BY n LIMIT 1",
 		"SELECT sum(n > 1), max(whole / 2), max(n / 2) FROM t",
+		"SELECT avg(price) AS a, sum(price) / 3 * 100 AS b FROM t WHERE s LIKE 'a%' GROUP BY n ORDER BY a DESC LIMIT 3",
+		"SELECT floor(n), mod(n, 2), (n - n % 2) * 1.0 / 2 + 1, substr(s, -2), CAST(s AS integer) FROM t",
+		"SELECT s, sum(n) / count(*) FROM t GROUP BY status",
+		"SELECT max(yes), sum(n) / count(*) FROM t",
+		"sqlite: SELECT doc->>'n', CAST(price AS numeric) FROM t",
+		"mysql: SELECT coalesce(at, '2026-03-01 09:30:00'), coalesce(day, '2026-03-01') FROM t",
 		"sqlite: SELECT n / 2, s || 'a' || n, CAST(n AS text), substr(s, 1, 2), length(s), trim(s) FROM t WHERE at > '2026-03-01T09:30:00.000000Z'",
 		"mysql: SELECT round(avg(n), 2), extract(year FROM max(at)), CAST(max(at) AS date) FROM t WHERE at > now() - interval '30' day AND s LIKE 'a%'",
 	} {
 		dialects, query := dialectsOf(c)
 		for _, d := range dialects {
-			with, without, _ := translated(t, d, catalogWith("C"), query)
+			with, without, _ := translated(t, d, catalogWith("C"), false, query)
 			assert.Equal(t, without, with)
 		}
 	}
+}
+
+func TestSQLiteKnowsTheCaseOfAllLettersOrFails(t *testing.T) {
+	p := newPair(t, sqldialect.SQLite, "sqlite://"+t.TempDir()+"/target.db", "C.UTF-8")
+	assert.NoError(t, p.compare("SELECT id, s ILIKE 'É%' AS a, lower(nullif(s, 'É')) FROM t"))
+	sql, _, _ := translated(t, p.dialect, p.catalog, true, "SELECT lower(s) FROM t")
+	_, _, err := p.rows(p.target, sql, nil)
+	assert.ErrorContains(t, err, "beyond ASCII")
+}
+
+func TestNullsSortLastWithoutALimit(t *testing.T) {
+	sql, _, _ := translated(t, sqldialect.SQLite, catalogWith("C"), true, "SELECT n FROM t ORDER BY n")
+	assert.Contains(t, sql, "NULLS LAST")
 }

@@ -31,21 +31,22 @@ const (
 	date      kind = "date"
 	timestamp kind = "timestamp"
 	enum      kind = "enum"
-	other     kind = "other" // the target has only its text
+	interval  kind = "interval" // see [fields]
+	other     kind = "other"    // the target has only its text
 
-	// The target has these intervals as integers.
+	// The target has these intervals as integers. They are only operands.
 	seconds  kind = "seconds"
 	months   kind = "months"
 	duration kind = "duration" // in microseconds
 )
 
-func (k kind) interval() bool { return oneOf(k, seconds, months, duration) }
+func (k kind) counted() bool { return oneOf(k, seconds, months, duration) }
 
 // kinds are by the names in pg_type.
 var kinds = map[string]kind{
 	"bool": boolean, "int2": integer, "int4": integer, "int8": bigint, "numeric": numeric, "float4": single, "float8": float,
 	"text": text, "varchar": text, "bpchar": char, "date": date, "timestamp": timestamp, "timestamptz": timestamp,
-	"time": "time", "uuid": "uuid", "bytea": "bytea",
+	"time": "time", "uuid": "uuid", "bytea": "bytea", "interval": interval,
 }
 
 // anyScale is the scale of a decimal with any number of digits.
@@ -58,8 +59,11 @@ type value struct {
 	key      int           // see [translator.keys]
 	declared *capture.Type // of the column that it comes from; may be nil
 	native   bool          // it comes from a view in the target's dialect
+	filtered bool          // it comes from a view with [Query.filtered]
 	null     bool          // it may be null
 	zoned    bool          // a timestamp with a time zone
+	nonzero  bool          // a number that is never 0
+	fields   *fields       // of an interval that this query calculates; its edit sets them
 
 	constant bool
 	text     string // of a constant
@@ -70,7 +74,7 @@ type value struct {
 	deferred []int // the keys of the expressions whose deferred edits make it exact
 
 	collation *capture.Collation // nil for the database's
-	numerals  bool               // see the trait
+	numerals  bool               // all collations agree on these strings
 	// MySQL compares bytes only if a string comes from a table. Otherwise it uses the collation of the connection.
 	stored   bool
 	literals []string // of which it is made
@@ -82,7 +86,7 @@ func (v value) String() string {
 	switch {
 	case v.kind == literal:
 		return "'" + v.text + "'"
-	case v.kind.interval():
+	case v.kind.counted():
 		return "interval"
 	case v.kind == unrounded:
 		return "float::numeric"
@@ -162,7 +166,7 @@ func (r rule) resultOf(args []value) value {
 	switch {
 	case picks:
 		v.ragged = v.ragged || slices.ContainsFunc(args, func(arg value) bool { return arg.scale != v.scale })
-	case r.traits.has(divides), v.kind == unrounded:
+	case r.traits.has(divides), v.kind == unrounded, v.kind == numeric && hasKind(args, text):
 		v.scale = anyScale
 		v.ragged = true
 		v.float = true
@@ -179,9 +183,12 @@ func (r rule) resultOf(args []value) value {
 		}
 	}
 	v.computed = v.computed || !picks
-	v.numerals = v.numerals && picks || r.traits.has(numerals)
+	v.numerals = v.numerals && picks || r.name == "to_char" && isoPeriod.MatchString(args[1].text)
+	if r.name == "sign" || r.name == "::numeric" && picks { // SQLite may return an integer
+		v.float = false
+	}
 	switch out := (value{kind: v.kind, null: v.null}); v.kind {
-	case boolean, integer, bigint, date, duration:
+	case boolean, integer, bigint, date, duration, interval:
 		return out
 	case timestamp:
 		out.zoned = v.zoned

@@ -1,11 +1,13 @@
 package resolve
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/sqlc-dev/oliphant/ast"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Editor changes the expressions of a query whose names are rewritten. Inner expressions must be changed
@@ -59,4 +61,40 @@ func (e Editor) Replace(first, last int, text string) {
 		delete(e.w.appended, i)
 	}
 	e.w.replace(first, last, text)
+}
+
+// mysqlNameMax is the length beyond which MySQL numbers a column instead of naming it by its text.
+const mysqlNameMax = 64
+
+// applyEdits makes some edits. The target names a column without a name by its text, and that name stays.
+func (w *rewriter) applyEdits(edits []func(Editor)) {
+	s := w.tree
+	for s.Larg != nil {
+		s = s.Larg
+	}
+	names := map[int]string{}
+	for _, u := range w.unnamed {
+		if u.name == "?column?" && slices.ContainsFunc(s.TargetList, func(n *ast.Node) bool { return int(n.GetResTarget().Location) == u.at }) {
+			names[u.at] = w.element(u.at)
+		}
+	}
+	for _, edit := range edits {
+		edit(Editor{w})
+	}
+	for at, name := range names {
+		if name != w.element(at) && (w.dialect == sqldialect.SQLite || w.dialect == sqldialect.MySQL && len(name) <= mysqlNameMax) {
+			w.appended[w.elementEnd(at)] += " AS " + w.dialect.Quote(name)
+		}
+	}
+}
+
+// element returns the present text of an element of a list, with its own white space.
+func (w *rewriter) element(at int) string {
+	var b strings.Builder
+	for i, last := w.index(at), w.elementEnd(at); i <= last; i++ {
+		b.WriteString(w.sql[at:w.tokens[i].Start])
+		b.WriteString(Editor{w}.Text(i, i))
+		at = int(w.tokens[i].End)
+	}
+	return b.String()
 }

@@ -66,9 +66,7 @@ func (r *Result) Rewrite(d sqldialect.Dialect, mirrors map[capture.TableName]Mir
 		column := d.Quote(w.qualifier(dep.table)) + "." + d.Quote(dep.table.columnName(dep.index))
 		w.appended[w.elementEnd(dep.at)] += ", " + column
 	}
-	for _, edit := range edits {
-		edit(Editor{w})
-	}
+	w.applyEdits(edits)
 	w.checkOperators()
 	return w.apply(), sorted(w.problems)
 }

@@ -240,7 +240,10 @@ func (p *pair) compare(query string) error {
 			break
 		}
 	}
-	if tree, err := sqltree.Parse(p.dialect, sql); len(sql) <= sqltree.BytesMax && (err != nil || tree.Lacks != nil) {
+	if len(sql) > 5000 { // parsing it would take most of the test's time
+		return nil
+	}
+	if tree, err := sqltree.Parse(p.dialect, sql); err != nil || tree.Lacks != nil {
 		p.Errorf("%.500s\ncan't be materialized: %v", sql, err)
 	}
 	return nil

@@ -139,3 +139,8 @@ func TestNullsSortLastWithoutALimit(t *testing.T) {
 	sql, _, _ := translated(t, sqldialect.SQLite, catalogWith("C"), true, "SELECT n FROM t ORDER BY n")
 	assert.Contains(t, sql, "NULLS LAST")
 }
+
+func TestAColumnWithoutANameKeepsTheTargets(t *testing.T) {
+	sql, _, _ := translated(t, sqldialect.MySQL, catalogWith("C"), false, "SELECT length(s)  + 1 FROM t")
+	assert.Contains(t, sql, " AS `length(``s``)  + 1`")
+}

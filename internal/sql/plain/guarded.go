@@ -8,7 +8,8 @@ import (
 )
 
 // Guarded returns a SELECT that fails whenever a guard does, even if it finds no rows. The SELECT must be one
-// that Waltz has written. The guard is an aggregate query with the column waltz_guard, which is otherwise null.
+// that Waltz has written. The guard is an aggregate query whose only value is otherwise null.
+// On SQLite, its column must have the name waltz_guard.
 func Guarded(d sqldialect.Dialect, query, guard, alias string) string {
 	tokens := sqllex.Scan(d, query)
 	from := clauseStart(tokens, []string{"distinct"}, "from")
@@ -29,6 +30,7 @@ func Guarded(d sqldialect.Dialect, query, guard, alias string) string {
 	join := "CROSS JOIN"
 	if d == sqldialect.MySQL {
 		join = "STRAIGHT_JOIN"
+		guard = "SELECT (" + guard + ") AS waltz_guard" // MariaDB takes that for a constant, so ORDER BY can use an index
 	}
 	return fmt.Sprintf("%s (%s) AS %s %s%s %s %[3]s.waltz_guard IS NULL%[7]s", head, guard, alias, join, tables, keyword, query[end:])
 }

@@ -32,6 +32,7 @@ func (p Publisher) refuseOldSnapshots(ctx context.Context, c *Change) error {
 	if err != nil || witness == "" {
 		return err
 	}
+	var bare []View
 	for i, v := range c.Stale {
 		if !checked(v) {
 			continue
@@ -41,8 +42,28 @@ func (p Publisher) refuseOldSnapshots(ctx context.Context, c *Change) error {
 			return err
 		}
 		c.Stale[i].SQL = plain.Guarded(p.Dialect, v.SQL, guard, "waltz_snapshot")
+		if tokens := sqllex.Scan(p.Dialect, v.SQL); tokens.Index("where") == len(tokens) {
+			bare = append(bare, v)
+		}
+	}
+	if witness == ownTransaction && bare != nil {
+		c.Within = p.thenUncheck(c.Within, &Change{Own: c.Own, Stale: bare, Locks: Names(bare), Guards: slices.Clone(c.Recorded)})
 	}
 	return nil
+}
+
+// thenUncheck follows a publication with one that lacks the checks, if no older snapshot is left. PostgreSQL has
+// better plans for a UNION ALL of views without a WHERE.
+func (p Publisher) thenUncheck(within Transaction, bare *Change) Transaction {
+	return func(ctx context.Context, publish func(sqltable.Conn) error) error {
+		if err := within(ctx, publish); err != nil {
+			return err
+		}
+		if witness, err := p.witnessPostgreSQL(ctx, bare); err == nil && witness == "" {
+			_ = publishPostgreSQL(ctx, p.DB, bare) // if readers are in the way, the checks stay
+		}
+		return nil
+	}
 }
 
 // ownTransaction stands for the ID of the publication's transaction, until that has begun.
@@ -55,13 +76,12 @@ const findOlder = `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = c
 
 // witnessPostgreSQL returns the ID of the witness. It waits briefly for older snapshots, and returns "" if none is left.
 func (p Publisher) witnessPostgreSQL(ctx context.Context, c *Change) (id string, _ error) {
-	const query = "SELECT pg_current_xact_id()::text WHERE has_function_privilege('public', 'pg_control_system()', 'EXECUTE')"
-	conn := sqltable.Standard(p.DB)
-	if err := sqltable.First(ctx, conn, query, &id); err != nil || id == "" {
-		return "", err
-	}
 	if c.Within != nil { // the tables are complete only with its commit
 		return ownTransaction, nil
+	}
+	conn := sqltable.Standard(p.DB)
+	if err := sqltable.First(ctx, conn, "SELECT pg_current_xact_id()::text", &id); err != nil {
+		return "", err
 	}
 	for began := time.Now(); ; {
 		var here, standby bool
@@ -78,42 +98,56 @@ func (p Publisher) witnessPostgreSQL(ctx context.Context, c *Change) (id string,
 	}
 }
 
-// checkPostgreSQL reads no table, so it needs no privilege. After a restore from a dump, the witness means
-// nothing. The check is off then, because the cluster or the view's table has another ID.
+// checkPostgreSQL needs no privilege. It has no volatile function, with which a reader's WITH would use no index.
+// In a restored dump the witness means nothing. The check is off there, because another transaction has created the table.
 func (p Publisher) checkPostgreSQL(ctx context.Context, v View, witness string) (string, error) {
 	from := sqllex.Scan(p.Dialect, plain.Split(p.Dialect, v.SQL).From)[1:]
 	schema, name := from.TakeName()
 	if schema.Text != "" {
 		name.Text = schema.Text + "." + name.Text
 	}
-	table := p.Dialect.QuoteText(name.Text)
-	var cluster, oid int64
-	query := "SELECT system_identifier, coalesce(to_regclass(" + table + ")::oid::bigint, 0) FROM pg_control_system()"
-	err := sqltable.First(ctx, sqltable.Standard(p.DB), query, &cluster, &oid)
-	return fmt.Sprintf(`SELECT CAST('the view is newer than this snapshot: begin a new transaction' || left(s.system_identifier::text, 0) AS integer)
-		FROM pg_control_system() AS s WHERE NOT pg_visible_in_snapshot('%s', pg_current_snapshot())
-		AND s.system_identifier = %d AND %s::regclass::oid = %d`, witness, cluster, table, oid), err
+	const creation = "objid::text || '/' || xmin::text"
+	row := "FROM pg_depend WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_namespace'::regclass AND objid = " +
+		p.Dialect.QuoteText(name.Text) + "::regclass"
+	var created string
+	if err := sqltable.First(ctx, sqltable.Standard(p.DB), "SELECT "+creation+" "+row, &created); err != nil && sqltable.SQLState(err) != undefinedTable {
+		return "", err
+	}
+	return fmt.Sprintf(`SELECT CASE WHEN NOT pg_visible_in_snapshot('%s', pg_current_snapshot()) AND NOT EXISTS (SELECT %s AND %s <> '%s')
+		THEN CAST('the view is newer than this snapshot: begin a new transaction' || left(current_user, 0) AS integer) END`,
+		witness, row, creation, created), nil
 }
 
-// WitnessTable has a row for each witness on MySQL. The readers' error shows the name of its column.
-const WitnessTable = "waltz_publications"
+// undefinedTable is an error that the publication explains better, for example as a failover.
+const undefinedTable = "42P01"
+
+// MySQL has a row for each witness. The readers' error shows the name of the column.
+const (
+	witnessTable  = "waltz_publications"
+	witnessColumn = "view_is_newer_than_snapshot"
+)
 
 // witnessMySQL returns the number of a new row, or "" if the user lacks a privilege.
 func (p Publisher) witnessMySQL(ctx context.Context, c *Change) (string, error) {
 	number := fmt.Sprint(time.Now().UnixNano())
-	exists := Guard("EXISTS (SELECT 1 FROM " + WitnessTable + " WHERE view_is_newer_than_snapshot = " + number + ")")
+	exists := fmt.Sprintf("EXISTS (SELECT 1 FROM %s WHERE %s = %s)", witnessTable, witnessColumn, number)
 	err := Execute(ctx, p.DB, []string{
-		"CREATE TABLE IF NOT EXISTS " + WitnessTable + " (view_is_newer_than_snapshot bigint PRIMARY KEY)" + p.Dialect.TableOptions(),
-		"INSERT INTO " + WitnessTable + " SELECT " + number + " FROM DUAL WHERE NOT " + string(exists),
+		"CREATE TABLE IF NOT EXISTS " + witnessTable + " (" + witnessColumn + " bigint PRIMARY KEY)" + p.Dialect.TableOptions(),
+		"SELECT " + exists, // the views need that privilege
+		"INSERT INTO " + witnessTable + " VALUES (" + number + ")",
 	})
 	if Denied(err) {
 		return "", nil
 	}
-	c.Guards = append(c.Guards, exists)
+	c.Guards = append(c.Guards, Guard(exists))
 	return number, err
 }
 
-func (Publisher) checkMySQL(_ context.Context, _ View, witness string) (string, error) {
-	return "SELECT 9223372036854775807 + nullif(count(view_is_newer_than_snapshot) = 0, 0) AS waltz_guard FROM " +
-		WitnessTable + " WHERE view_is_newer_than_snapshot = " + witness, nil
+// checkMySQL fails in a snapshot that has the first witness and lacks this one. So the check is off where a dump or a
+// replica lacks the rows. InnoDB itself refuses a snapshot that is older than their table.
+func (p Publisher) checkMySQL(ctx context.Context, _ View, witness string) (string, error) {
+	var first int64
+	err := sqltable.First(ctx, sqltable.Standard(p.DB), "SELECT "+witnessColumn+" FROM "+witnessTable+" ORDER BY 1 LIMIT 1", &first)
+	const check = "SELECT 9223372036854775807 + nullif(min(%[1]s <> %[2]s), 0) FROM %[3]s WHERE %[1]s IN (%[4]d, %[2]s)"
+	return fmt.Sprintf(check, witnessColumn, witness, witnessTable, first), err
 }

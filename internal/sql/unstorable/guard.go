@@ -44,7 +44,7 @@ func keepOrder(c plain.Clauses) string {
 }
 
 var (
-	guardPattern = regexp.MustCompile(`waltz_guard (FROM \w+ WHERE version = \d+ AND source_column IN \([^)]*\))\) AS waltz_values`)
+	guardPattern = regexp.MustCompile(`waltz_guard (FROM \w+ WHERE version = \d+ AND source_column IN \([^)]*\))\) AS waltz_`)
 	viewPattern  = regexp.MustCompile(`(?s)^SELECT waltz_view\.\* .*? AS waltz_values \w+.JOIN \((.*)\n(?:` + noLimit + `)?\) AS waltz_view `)
 )
 

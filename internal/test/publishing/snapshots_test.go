@@ -3,8 +3,11 @@ package publishing
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"regexp"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
@@ -13,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func TestOlderSnapshotGetsAnError(t *testing.T) {
@@ -27,17 +31,70 @@ func TestOlderSnapshotGetsAnError(t *testing.T) {
 		case ofNames.name:
 			s.versionOf(second)
 		}
-		s.exec("CREATE TABLE other (n int)")
-		tx, err := sqltable.BeginSnapshot(s.Context(), s.open(s.address), s.dialect)
-		require.NoError(s, err)
-		defer tx.Rollback()
-		require.NoError(s, tx.QueryRow("SELECT count(*) FROM other").Scan(new(int)))
-
+		tx := s.snapshot()
 		s.publish(s.address, second)
-		err = tx.QueryRow("SELECT max(n) FROM (SELECT 1 AS one) AS o LEFT JOIN pub_main ON n > one").Scan(new(any))
+		err := tx.QueryRow("SELECT max(n) FROM (SELECT 1 AS one) AS o LEFT JOIN pub_main ON n > one").Scan(new(any))
 		require.Regexp(s, "view.is.newer.than|Table definition has changed", err)
 		require.Equal(s, []string{"2"}, s.read(asReader, "SELECT n FROM pub_main"))
 	})
+}
+
+// showTable publishes the view v of a table t with an index on n.
+func (s *site) showTable(within sqlviews.Transaction) {
+	p := sqlviews.Publisher{DB: s.open(s.address), Dialect: s.dialect, Staging: sqlviews.Staging{New: "waltz_new_", Old: "waltz_old_", Marker: "waltz_next"}}
+	s.exec("CREATE TABLE IF NOT EXISTS t (n int PRIMARY KEY)")
+	c, err := p.Compare(s.Context(), []string{"v"}, []sqlviews.View{{Name: "v", SQL: "SELECT * FROM t"}}, func(sqlviews.View, sqlviews.Object) bool { return false })
+	require.NoError(s, err)
+	c.Direct = []string{"v"}
+	c.Within = within
+	require.NoError(s, p.Publish(s.Context(), c))
+}
+
+// snapshot returns a transaction that has taken its snapshot.
+func (s *site) snapshot() *sql.Tx {
+	s.exec("CREATE TABLE other (n int)")
+	tx, err := sqltable.BeginSnapshot(context.Background(), s.open(s.address), s.dialect)
+	require.NoError(s, err)
+	s.Cleanup(func() { _ = tx.Rollback() })
+	require.NoError(s, tx.QueryRow("SELECT count(*) FROM other").Scan(new(int)))
+	return tx
+}
+
+func TestSnapshotCheckOnPostgreSQL(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "postgresql", ofSink)
+	within := func(ctx context.Context, publish func(sqltable.Conn) error) error {
+		return sqltable.InTransaction(ctx, s.open(s.address), publish)
+	}
+	definition := func() string { return s.read(s.address, "SELECT pg_get_viewdef('v')")[0] }
+	s.showTable(within)
+	assert.NotContains(t, definition(), "WHERE", "no snapshot needs a check")
+
+	old := s.snapshot()
+	s.showTable(within)
+	require.ErrorContains(t, old.QueryRow("SELECT count(*) FROM v").Scan(new(int)), "view is newer")
+	assert.Contains(t, fmt.Sprint(s.read(s.address, "EXPLAIN WITH c AS (SELECT * FROM v) SELECT * FROM c WHERE n = 1")), "t_pkey")
+
+	// A dump is restored into a cluster that has had fewer transactions.
+	dumped := regexp.MustCompile(`'\d+'::xid8`).ReplaceAllString(definition(), "'9999999999'::xid8")
+	s.exec("DROP TABLE t CASCADE", "CREATE TABLE t (n int)", "CREATE VIEW v AS "+dumped)
+	assert.Empty(t, s.read(s.address, "SELECT n FROM v"))
+}
+
+func TestSnapshotCheckOnMySQL(t *testing.T) {
+	t.Parallel()
+	testrun.Also(testrun.OnMySQL)
+	s := newSite(t, "mariadb", ofSink)
+	s.showTable(nil)
+	s.exec("INSERT INTO t VALUES (1), (2), (3)")
+	old := s.snapshot()
+	s.showTable(nil)
+	require.ErrorContains(t, old.QueryRow("SELECT count(*) FROM v").Scan(new(int)), "view_is_newer_than_snapshot")
+	assert.NotRegexp(t, `filesort": (true|\{)`, s.read(s.address, "EXPLAIN FORMAT=JSON SELECT n FROM v ORDER BY n LIMIT 1")[0])
+
+	// A dump is restored without the rows of the witnesses.
+	s.exec("DELETE FROM waltz_publications")
+	assert.Len(t, s.read(s.address, "SELECT n FROM v"), 3)
 }
 
 func TestDroppedIndexKeepsNoReaderWaiting(t *testing.T) {
@@ -78,13 +135,10 @@ func TestIndexIsBuiltDespiteTimeLimits(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "postgresql", ofSink)
 	s.exec("CREATE TABLE t WITH (autovacuum_enabled = false) AS SELECT generate_series(0, 10000) AS n")
-	endless, err := sqltable.BeginSnapshot(t.Context(), s.open(s.address), s.dialect)
-	require.NoError(t, err)
-	defer endless.Rollback()
-	require.NoError(t, endless.QueryRow("SELECT 1").Scan(new(int)))
+	s.snapshot()
 	db := s.open(s.address + "&options=-clock_timeout%3D20")
 	f := fill.Filler{DB: db, Host: limitedHost{db: db}, Log: s.logger, Store: upkeep.Store{Dialect: s.dialect, Prefix: "waltz_x"}}
-	f.Plan = &ivm.Plan{Indexes: []*ivm.Index{{Name: "i", Table: "t", Create: []string{"CREATE INDEX IF NOT EXISTS i ON t (n)"}}}}
+	f.Plan = &ivm.Plan{Indexes: []*ivm.Index{{Name: "i", Table: "t", Views: []string{"v"}, Create: []string{"CREATE INDEX IF NOT EXISTS i ON t (n)"}}}}
 	require.NoError(t, f.Create(t.Context(), true))
 	require.Contains(t, s.logged.String(), "can't be built concurrently")
 	require.Equal(t, []string{"true"}, s.read(s.address, "SELECT indisvalid::text FROM pg_index WHERE indexrelid = 'i'::regclass"))

@@ -3,12 +3,14 @@ package sinks
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
@@ -54,10 +56,12 @@ func TestUnstorableValueBreaksOnlyItsViews(t *testing.T) {
   - { view: sorted, sql: SELECT id FROM items WHERE price > 0 ORDER BY price DESC }
   - { view: dated, sql: SELECT count(due) AS id FROM items }
   - { view: counted, sql: SELECT count(*) AS id FROM days }
+  - { view: spelled, sql: SELECT * FROM words }
   - { view: whole, sql: SELECT * FROM wide }`,
 			"CREATE TABLE items (id int PRIMARY KEY, price numeric, due date) PARTITION BY RANGE (id)",
 			"CREATE TABLE low PARTITION OF items FOR VALUES FROM (0) TO (10)", "CREATE TABLE high PARTITION OF items FOR VALUES FROM (10) TO (20)",
 			"CREATE TABLE days (day date PRIMARY KEY)", "CREATE TABLE wide (id int PRIMARY KEY"+wide.String()+")",
+			"CREATE TABLE words (word text PRIMARY KEY, u uuid, b bytea, f bool, t timestamptz, r real, c char(2))",
 			"INSERT INTO items VALUES (1, 1, '2026-01-01'), (2, 'NaN', '2026-01-01')")
 		wantBroken := func(want ...string) {
 			t.Helper()
@@ -88,6 +92,12 @@ func TestUnstorableValueBreaksOnlyItsViews(t *testing.T) {
 		wantBroken("priced", "above", "sorted")
 		a.commit("DROP TABLE high")
 		wantBroken()
+		if !strings.HasPrefix(db, "sqlite") {
+			a.commit("INSERT INTO words VALUES (repeat('é', 721))")
+			assert.Contains(t, a.answer("SELECT word FROM spelled"), "view_reads_unstorable_value")
+			a.commit("UPDATE words SET word = 'short'")
+			assert.Equal(t, "short", a.answer("SELECT word FROM spelled"))
+		}
 		a.wantRight(a.verify(nil))
 	})
 }
@@ -120,4 +130,22 @@ func TestDefaultPrivilegesOpenNoRowsUnderRowSecurity(t *testing.T) {
 	a.target.exec(revoke)
 	a.commit("ALTER TABLE ticks ALTER id TYPE bigint")
 	assert.Empty(t, warnings())
+}
+
+func TestStatusShowsAnIndexBuild(t *testing.T) {
+	t.Parallel()
+	a := newWatched(t, servers.PostgreSQL(t).NewDatabase(t), "")
+	a.start()
+	table := a.answer("SELECT tablename FROM pg_tables WHERE tablename LIKE '%ticks__v1'")
+	old, err := sqltable.BeginSnapshot(t.Context(), a.target.pool, sqldialect.PostgreSQL)
+	require.NoError(t, err)
+	require.NoError(t, old.QueryRow("SELECT 1").Scan(new(int)))
+	var build sync.WaitGroup
+	defer build.Wait()
+	defer old.Rollback()
+	build.Go(func() { a.answer("CREATE INDEX CONCURRENTLY ON " + table + " (id)") })
+	require.Eventually(t, func() bool {
+		versions, err := a.sink.Versions(t.Context())
+		return err == nil && strings.HasPrefix(versions[0].IndexBuilds[table], "waiting for old snapshots")
+	}, time.Minute, 10*time.Millisecond)
 }

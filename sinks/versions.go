@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -31,6 +32,8 @@ type Version struct {
 
 	Materialized []MaterializedView `json:"materialized,omitempty"` // those that the database has, and broken plain views; sorted by name
 	Clock        time.Time          `json:"clock,omitzero"`         // the present time for them, if one reads it
+
+	IndexBuilds map[string]string `json:"index_builds,omitempty"` // how far PostgreSQL is with new indexes, by table
 
 	Warnings []string `json:"warnings,omitempty"` // about what readers have built on its views
 }
@@ -146,6 +149,9 @@ func (v *Version) readViews(ctx context.Context, r *registry.Registry) error {
 			return err
 		}
 	}
+	if v.IndexBuilds, err = indexBuilds(ctx, r, stored); err != nil {
+		return err
+	}
 	states, err := viewhost.States(ctx, r, stored, new(upkeep.Keeper))
 	if err != nil {
 		return err
@@ -236,3 +242,15 @@ func (s *Sink) DropAll(ctx context.Context) error { return s.source.dropAll(ctx)
 // Pause makes all instances of this version stop applying, or lets them go on. They notice it
 // within two seconds.
 func (s *Sink) Pause(ctx context.Context, paused bool) error { return s.source.pause(ctx, paused) }
+
+// indexBuilds returns [Version.IndexBuilds], or nil.
+func indexBuilds(ctx context.Context, r *registry.Registry, v registry.Version) (map[string]string, error) {
+	builds, err := r.Catalog().IndexBuilds(ctx)
+	maps.DeleteFunc(builds, func(table, _ string) bool {
+		return !slices.Contains(v.TableNames(), table) && !strings.HasPrefix(table, v.Store(r.Dialect).StepPrefix())
+	})
+	if len(builds) == 0 {
+		return nil, err
+	}
+	return builds, err
+}

@@ -50,12 +50,12 @@ func StatesOf(ctx context.Context, s upkeep.Store, c sqltable.Conn, stored *ivm.
 func (s *States) LogChanges(log *slog.Logger, before *States) {
 	for name, failure := range s.Broken {
 		if _, was := before.Broken[name]; !was {
-			log.Error("a materialized view is broken: its readers get an error until its data or its SQL is corrected", "view", name, "reason", failure.Reason)
+			log.Error("a view is broken: its readers get an error until its data or its SQL is corrected", "view", name, "reason", failure.Reason)
 		}
 	}
-	for _, name := range s.Ready {
-		if _, was := before.Broken[name]; was && s.Broken[name].Reason == "" {
-			log.Info("a materialized view has recovered", "view", name)
+	for name := range before.Broken {
+		if _, is := s.Broken[name]; !is {
+			log.Info("a view is no longer broken", "view", name)
 		}
 	}
 }

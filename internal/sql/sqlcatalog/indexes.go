@@ -47,11 +47,22 @@ func (c Catalog) IndexHeldUp(ctx context.Context, name string) (bool, error) {
 // IndexBuild describes how far PostgreSQL is with an index of a table. It returns "" if it is
 // building none, if the user may not see that session, and on other databases.
 func (c Catalog) IndexBuild(ctx context.Context, table string) (string, error) {
+	builds, err := c.IndexBuilds(ctx)
+	return builds[table], err
+}
+
+// IndexBuilds returns [Catalog.IndexBuild] for all tables that have one.
+func (c Catalog) IndexBuilds(ctx context.Context) (map[string]string, error) {
+	builds := map[string]string{}
 	if c.dialect != sqldialect.PostgreSQL {
-		return "", nil
+		return builds, nil
 	}
-	return c.value(ctx, `SELECT concat(phase, ', ' || 100 * blocks_done / nullif(blocks_total, 0) || '%', ', for process ' || nullif(current_locker_pid, 0))
-		FROM pg_stat_progress_create_index WHERE datname = current_database() AND relid = to_regclass(quote_ident($1))`, table)
+	rows, err := c.strings(ctx, 2, `SELECT relname::text, concat(phase, ', ' || 100 * blocks_done / nullif(blocks_total, 0) || '%', ', for process ' || nullif(current_locker_pid, 0))
+		FROM pg_stat_progress_create_index JOIN pg_class ON oid = relid WHERE datname = current_database() AND pg_table_is_visible(oid)`)
+	for _, row := range rows {
+		builds[row[0]] = row[1]
+	}
+	return builds, err
 }
 
 // InvalidIndexes returns what concurrent builds have left on PostgreSQL.

@@ -29,6 +29,12 @@ type Entry struct {
 // Column identifies a column by the ID of its table, and its number.
 func Column(table int64, number int) string { return fmt.Sprint(table, ".", number) }
 
+// ParseColumn is the inverse of [Column].
+func ParseColumn(column string) (table int64, number int) {
+	_, _ = fmt.Sscanf(column, "%d.%d", &table, &number) // no table has the ID 0
+	return table, number
+}
+
 // Definition has the columns and the key of the table.
 const Definition = `version int NOT NULL, source_column varchar(32) NOT NULL, row_hash varchar(32) NOT NULL,
 	reason text NOT NULL, row_key text NOT NULL, since bigint NOT NULL, view_reads_unstorable_value bigint NOT NULL DEFAULT 1,

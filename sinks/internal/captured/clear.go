@@ -26,9 +26,7 @@ func (b *batch) clear(ctx context.Context, m *decoder, c *capture.Change) error 
 		return err
 	}
 	tx := b.tx
-	if len(b.edits) > 0 {
-		tx.Deleted = func(key []rules.Value) { b.unlist(m, key) }
-	}
+	tx.Deleted = func(key []rules.Value) { b.unlist(m, key) }
 	return tx.DeleteWhere(ctx, m.changes, region.SQL(quoter{m, b.store.dialect}), func(deleted int) error {
 		if err := b.writeList(ctx); err != nil {
 			return err

@@ -62,7 +62,18 @@ func (s *Store) raiseFormat(version int) string {
 }
 
 // listEdits has what a batch has yet to write to the list. It grows with the piece.
-type listEdits map[string]map[string]*unstorable.Entry // by column and row; each column with entries has a map
+// Each column with entries is in it, by the ID of its table and its number.
+type listEdits map[int64]map[int]rowEdits
+
+// rowEdits has new entries, and nil for removed ones, by the hashes of their keys.
+type rowEdits = map[string]*unstorable.Entry
+
+func (e listEdits) addColumn(table int64, number int) {
+	if e[table] == nil {
+		e[table] = map[int]rowEdits{}
+	}
+	e[table][number] = rowEdits{}
+}
 
 // storable notes what a change does to the list, and returns the change with nulls for the values that the target
 // can't store. If its key has one, the result is nil.
@@ -71,17 +82,17 @@ func (b *batch) storable(ctx context.Context, m *decoder, c *capture.Change) (*c
 	out.Cells = slices.Clone(c.Cells)
 	key := make([]rules.Value, m.changes.View.Keys)
 	texts := make([]string, len(key))
-	entries := map[string]*unstorable.Entry{}
+	entries := map[int]*unstorable.Entry{}
 	result := &out
 	for n, cell := range c.Cells {
 		if cell.Column >= len(m.index) || m.index[cell.Column] < 0 {
 			continue
 		}
-		i, column := m.index[cell.Column], unstorable.Column(m.Table, cell.Column)
+		i := m.index[cell.Column]
 		value, reason := m.columns[i].Try(cell.Value)
-		entries[column] = nil
+		entries[cell.Column] = nil
 		if reason != "" {
-			entries[column] = &unstorable.Entry{Reason: reason, Since: time.Now()}
+			entries[cell.Column] = &unstorable.Entry{Reason: reason, Since: time.Now()}
 			out.Cells[n].Value = nil
 		}
 		if i >= len(key) {
@@ -101,12 +112,12 @@ func (b *batch) storable(ctx context.Context, m *decoder, c *capture.Change) (*c
 	for column, e := range entries {
 		if e != nil {
 			e.Key = strings.Join(texts, ", ")
-			if err := b.beginColumn(ctx, column); err != nil {
+			if err := b.beginColumn(ctx, m.Table, column); err != nil {
 				return nil, err
 			}
 			b.bytes += cellBytes + len(e.Reason) + len(e.Key)
 		}
-		if rows := b.edits[column]; rows != nil {
+		if rows := b.edits[m.Table][column]; rows != nil {
 			rows[hashOf(key)] = e
 		}
 	}
@@ -123,20 +134,18 @@ func hashOf(key []rules.Value) string {
 
 // unlist removes the entries of a row.
 func (b *batch) unlist(m *decoder, key []rules.Value) {
-	for _, c := range m.Columns {
-		if rows := b.edits[unstorable.Column(m.Table, c.Number)]; rows != nil {
-			rows[hashOf(key)] = nil
-			b.bytes += cellBytes
-		}
+	for _, rows := range b.edits[m.Table] {
+		rows[hashOf(key)] = nil
+		b.bytes += cellBytes
 	}
 }
 
 // beginColumn prepares the first entry of a column. Readers may still have the views of edition 1, which would show the null.
-func (b *batch) beginColumn(ctx context.Context, column string) error {
-	if b.edits[column] != nil {
+func (b *batch) beginColumn(ctx context.Context, table int64, column int) error {
+	if b.edits[table][column] != nil {
 		return nil
 	}
-	b.edits[column] = map[string]*unstorable.Entry{}
+	b.edits.addColumn(table, column)
 	guarded, err := b.tx.ShowsGuards(ctx, b.tx.Conn())
 	if err != nil {
 		return err
@@ -154,7 +163,7 @@ func (b *batch) decode(ctx context.Context, m *decoder, c *capture.Change) (rule
 		return change, 0, err
 	}
 	switch {
-	case b.edits == nil, wrong == nil && len(b.edits) == 0:
+	case b.edits == nil, wrong == nil && b.edits[m.Table] == nil:
 	case c.Op == capture.Truncate:
 		return change, bytes, b.writeList(ctx, b.tx.Unstorable().ForgetTable(m.Table))
 	default:
@@ -178,18 +187,20 @@ func (b *batch) readList(ctx context.Context) error {
 	listed, err := b.tx.Unstorable().Columns(ctx, b.tx.Conn())
 	b.edits = listEdits{}
 	for _, column := range listed {
-		b.edits[column] = map[string]*unstorable.Entry{}
+		b.edits.addColumn(unstorable.ParseColumn(column))
 	}
 	return err
 }
 
 // writeList writes the edits, and then executes some statements.
 func (b *batch) writeList(ctx context.Context, then ...string) error {
-	for column, rows := range b.edits {
-		if err := b.tx.Unstorable().Write(ctx, b.tx.Conn(), column, rows); err != nil {
-			return err
+	for table, columns := range b.edits {
+		for number, rows := range columns {
+			if err := b.tx.Unstorable().Write(ctx, b.tx.Conn(), unstorable.Column(table, number), rows); err != nil {
+				return err
+			}
+			clear(rows)
 		}
-		clear(rows)
 	}
 	return sqltable.ExecAll(ctx, b.tx.Conn(), then...)
 }

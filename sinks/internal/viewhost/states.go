@@ -67,7 +67,7 @@ func Unstorable(ctx context.Context, c sqltable.Conn, views []plain.View, withKe
 			continue
 		}
 		if withKeys {
-			e.Reason += ": correct or delete the row with the key " + e.Key + " in the source"
+			e.Reason += ": correct or delete the row with the key " + e.Key + " in the source; if it has left with its partition, run waltz sink rebuild"
 		}
 		byName[v.Name] = upkeep.Failure{Reason: e.Reason, Since: e.Since}
 	}

@@ -44,6 +44,7 @@ func (s *Sink) EditionChanges() (changes []string) {
 	}
 	if d, err := s.spec.db.dialect(); err == nil && d != sqldialect.PostgreSQL && s.Captured() {
 		changes = append(changes, "a SELECT that may have another result than on the source is refused")
+		changes = append(changes, "LIKE, ->>, quotients and the order of nulls are as in the source, and a division by zero fails")
 	}
 	if s.Captured() {
 		changes = append(changes, "new columns of mirrors have room for wider types")

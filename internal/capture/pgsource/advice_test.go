@@ -15,17 +15,21 @@ func TestTheAdviceLetsMigrationsPass(t *testing.T) {
 	d.exec("CREATE TABLE plain (id int PRIMARY KEY, v int, g int GENERATED ALWAYS AS (v) STORED)",
 		"CREATE TABLE parted (id int PRIMARY KEY, v int) PARTITION BY LIST (id); CREATE TABLE part PARTITION OF parted DEFAULT",
 		"CREATE TABLE listed (id int PRIMARY KEY, v int); CREATE PUBLICATION other FOR TABLE listed (id)",
+		"CREATE TABLE above (id int PRIMARY KEY, v int) PARTITION BY LIST (id); CREATE TABLE below PARTITION OF above DEFAULT",
+		"CREATE PUBLICATION rooted FOR TABLE above (id) WITH (publish_via_partition_root)",
+		"CREATE TABLE shared (id int PRIMARY KEY, v int); CREATE PUBLICATION whole FOR TABLE shared",
 		"CREATE TABLE computed (id int PRIMARY KEY, v int)")
 	if d.major >= 18 {
-		d.exec("ALTER TABLE computed ADD g int GENERATED ALWAYS AS (v)", "ALTER PUBLICATION other SET (publish_generated_columns = stored)")
+		d.exec("ALTER TABLE computed ADD g int GENERATED ALWAYS AS (v)")
 	}
 	conn := d.connect(d.url)
-	tables := []string{"plain", "parted", "listed", "computed"}
+	tables := []string{"plain", "parted", "listed", "computed", "below", "shared"}
 	advice, err := conn.Migrations(t.Context(), d.inspect(conn, tables...))
 	require.NoError(t, err)
 	d.exec((&pgsource.Report{Problems: advice}).SQL()...)
 	d.publish(conn, tables...)
 	d.exec("ALTER TABLE plain DROP CONSTRAINT plain_pkey; ALTER TABLE parted DROP CONSTRAINT parted_pkey")
+	d.exec("ALTER TABLE shared ADD g int GENERATED ALWAYS AS (v) STORED")
 	for _, table := range tables {
 		d.exec("UPDATE " + table + " SET v = 1")
 	}

@@ -92,7 +92,7 @@ func (f *foreign) checkUTC(ctx context.Context, s Select, v *compiled) error {
 		return nil
 	}
 	how := fmt.Sprintf("the time zone, which is %s in the source, and UTC in %s", f.Database.TimeZone, f.target)
-	const inUTC = "if you mean UTC, run ALTER ROLE … SET timezone = 'UTC' for the sink's role in the source" + orPostgres
+	const inUTC = "if you mean UTC, run ALTER ROLE … SET timezone = 'UTC'; for the sink's role in the source" + orPostgres
 	for _, use := range v.calls {
 		if use.readsZone() {
 			f.report(s, use.at, "%s depends on %s: %s", use.at, how, inUTC)

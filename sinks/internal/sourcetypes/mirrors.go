@@ -82,7 +82,7 @@ func (c *checker) checkExtension(ctx context.Context, named MirrorColumn, column
 	case err != nil:
 		return err
 	case found != source.Extension:
-		c.refuse("%s has the type %s, which the target does not find: run CREATE EXTENSION IF NOT EXISTS %s there, and put its schema into the target's search_path",
+		c.refuse("%s has the type %s, which the target does not find: run CREATE EXTENSION IF NOT EXISTS %s; there, and put its schema into the target's search_path",
 			column.name, source.Name, postgres.Quote(source.Extension))
 	case refused != nil:
 		c.refuse("the target refuses the type of %s: %s: leave the column out of the views", column.name, c.readable(refused.message))

@@ -85,7 +85,7 @@ func (c *checker) checkOverloads(ctx context.Context, source pgx.Tx, s Select, v
 
 func (o overload) remedy() string {
 	if o.Extension != "" {
-		return fmt.Sprintf("run CREATE EXTENSION %s in the target, in its search_path", postgres.Quote(o.Extension))
+		return fmt.Sprintf("run CREATE EXTENSION %s; in the target, in its search_path", postgres.Quote(o.Extension))
 	}
 	return "write what it does with built-in functions, or cast the arguments to types that it does not take"
 }

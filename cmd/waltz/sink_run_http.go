@@ -10,7 +10,9 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkrun"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/sinks"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // addSinkHTTPFlags adds the gateway's flags that concern reports to waltz sink run.
@@ -32,6 +34,10 @@ func (flags *httpFlags) listenForSinks(ctx context.Context, cmd *invocation, all
 		from.Reports = []string{"all"}
 	}
 	for i, s := range all {
+		// checkHTTP has seen only the log of the flags.
+		if tls, _, _ := secure.FromAddress(s.Log()); tls != (waltz.TLS{}) && cmd.process.policy == "" && !flags.httpTrustLoopback {
+			return nil, usagef("%s has a log with TLS, but every program of this machine could read its reports: add --policy, or allow that with --%s", files[i], trustLoopback)
+		}
 		if s.Captured() { // it never reads its file again
 			from.Sinks = append(from.Sinks, s)
 		} else {

@@ -113,8 +113,19 @@ func TestReportsHaveTheTypesOfACapturedSource(t *testing.T) {
 			for filter := range strings.FieldsSeq("price=0.101 r=1.1001 ip=10.0.0.1/8 b=false tm=10:00:00") {
 				answers(view+"?where."+filter, http.StatusOK, `"rows":[]`)
 			}
-			for filter := range strings.FieldsSeq("b=maybe price=x r=1e50 d=2026-1-2 at=2026 tm=noon u=1 ip=x raw=* span=24h moods=sad j=1") {
+			for filter := range strings.FieldsSeq("b=maybe price=x r=1e50 d=2026-1-2 at=2026 tm=noon u=1 ip=x raw=*") {
 				answers(view+"?where."+filter, http.StatusBadRequest, "invalid")
+			}
+			switch name {
+			case "types_pg":
+				answers(view+"?where.span=24h&where.moods=%7B+sad%7D", http.StatusOK, row)
+				answers(view+"?where.span=25h&where.tags=%7B%7D", http.StatusOK, `"rows":[]`)
+				answers(view+"?where.moods=sad", http.StatusBadRequest, "a value of its type")
+			case first:
+				answers(view+"?where.span=25h", http.StatusOK, `"rows":[]`)
+			default:
+				answers(view+"?where.span=24h", http.StatusBadRequest, "another spelling")
+				answers(view+"?where.j=1", http.StatusBadRequest, "invalid")
 			}
 			assert.Equal(t, []int{4, 2, 3, 1}, ids(view+"?order=m,-id"), name)
 			columns := "b price n r d at tm u j raw"

@@ -45,6 +45,7 @@ type catalog struct {
 	captured    bool                        // the database has the sink's [viewstate.CaptureTable]
 	sink        string
 	declared    *viewstate.Declarations
+	manifest    atomic.Pointer[parsedManifest]
 }
 
 // entry is a table or a view of a catalog.

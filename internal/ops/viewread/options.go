@@ -16,7 +16,7 @@ type Source struct {
 	Service bool
 	// Captured says that the sink reads a captured database.
 	Captured bool
-	// Declared has the columns and SELECTs of a sink's file. Without them,
+	// Declared has the columns and SELECTs of a sink's file. They apply unless the database has its own. Without any,
 	// SQLite shows a bool as a number, and JSON as a string. It may be nil.
 	Declared *viewstate.Declarations
 	// File is asked for the types of each version that becomes active, because a rebuild can change them.

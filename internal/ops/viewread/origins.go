@@ -1,6 +1,7 @@
 package viewread
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewread/infer"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -23,11 +25,7 @@ func (c *catalog) setOrigins(ctx context.Context, s snapshot, r *keyset.Relation
 	written := s.dialect
 	if c.captured && (shown || s.dialect != sqldialect.PostgreSQL) {
 		written = sqldialect.PostgreSQL
-		var manifest capture.Manifest
-		text, err := s.state().CaptureManifest(ctx, c.sink, c.version)
-		if err == nil {
-			err = json.Unmarshal([]byte(text), &manifest)
-		}
+		manifest, err := c.readManifest(ctx, s)
 		if err != nil && shown { // edition 1 must work without the privilege
 			return err
 		}
@@ -36,6 +34,11 @@ func (c *catalog) setOrigins(ctx context.Context, s snapshot, r *keyset.Relation
 		}
 	}
 	origins := map[string]keyset.Origin{}
+	if slices.ContainsFunc(c.declared.Views, func(v plain.View) bool { return v.Name == r.Name }) {
+		for _, column := range r.Columns() {
+			origins[strings.ToLower(column.Name)] = keyset.Origin{}
+		}
+	}
 	columns := infer.Columns(tables, c.declared.Views, r.Name, written, s.dialect)
 	aligned := len(columns) == len(r.Columns())
 	for i, column := range columns {
@@ -45,6 +48,25 @@ func (c *catalog) setOrigins(ctx context.Context, s snapshot, r *keyset.Relation
 		origins[strings.ToLower(column.Name)] = column.Origin
 	}
 	return r.SetOrigins(ctx, s.tx, origins, shown)
+}
+
+// parsedManifest is a manifest with its JSON.
+type parsedManifest struct {
+	capture.Manifest
+	text string
+}
+
+// readManifest returns the version's manifest, which is empty after an error. It parses only a changed one.
+func (c *catalog) readManifest(ctx context.Context, s snapshot) (*parsedManifest, error) {
+	text, err := s.state().CaptureManifest(ctx, c.sink, c.version)
+	if last := c.manifest.Load(); last != nil && last.text == text {
+		return last, err
+	}
+	m := &parsedManifest{text: text}
+	if err = cmp.Or(err, json.Unmarshal([]byte(text), &m.Manifest)); err == nil {
+		c.manifest.Store(m)
+	}
+	return m, err
 }
 
 func (c *catalog) declaredColumns(_, table string) []infer.Column {

@@ -124,7 +124,8 @@ func (k *sink) load(ctx context.Context, s snapshot, c *catalog, view viewstate.
 	}
 	views := plain.Created(published.Show)
 	c.sink = k.Name
-	if k.File != nil {
+	c.declared = viewstate.StoredDeclarations(published.Show)
+	if c.declared == nil && k.File != nil {
 		c.declared = k.File.SavedDeclarations()
 	}
 	c.declared = cmp.Or(c.declared, k.Declared, &viewstate.Declarations{})

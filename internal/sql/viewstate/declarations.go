@@ -1,6 +1,10 @@
 package viewstate
 
 import (
+	"encoding/json"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 )
@@ -10,4 +14,34 @@ type Declarations struct {
 	Edition int
 	Tables  map[string][]columnlist.Column // none for a captured sink: see [Store.CaptureManifest]
 	Views   []plain.View                   // as the user wrote them; each may read those before it
+}
+
+// declaredPrefix begins the comment that has the declarations, after the statements of [Publication.Show].
+// So they change in the same step as the views, whatever file a reader has.
+const declaredPrefix = "-- declarations "
+
+// Append adds the declarations to the statements of a publication, from edition 2 on.
+func (d *Declarations) Append(show []string) []string {
+	if d.Edition < edition.Second {
+		return show
+	}
+	text, _ := json.Marshal(d) // these types can't fail
+	return append(show, declaredPrefix+string(text))
+}
+
+// WithoutDeclarations undoes [Declarations.Append].
+func WithoutDeclarations(show []string) []string {
+	if n := len(show) - 1; n >= 0 && strings.HasPrefix(show[n], declaredPrefix) {
+		return show[:n]
+	}
+	return show
+}
+
+// StoredDeclarations returns what [Declarations.Append] has added, or nil.
+func StoredDeclarations(show []string) (d *Declarations) {
+	n := len(WithoutDeclarations(show))
+	if n == len(show) || json.Unmarshal([]byte(show[n][len(declaredPrefix):]), &d) != nil {
+		return nil
+	}
+	return d
 }

@@ -59,7 +59,7 @@ func (in Installer) installed(ctx context.Context) ([]Version, *Version, error) 
 
 // VersionOf returns the version that a layout describes.
 func VersionOf(l tables.Layout) Version {
-	v := Version{Sink: l.Sink.Name, Version: l.Sink.Version, Fingerprint: l.Sink.Fingerprint(), show: l.Show(), copied: l.Automatic}
+	v := Version{Sink: l.Sink.Name, Version: l.Sink.Version, Fingerprint: l.Sink.Fingerprint(), show: l.Sink.Declared.Append(l.Show()), copied: l.Automatic}
 	v.Tables = l.Sink.TableNames()
 	v.private = l.Sink.PrivateMirrors()
 	if l.Sink.ClosesViews {

@@ -175,7 +175,7 @@ func (r *Registry) Edit(ctx context.Context, all []Version, l tables.Layout) (*P
 	if err != nil {
 		return nil, err
 	}
-	shown, same := ShownOf(all, v.Sink), slices.Equal(v.show, l.Show())
+	shown, same := ShownOf(all, v.Sink), slices.Equal(v.show, VersionOf(l).show)
 	if same && !v.Shown && shown.Version != 0 {
 		return nil, nil
 	}

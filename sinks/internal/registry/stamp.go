@@ -100,7 +100,9 @@ func (r *Registry) FindUnfilled(ctx context.Context, l tables.Layout) (v Version
 }
 
 // Publishes reports whether the SQL views of a version are those of a layout.
-func (v *Version) Publishes(l tables.Layout) bool { return slices.Equal(v.show, l.Show()) }
+func (v *Version) Publishes(l tables.Layout) bool {
+	return slices.Equal(viewstate.WithoutDeclarations(v.show), l.Show())
+}
 
 // HasViews reports whether a version has the SQL views of a layout, and the plan of its materialized ones.
 func (v *Version) HasViews(l tables.Layout) bool {

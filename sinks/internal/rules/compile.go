@@ -96,6 +96,9 @@ func (c *compiler) selects(f *file.File) {
 	for _, v := range f.Verify {
 		s.Verify = append(s.Verify, Check{v.Name.Value, v.SQL.Value})
 	}
+	if l.Err() == nil {
+		s.declare(int(f.Edition.Value))
+	}
 }
 
 // tick reads how often the clock of materialized views advances.

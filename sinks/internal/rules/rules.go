@@ -119,6 +119,8 @@ type Sink struct {
 	Views   []*View
 	Derived []Derived
 	Verify  []Check
+	// Declared has the tables and SELECTs as the file has them.
+	Declared viewstate.Declarations
 	// Objects has the types and functions of a captured source that the SELECTs name. CreateTypes creates those types.
 	Objects     ivm.Objects
 	CreateTypes []string

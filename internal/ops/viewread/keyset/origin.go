@@ -43,16 +43,17 @@ func OriginOf(name string) Origin {
 }
 
 // SetOrigins gives the columns their types in the source, by their names in lower case. Filters and orders then
-// follow those types. With shown, the JSON does, too. A type that a column can't hold is ignored.
+// follow those types. With shown, the JSON does, too. A type that a column can't hold counts as unknown.
 func (r *Relation) SetOrigins(ctx context.Context, tx *sql.Tx, origins map[string]Origin, shown bool) (err error) {
 	for i := range r.Columns() {
 		f := &r.Fields[i]
-		o := origins[strings.ToLower(f.Name)]
+		o, listed := origins[strings.ToLower(f.Name)]
 		if r.Dialect == sqldialect.PostgreSQL && f.class != Decimal {
 			if o, err = nativeOrigin(ctx, tx, f.declared); err != nil {
 				return err
 			}
 		} else if !f.holds(r.Dialect, o) {
+			f.untyped = shown && listed && (f.Type == Any || f.Type == Text || f.Type == Float)
 			continue
 		}
 		f.origin = o
@@ -95,14 +96,21 @@ func (f *Field) holds(d sqldialect.Dialect, o Origin) bool {
 	return (o.Type == Decimal || o.Type == Float) && (f.class == Integer || f.class == Float)
 }
 
-// opaque reports whether the type has several spellings of a value, which only PostgreSQL can compare.
+// opaque reports whether the type has several spellings of a value, and Waltz does not know them.
 func (o Origin) opaque() bool {
-	return o.Array || o.Type == JSON || o.Type == Other && !slices.Contains([]string{Enum, "inet", "cidr", "time", "citext"}, o.Name)
+	return o.Array || o.Type == Other && !slices.Contains([]string{Enum, "inet", "cidr", "time", "citext"}, o.Name)
+}
+
+// native reports whether a database reads and compares the values of an opaque type itself.
+func (o Origin) native(d sqldialect.Dialect) bool {
+	known := o.Type != Other || strings.HasSuffix(o.Name, "range") ||
+		slices.Contains([]string{Enum, "inet", "cidr", "time", "timetz", "interval", "macaddr", "macaddr8", "money"}, o.Name)
+	return d == sqldialect.PostgreSQL && o.opaque() && known && !o.unordered()
 }
 
 // unordered reports whether PostgreSQL can't sort the type, or can't read it from a cursor.
 func (o Origin) unordered() bool {
-	return slices.Contains(strings.Fields("json jsonpath xml record xid point line lseg box path polygon circle"), o.Name)
+	return slices.Contains([]string{"json", "jsonpath", "xml", "record", "xid", "point", "line", "lseg", "box", "path", "polygon", "circle"}, o.Name)
 }
 
 // sortsWrongly reports whether a database has the type as a string with another order.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"net/netip"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -27,6 +28,8 @@ func (s *statement) equalsOrigin(f *Field, text string) (string, error) {
 	switch {
 	case o.Type == "" && notTime == nil && s.dialect == sqldialect.SQLite && (f.Type == Any || f.Type == Text) && at.Nanosecond()%1000 == 0:
 		return among(at.UTC().Format(schema.TimeLayout)), nil // it may be a time
+	case o.native(s.dialect):
+		return f.SQL + " = " + s.bind(text), nil
 	case o.Array:
 		return among(), nil
 	case o.Name == "citext":
@@ -56,6 +59,14 @@ func (s *statement) equalsOrigin(f *Field, text string) (string, error) {
 		}
 	}
 	return "", nil
+}
+
+// typedText matches what may be an array or a range, a fraction, an address or a time, a UUID, or base64.
+var typedText = regexp.MustCompile(`^[{[(]|\d[.:]\d|::|^[[:xdigit:]]{8}(-[[:xdigit:]]+){4}$|=$`)
+
+// mayMiss reports whether a filter must not give an empty page, because a row may have its value in another spelling.
+func (f *Field) mayMiss(d sqldialect.Dialect, text string) bool {
+	return f.showsOrigin && f.origin.opaque() && !f.origin.native(d) || f.untyped && typedText.MatchString(text)
 }
 
 // addressSpellings returns the ways in which PostgreSQL writes an address.

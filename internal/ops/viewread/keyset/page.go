@@ -13,6 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Request asks for a page.
@@ -45,6 +46,9 @@ func (r *Relation) Read(ctx context.Context, tx *sql.Tx, q Request) (Page, error
 			return Page{}, err
 		}
 	}
+	if err := p.checkNative(ctx, tx); err != nil {
+		return Page{}, err
+	}
 	if err := p.checkSmall(ctx, tx); err != nil {
 		return Page{}, err
 	}
@@ -57,10 +61,22 @@ func (r *Relation) Read(ctx context.Context, tx *sql.Tx, q Request) (Page, error
 		}
 	}
 	if p.opaque != "" && len(p.page.Rows) == 0 && q.Cursor == "" {
-		return Page{}, fmt.Errorf("%w: no row matches, but the column %s is compared as text, so a row may have its value in another spelling: "+
-			"write it exactly as PostgreSQL prints it, or cast it to text in the view", ErrQuery, p.opaque)
+		return Page{}, fmt.Errorf("%w: no row matches, but the column %s can't be compared as in the source, so a row may have its value in another spelling: "+
+			"write it exactly as PostgreSQL prints it, or read a view that casts the column", ErrQuery, p.opaque)
 	}
 	return p.page, nil
+}
+
+// checkNative lets PostgreSQL read the values of the filters. Later, its error would look like one of the view's SELECT.
+func (p *pager) checkNative(ctx context.Context, tx *sql.Tx) error {
+	if p.native == nil {
+		return nil
+	}
+	_, err := tx.ExecContext(ctx, fmt.Sprintf("SELECT FROM %s WHERE %s LIMIT 0", p.From, strings.Join(p.where, " AND ")), p.filters.args...)
+	if state := sqltable.SQLState(err); strings.HasPrefix(state, "22") || state == "54000" { // a wrong value, or too many dimensions
+		return fmt.Errorf("%w: the filter of the column %s must be a value of its type, as PostgreSQL writes it", ErrQuery, strings.Join(p.native, " or "))
+	}
+	return err
 }
 
 // checkSmall refuses an order without an index for more than [SortedMax] rows. It reads no more than that.
@@ -86,9 +102,10 @@ type pager struct {
 	filters statement // has the arguments of where
 	where   []string
 	terms   []term
-	opaque  string // a filtered column whose values have several spellings
-	indexed bool   // the order is allowed for any number of rows
-	onePage bool   // no cursor can continue the order
+	opaque  string   // a filtered column whose values have several spellings
+	native  []string // the filtered columns whose values only the database can read
+	indexed bool     // the order is allowed for any number of rows
+	onePage bool     // no cursor can continue the order
 	scope   []byte
 	from    cursor
 
@@ -121,7 +138,10 @@ func (r *Relation) pager(q Request) (*pager, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: the filter of the column %s must be %w", ErrQuery, filter.Column, err)
 		}
-		if !filter.Null && r.Fields[i].origin.opaque() {
+		if !filter.Null && r.Fields[i].origin.native(r.Dialect) {
+			p.native = append(p.native, filter.Column)
+		}
+		if !filter.Null && r.Fields[i].mayMiss(r.Dialect, filter.Value) {
 			p.opaque = filter.Column
 		}
 		fixed = append(fixed, i)

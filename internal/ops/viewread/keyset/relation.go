@@ -32,6 +32,7 @@ type Field struct {
 
 	origin      Origin
 	showsOrigin bool // its JSON has the type of origin
+	untyped     bool // it should show its origin, but that is unknown
 }
 
 // Key is an element of a relation's own ORDER BY.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -153,6 +155,9 @@ func printMaterialized(w io.Writer, v *sinks.Version) {
 		case sinks.ViewFilling:
 			fmt.Fprintf(w, "version %d: view %s is being filled\n", v.Version, view.Name)
 		}
+	}
+	for _, table := range slices.Sorted(maps.Keys(v.IndexBuilds)) {
+		fmt.Fprintf(w, "version %d: an index of table %s is being built (%s)\n", v.Version, table, v.IndexBuilds[table])
 	}
 	if !v.Clock.IsZero() {
 		fmt.Fprintf(w, "version %d: the clock of the materialized views is at %s\n", v.Version, v.Clock.Format(time.RFC3339))

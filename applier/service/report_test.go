@@ -240,6 +240,20 @@ func TestReportsEqualTheirSelects(t *testing.T) {
 	})
 }
 
+func TestAPastedReportWithJSON(t *testing.T) {
+	onSystems(t, []string{"postgresql"}, 1, func(t *testing.T, s site) {
+		type row struct{ Doc string }
+		report := service.NewReport[row]("docs", reports.Select(" SELECT json_build_object('all', json_agg(c.* ORDER BY id)) AS doc\n   FROM clients c;"))
+		r := s.start(onClientSet, report.Event())
+		require.NoError(t, r.tryPut(clientSet{1, "free"}))
+		require.NoError(t, r.tryPut(clientSet{1, "pro"}))
+		rows, err := report.Get(t.Context(), r.Service, "")
+		require.NoError(t, err)
+		require.Equal(t, []row{{`{"all" : [{"id":1,"plan":"pro","visits":2}]}`}}, rows)
+		require.NoError(t, report.Verify(t.Context(), r.Service))
+	})
+}
+
 type takings struct {
 	Plan    string
 	Total   string `waltz:"type=decimal(14,2)"`

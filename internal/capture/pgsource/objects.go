@@ -2,7 +2,6 @@ package pgsource
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -27,28 +26,25 @@ const calledSQL = `SELECT json_build_object('name', json_build_object('schema', 
 FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace WHERE proname = $1 AND nspname = ANY ($2::name[])
 HAVING count(DISTINCT nspname) = 1 AND bool_and(` + ownSQL + `)`
 
-// functionSQL follows calls by their names, because PostgreSQL does not record those in a quoted body. It does
-// not print a body that depends on a table, since that would lock the table.
-const functionSQL = `WITH RECURSIVE part (oid, named) AS (
-	SELECT p.oid, true FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname = %s AND proname = %s
-	UNION
-	SELECT unnest(ARRAY(SELECT refobjid FROM pg_depend WHERE classid = f.tableoid AND objid = f.oid AND refclassid = classid)
-		|| ARRAY(SELECT p.oid FROM regexp_matches(f.prosrc, '([[:alnum:]_$]+)"?[[:space:]]*[(]', 'g') word
-			JOIN pg_proc p ON proname IN (word[1]::name, lower(word[1])::name) WHERE ` + ownSQL + `)), false
-	FROM part JOIN pg_proc f USING (oid))
-SELECT json_build_object('digest', encode(sha256(convert_to(string_agg(definition, ' ' ORDER BY definition COLLATE "C"), 'UTF8')), 'hex'),
-	'parts', array_agg(DISTINCT proname), 'aggregate', bool_or(named AND prokind = 'a'), 'mutable', bool_or(provolatile <> 'i' OR definition IS NULL),
-	'result', CASE WHEN count(DISTINCT typname) FILTER (WHERE named) = 1 THEN min(typname::text) FILTER (WHERE named) END,
-	'unkept', bool_or(named AND proretset OR definition ~*
-		'[[:<:]]((now|random|current_setting)[[:space:]]*[(]|(current_date|(current_|local|clock_|statement_|transaction_)time(stamp)?)[[:>:]])'))
-FROM part JOIN pg_proc p USING (oid) JOIN pg_type t ON t.oid = prorettype, LATERAL (SELECT prosrc || replace(CASE
-	WHEN prokind = 'a' THEN (SELECT concat(pg_get_function_arguments(p.oid), to_jsonb(a) - '{aggtranstype,aggmtranstype,aggsortop}'::text[]) FROM pg_aggregate a WHERE aggfnoid = p.oid)
-	WHEN NOT EXISTS (SELECT FROM pg_depend WHERE classid = p.tableoid AND objid = p.oid AND refclassid = 'pg_class'::regclass) THEN pg_get_functiondef(p.oid)
-	END, pronamespace::regnamespace || '.', '')) d (definition)`
+// notBuiltInSQL takes an array of [capture.ObjectName], and returns those that the application can give a meaning.
+const notBuiltInSQL = `SELECT o FROM json_array_elements($1) o WHERE o->>'schema' <> '' OR NOT CASE WHEN o->>'call' = 'true'
+	THEN EXISTS (SELECT FROM pg_proc WHERE proname = (o->>'name')::name AND pronamespace = 'pg_catalog'::regnamespace)
+	ELSE EXISTS (SELECT FROM pg_type WHERE typname = (o->>'name')::name AND typnamespace = 'pg_catalog'::regnamespace) END`
 
-// FunctionQuery returns a query for the JSON of a [capture.Function]. A target can run it, too.
-func FunctionQuery(name capture.TableName) string {
-	return fmt.Sprintf(functionSQL, literal(name.Schema), literal(name.Name))
+// addObjects describes the state's objects. It forgets the built-in ones, so that they cost a look nothing.
+func (c *Conn) addObjects(ctx context.Context, s *State) (err error) {
+	if len(s.objects) == 0 {
+		return nil
+	}
+	if s.objects, err = collect[capture.ObjectName](ctx, c, notBuiltInSQL, s.objects); err != nil {
+		return err
+	}
+	for _, name := range s.objects {
+		if err := c.addObject(ctx, s, name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addObject adds what a name means to the catalog, if that is the application's own.
@@ -70,7 +66,7 @@ func (c *Conn) addObject(ctx context.Context, s *State, name capture.ObjectName)
 	o.Written = name
 	var as column
 	if name.Call {
-		err = c.QueryRow(ctx, FunctionQuery(o.Name)).Scan(&o.Function)
+		o.Function, err = DescribeFunction(o.Name, func(query string, into *string) error { return c.QueryRow(ctx, query).Scan(into) })
 	} else {
 		err = c.QueryRow(ctx, strings.Replace(columnsSQL, "pg_attribute a,", typeAsColumnSQL, 1), []uint32{o.OID}).Scan(&as)
 	}

@@ -72,10 +72,8 @@ func (c *Conn) inspect(ctx context.Context, s *State) (err error) {
 	for _, oid := range oids {
 		s.addTable(s.trees[oid])
 	}
-	for _, name := range s.objects {
-		if err := c.addObject(ctx, s, name); err != nil {
-			return err
-		}
+	if err := c.addObjects(ctx, s); err != nil {
+		return err
 	}
 	s.lookSQL = lookSQL(s)
 	if s.Look, err = c.Look(ctx, s); err != nil {

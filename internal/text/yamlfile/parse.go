@@ -3,6 +3,7 @@ package yamlfile
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -30,6 +31,9 @@ func parse(text []byte, l *mistake.List) (ast.Node, bool) {
 		return nil, false
 	}
 	file, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
+	if err != nil && blockEndsEarly(string(text), l) {
+		return nil, false
+	}
 	if err != nil {
 		at, message := syntax(err, text, l.Secret)
 		l.Add(at, CodeSyntax, "%s", message)
@@ -139,6 +143,30 @@ func syntax(err error, text []byte, secret bool) (mistake.Place, string) {
 		return at, advice
 	}
 	return at, fmt.Sprintf("%s: '%s'", advice, strings.ReplaceAll(value, "'", "''"))
+}
+
+// blockStart matches a key with a block of text, and captures the indentations of the key and of the first line.
+var blockStart = regexp.MustCompile(`(?m)^([- ]*)\w+: +[|>][-+]? *(?:#.*)?\n+( +)`)
+
+// blockEndsEarly reports a block whose first line is indented more than a later one, as pg_get_viewdef prints a UNION.
+func blockEndsEarly(text string, l *mistake.List) bool {
+	for _, m := range blockStart.FindAllStringSubmatchIndex(text, -1) {
+		key, first := m[3]-m[2], m[5]-m[4]
+		for line := range strings.Lines(text[m[4]:]) {
+			content := strings.TrimSpace(line)
+			indent := len(line) - len(strings.TrimLeft(line, " "))
+			if content == "" || content[0] == '#' || indent >= first && indent > key {
+				continue
+			}
+			if indent <= key || strings.HasSuffix(strings.Fields(content)[0], ":") { // the next key
+				break
+			}
+			at := mistake.Place{Line: 1 + strings.Count(text[:m[4]], "\n"), Column: first + 1}
+			l.Add(at, CodeSyntax, "the first line of a block is indented more than a later one: begin it with %d spaces instead of %d", indent, first)
+			return true
+		}
+	}
+	return false
 }
 
 // unquoted reports expressions that YAML takes for something else, because they have no quotes.

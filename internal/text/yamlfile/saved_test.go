@@ -173,3 +173,14 @@ func TestANoBreakSpaceIsNamed(t *testing.T) {
 		require.Len(t, l.All(), warnings, text)
 	}
 }
+
+func TestABlockWhoseFirstLineIsIndentedMore(t *testing.T) {
+	for _, rest := range []string{"", "    view: v\n", "  - view: w\n", "sink: s\n"} {
+		file := "derived:\n  - sql: |\n       SELECT a\n         FROM t\n      UNION\n       SELECT 'a'::text;\n" + rest
+		_, l := asJSON(t, file)
+		require.ErrorContains(t, l.Err(), "f:3:8")
+		require.ErrorContains(t, l.Err(), "begin it with 6 spaces instead of 7")
+		_, l = asJSON(t, strings.Replace(file, " SELECT", "SELECT", 1))
+		require.NoError(t, l.Err())
+	}
+}

@@ -26,7 +26,7 @@ func (files Files) Objects() (names []capture.ObjectName) {
 func (s *Sink) useObjects(query int, r *resolve.Result) (used []*capture.Object, edits []func(resolve.Editor)) {
 	target := sourcetypes.Target{Dialect: sqldialect.PostgreSQL, Sink: s.Rules.Name}
 	for _, o := range r.Objects {
-		if o.Found == nil {
+		if o.Found == nil || o.Written.Call && s.file.queries[query].view == "" { // a check may call whatever the target has
 			continue
 		}
 		name, create, err := target.Object(o.Found)

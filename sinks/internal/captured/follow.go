@@ -336,10 +336,10 @@ func (f *follower) watch(ctx, running context.Context, st *state, stops <-chan s
 		if err := f.observe(ctx, st); err != nil {
 			return err
 		}
-		if reason, err := changedFunction(ctx, f.store.pool(), f.bound.Functions); reason != "" {
+		if reason, err := changedFunction(ctx, f.store.pool(), f.bound.Functions); err == nil && reason != "" { // a batch reports the error
 			f.obstacle = reason
 			f.verdict = verdict{}
-			return err
+			return nil
 		}
 		if p.Shown && f.recovers(ctx) {
 			f.obstacle = "a broken view fits the source again"

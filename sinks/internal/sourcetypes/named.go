@@ -31,10 +31,10 @@ func (t Target) Object(o *capture.Object) (name string, create []string, _ error
 	return c.Type.Native.SQL, c.Type.Native.Create, nil
 }
 
-// FunctionDigest returns [capture.Function.Digest] for the target's function with a name, or "" if there is none.
-func FunctionDigest(ctx context.Context, c sqltable.Conn, name capture.TableName) (digest string, _ error) {
-	err := sqltable.First(ctx, c, "SELECT coalesce(("+pgsource.FunctionQuery(name)+")->>'digest', '')", &digest)
-	return digest, err
+// FunctionDigest returns [capture.Function.Digest] for the target's functions with a name.
+func FunctionDigest(ctx context.Context, c sqltable.Conn, name capture.TableName) (string, error) {
+	f, err := pgsource.DescribeFunction(name, func(query string, into *string) error { return sqltable.First(ctx, c, query, into) })
+	return f.Digest, err
 }
 
 // Remedy says what to do about a function that a materialized view can't keep.

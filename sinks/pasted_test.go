@@ -71,7 +71,7 @@ func TestPastedViews(t *testing.T) {
 				got = err.Error()
 			}
 			assert.Contains(c, got, want)
-		}, time.Minute, 20*time.Millisecond, view)
+		}, time.Minute, 50*time.Millisecond, view)
 	}
 	change := func(statements ...string) {
 		t.Helper()
@@ -90,15 +90,12 @@ func TestPastedViews(t *testing.T) {
 	change()
 	stop()
 	paste(false, "SELECT (q / 3.0)::cents, gross(q), to_jsonb(t) FROM t WHERE s IN ('new', 'paid')")
+	file += "verify: [{ name: any_function, sql: SELECT id FROM t WHERE vague() = 0 }]\n"
 	start()
 	change(`UPDATE t SET j = '{"a":2,"b":1}'`)
 	change(`ALTER TYPE state ADD VALUE 'lost'; ALTER TYPE x."Size" ADD VALUE 'm' BEFORE 'l'`, "INSERT INTO t VALUES (3, 'paid', 'm', '[]', 9), (4, 'lost', 's', '1', 1)")
-	change(`ALTER TYPE state RENAME TO status; ALTER TYPE x."Size" RENAME TO fit; DELETE FROM t WHERE id = 1`)
 	a.target.exec(rate + "3")
 	await("v0", "broken")
-	change(rate+"3", "DELETE FROM t WHERE id = 4")
-	for check, r := range a.verify(nil) {
-		assert.Empty(t, r.Wrong, check)
-		assert.Empty(t, r.NotChecked, check)
-	}
+	change(rate + `3; ALTER TYPE state RENAME TO status; ALTER TYPE x."Size" RENAME TO fit; DELETE FROM t WHERE id = 1`)
+	a.wantRight(a.verify(nil))
 }

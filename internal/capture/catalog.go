@@ -59,6 +59,7 @@ type Table struct {
 	// Identity is what the capturer compares to notice changes that logical replication does not send.
 	Identity Identity `json:"identity,omitzero"`
 	Repairs  []Repair `json:"repairs,omitempty"`
+	Rekeyed  Rekeyed  `json:"rekeyed,omitzero"`
 	// Former has the earlier names of columns under this ID. The stream may still use them.
 	Former []FormerName `json:"former,omitempty"`
 }

@@ -22,5 +22,5 @@
 // manifest in which that copy is ready. From there on, it has the table as the source had it at each
 // commit's position, for as long as [Manifest.Continues] holds. The capturer appends a commit only after
 // a later look at the catalog has found no change that matters. Otherwise it first appends a manifest in
-// which the table has a new ID.
+// which the table has a new ID. That comes with a new copy, unless the table is [Rekeyed].
 package capture

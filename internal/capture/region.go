@@ -15,10 +15,11 @@ type Region []Bound
 // targets compare them as the source does.
 type Bound struct {
 	Columns []int    `json:"columns"`
-	In      []string `json:"in,omitempty"`   // the values of a list
-	From    []string `json:"from,omitempty"` // the inclusive start of a range, for some first columns
-	To      []string `json:"to,omitempty"`   // its exclusive end
-	Not     bool     `json:"not,omitempty"`  // negates the condition
+	In      []string `json:"in,omitempty"`    // the values of a list
+	From    []string `json:"from,omitempty"`  // the inclusive start of a range, for some first columns
+	To      []string `json:"to,omitempty"`    // its exclusive end
+	Not     bool     `json:"not,omitempty"`   // negates the condition
+	Wider   bool     `json:"wider,omitempty"` // it also has rows of other partitions
 }
 
 // Cells returns the cells of a [Clear].
@@ -77,7 +78,8 @@ func below(q Quoter, columns []int, values []string) string {
 	return "(" + column + " < " + value + " OR " + column + " = " + value + " AND " + below(q, columns[1:], values[1:]) + ")"
 }
 
-// Repair is the capturer's remaining work for DDL that concerns only some rows of a table. Readers ignore it.
+// Repair is the capturer's remaining work for DDL that concerns only some rows of a table. Readers ignore it,
+// unless the table is [Rekeyed].
 type Repair struct {
 	// Relations has a partition, followed by those below it. It is empty if the table's key was replaced.
 	Relations []uint32 `json:"relations,omitempty"`

@@ -58,6 +58,9 @@ func (c *Capturer) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
+		if errors.Is(err, errRekey) {
+			continue
+		}
 		if start.hopeless(err) {
 			if failed := start.retract(ctx); failed != nil {
 				c.options.Logger.Warn("the publication or the replication slot remains, and a slot holds WAL: run waltz source remove", "error", failed)

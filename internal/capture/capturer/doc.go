@@ -41,4 +41,7 @@
 //
 // While a key was missing, two rows may have shared it. One was then deleted or moved, or the key could not have
 // come back. So each key that those transactions delete is read from the source.
+//
+// The same holds for a key of other captured columns, from the last released commit on. The table then gets a new ID,
+// but no copy: see [capture.Rekeyed].
 package capturer

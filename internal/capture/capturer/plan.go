@@ -18,7 +18,8 @@ type causes struct {
 	asked     map[capture.TableName]string // why a table is copied again
 	truncated []uint32                     // the OIDs of partitions
 	// busy says that changes with the old columns will follow the manifest. A further column then needs a new ID.
-	busy bool
+	busy     bool
+	released capture.LSN // the position of the log
 }
 
 // plan returns the manifest that follows another. wanted has the numbers of the columns to capture. The new
@@ -42,6 +43,7 @@ func plan(was *capture.Manifest, state *pgsource.State, wanted map[capture.Table
 			return old.Identity.OID == t.Identity.OID && (successor == nil || successor.Identity.View)
 		}
 		old := cmp.Or(xslices.FindPointer(was.Tables, renamed), was.Find(t.TableName))
+		old = rekeyed(&m, old, t, columns, why)
 		reason, keep := decide(old, t, columns, why)
 		if keep {
 			var broken string
@@ -52,6 +54,7 @@ func plan(was *capture.Manifest, state *pgsource.State, wanted map[capture.Table
 		if keep {
 			t.ID = old.ID
 			t.Copy = old.Copy
+			t.Rekeyed = old.Rekeyed
 			t.KeepNames(old)
 			t.Identity.KeepTypes(&old.Identity)
 		}

@@ -101,6 +101,14 @@ func (r *reader) adopt() {
 			continue
 		}
 		m := r.mirrors[t.ID]
+		if old := r.mirrors[t.Rekeyed.Table]; old != nil && r.position == t.Rekeyed.LSN {
+			m = &mirror{filledBy: old.filledBy, rows: map[string]map[int]string{}}
+			for _, row := range old.rows {
+				if key := join(row, t.Key); !strings.Contains(key, null) {
+					m.rows[key] = row
+				}
+			}
+		}
 		if m == nil || m.filledBy != t.Copy.Number {
 			m = &mirror{filledBy: t.Copy.Number, rows: map[string]map[int]string{}}
 		}

@@ -133,10 +133,14 @@ func (r *recorder) renew(ctx context.Context, tables []*capture.Table, reason st
 // replan makes the manifest fit the catalog and some causes. It appends it if it differs, or always.
 func (r *recorder) replan(ctx context.Context, why causes, always bool) error {
 	why.busy = r.out.busy()
+	why.released = r.out.position
 	was := r.manifest
 	m := r.catalog.plan(was, why)
 	if !always && reflect.DeepEqual(m, was) {
 		return nil
+	}
+	if why.busy && hasRekeyed(m, was.Counter) {
+		return errRekey
 	}
 	if err := r.beginRepairs(ctx, m); err != nil {
 		return err

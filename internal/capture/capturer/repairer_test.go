@@ -74,6 +74,21 @@ func TestAPartitionConcernsOnlyItsRows(t *testing.T) {
 	}
 }
 
+func TestARangeThatEndsAtInfinityExcludesIt(t *testing.T) {
+	r := newRig(t, `CREATE TABLE p (k numeric PRIMARY KEY) PARTITION BY RANGE (k);
+		CREATE TABLE early PARTITION OF p FOR VALUES FROM ('-infinity') TO (5);
+		CREATE TABLE late PARTITION OF p FOR VALUES FROM (5) TO ('infinity');
+		CREATE TABLE rest PARTITION OF p DEFAULT; INSERT INTO p VALUES (1), (5), ('infinity')`, map[string][]string{"p": nil})
+	r.start()
+	r.agree()
+	id := r.id("p")
+	for _, sql := range []string{"TRUNCATE rest", "INSERT INTO p VALUES ('infinity')", "DROP TABLE late"} {
+		r.exec(sql)
+		r.agree()
+		require.Equal(t, id, r.id("p"), sql)
+	}
+}
+
 func TestARepairOutlastsItsSession(t *testing.T) {
 	r := newPartitionRig(t)
 	id := r.id("p")
@@ -156,6 +171,45 @@ func TestAReplacedKeyCopiesNothing(t *testing.T) {
 		}
 		r.agree()
 		require.Equal(t, id, r.id("t"), sql)
+	}
+}
+
+func TestAKeyOfOtherColumns(t *testing.T) {
+	const (
+		write = "INSERT INTO t (a, b, v) VALUES (2, 2, 6), (3, 3, 7), (NULL, 3, 8);"
+		clean = "DELETE FROM t WHERE v IN (1, 6) OR a IS NULL; UPDATE t SET b = 9 WHERE v = 3;"
+		rekey = "ALTER TABLE t DROP id, ADD PRIMARY KEY (b, a); UPDATE t SET a = 4 WHERE v = 7;"
+	)
+	r := newRig(t, "CREATE TABLE t (a int PRIMARY KEY, b int, v int, s text)", map[string][]string{"t": {"a", "b", "v", "s"}})
+	r.start()
+	r.agree()
+	// Several transactions, which | separates, run while the capturer is stopped.
+	for sql, copies := range map[string]bool{
+		write + clean + rekey: false,
+		write + "|" + clean + "|" + rekey + "| DELETE FROM t WHERE v = 4":                                    false,
+		"ALTER TABLE t REPLICA IDENTITY DEFAULT;" + clean + "| ALTER TABLE t REPLICA IDENTITY FULL;" + rekey: true,
+		clean + "ALTER TABLE t ALTER v TYPE int USING v + 1;" + rekey:                                        true,
+		"ALTER TABLE t DROP id, ADD PRIMARY KEY (v, unused)":                                                 true,
+		"ALTER TABLE t DROP id, ADD PRIMARY KEY (v, s)":                                                      true,
+	} {
+		r.exec(`DROP TABLE t; CREATE TABLE t (id serial PRIMARY KEY, a int, b int, v int, s text DEFAULT '', unused int DEFAULT 0);
+			ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t (a, b, v) VALUES (1, 1, 1), (1, 1, 2), (1, 1, 3), (2, 2, 4), (NULL, 2, 5)`)
+		r.agree()
+		r.exec("UPDATE t SET unused = 1") // the stream describes the table before the migration
+		r.agree()
+		copied := r.ops[capture.Copied]
+		transactions := strings.Split(sql, "|")
+		if len(transactions) > 1 {
+			r.halt()
+		}
+		for _, transaction := range transactions {
+			r.exec(transaction)
+		}
+		if len(transactions) > 1 {
+			r.start()
+		}
+		r.agree()
+		require.Equal(t, copies, r.ops[capture.Copied] > copied, sql)
 	}
 }
 

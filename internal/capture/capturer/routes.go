@@ -217,11 +217,9 @@ func (r *route) moves(m *pgstream.Message) bool {
 	return len(m.Old) > 0 && slices.ContainsFunc(r.fields[:r.reads.Keys], func(f field) bool { return f.differs(m) })
 }
 
-// keepsAll reports whether an update is known to change no captured column. Before PostgreSQL 15.6 and 16.2, an old
-// row may have a null in place of an added column's default.
+// keepsAll reports whether an update is known to change no captured column.
 func (r *route) keepsAll(m *pgstream.Message, version int) bool {
-	trusted := version >= 160002 || version >= 150006 && version < 160000
-	return trusted && len(m.Old) > 0 && !slices.ContainsFunc(r.fields, func(f field) bool { return !f.inOld || f.differs(m) })
+	return sendsOldRows(version) && len(m.Old) > 0 && !slices.ContainsFunc(r.fields, func(f field) bool { return !f.inOld || f.differs(m) })
 }
 
 // differs reports whether an update changes a field that its old row has.

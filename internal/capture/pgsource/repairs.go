@@ -74,7 +74,7 @@ func regionOf(t *capture.Table, r capture.Relation) (region capture.Region) {
 		case other.Bound == nil:
 		case other.OID == r.OID:
 			region = append(region, *other.Bound)
-		case r.Default && other.Parent == r.Parent && !slices.ContainsFunc(t.Repairs, pending):
+		case r.Default && other.Parent == r.Parent && !other.Bound.Wider && !slices.ContainsFunc(t.Repairs, pending):
 			outside := *other.Bound
 			outside.Not = true
 			region = append(region, outside)
@@ -85,24 +85,29 @@ func regionOf(t *capture.Table, r capture.Relation) (region capture.Region) {
 
 // The built-in types that all targets sort like the source, and further ones with the same equality.
 var (
-	rangeTypes = strings.Fields("int2 int4 int8 date timestamp timestamptz uuid")
+	rangeTypes = strings.Fields("int2 int4 int8 numeric date timestamp timestamptz uuid")
 	listTypes  = strings.Fields("bool text varchar bpchar")
 )
 
 var (
 	boundToken = regexp.MustCompile(`'(?:[^']|'')*'|[^\s,()]+`)
-	// unportable matches hashes, the times that only PostgreSQL can store, backslashes, and a range that a Bound can't express.
-	unportable = regexp.MustCompile(`^FOR VALUES WITH|infinity'| BC'|'\d{5,7}-|\\|, MAXVALUE`)
+	// unportable matches hashes, the values that only PostgreSQL can store, backslashes, and a range that a Bound can't express.
+	unportable = regexp.MustCompile(`^FOR VALUES WITH|[iI]nfinity'|'NaN'|\d{31}| BC'|'\d{5,7}-|\\|, MAXVALUE`)
+	// A range that starts or ends at infinity counts as an open one, which all targets can evaluate.
+	infiniteStart = regexp.MustCompile(`^(FOR VALUES FROM) \('-[iI]nfinity'\)`)
+	infiniteEnd   = regexp.MustCompile(`^(FOR VALUES FROM .* TO) \('[iI]nfinity'\)$`)
 )
 
 // bound returns the bound of a partition of a table, or nil if it has none that all targets can evaluate.
 func (r relation) bound(t *capture.Table) *capture.Bound {
-	tokens := boundToken.FindAllString(strings.TrimPrefix(r.Bound, "FOR VALUES "), -1)
-	if len(tokens) < 2 || unportable.MatchString(r.Bound) {
+	text := infiniteStart.ReplaceAllString(r.Bound, "$1 (MINVALUE)")
+	text = infiniteEnd.ReplaceAllString(text, "$1 (MAXVALUE)")
+	tokens := boundToken.FindAllString(strings.TrimPrefix(text, "FOR VALUES "), -1)
+	if len(tokens) < 2 || unportable.MatchString(text) {
 		return nil
 	}
 	isList := tokens[0] == "IN"
-	var b capture.Bound
+	b := capture.Bound{Wider: infiniteEnd.MatchString(r.Bound)}
 	for _, name := range r.BoundColumns {
 		c := t.Column(name)
 		if c == nil || !portable(&c.Type, isList) {

@@ -63,7 +63,7 @@ type definition struct {
 // The formats of a stored definition.
 const (
 	format     = 1
-	formatKept = 2 // it keeps mirrors or lacks unstorable values, which release 0.4.0 would not notice
+	formatKept = 2 // it keeps or rekeys mirrors, or lacks unstorable values, which release 0.4.0 would not notice
 )
 
 // mirror is a table of a version.
@@ -76,6 +76,8 @@ type mirror struct {
 	After     waltz.ID `json:"after"`     // it needs the commits above this ID
 	Inherited bool     `json:"inherited,omitempty"`
 	KeptFrom  int      `json:"kept_from,omitempty"` // the earlier version that has created its table, or 0
+	// RekeyedFrom is the ID under which the parent has the table with another key, or 0.
+	RekeyedFrom int64 `json:"rekeyed_from,omitempty"`
 }
 
 type column struct {
@@ -113,6 +115,7 @@ type version struct {
 	position
 	definition
 	catalog *capture.Manifest // the last one that it has applied, or that of its plan
+	listed  []string          // the columns with unstorable values; only a parent has them
 }
 
 // mirrorsOf describes the mirrors of a binding, without where their rows come from.

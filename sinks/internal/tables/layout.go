@@ -9,7 +9,9 @@ package tables
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -175,4 +177,15 @@ func (l Layout) Explain() string {
 func (l Layout) CopyFrom(v *rules.View, table string, columns []string) string {
 	d := l.Dialect
 	return fmt.Sprintf("INSERT INTO %s (%s) SELECT %s FROM %s", d.Quote(l.Table(v)), d.List(v.Names()...), d.List(columns...), d.Quote(table))
+}
+
+// CopyDistinctFrom is like [Layout.CopyFrom], but skips the rows whose key has a null or is a duplicate.
+func (l Layout) CopyDistinctFrom(v *rules.View, table string, columns []string) string {
+	d := l.Dialect
+	conditions := xslices.Map(columns[:v.Keys], func(name string) string { return d.Quote(name) + " IS NOT NULL" })
+	statement := l.CopyFrom(v, table, columns) + " WHERE " + strings.Join(conditions, " AND ")
+	if d == sqldialect.MySQL {
+		return statement + fmt.Sprintf(" ON DUPLICATE KEY UPDATE %[1]s.%[2]s = %[1]s.%[2]s", d.Quote(l.Table(v)), d.Quote(v.Columns[0].Name))
+	}
+	return statement + " ON CONFLICT DO NOTHING"
 }

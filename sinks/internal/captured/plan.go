@@ -1,6 +1,7 @@
 package captured
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"slices"
@@ -30,9 +31,10 @@ func planVersion(b *Bound, head *capture.Head, parent *version) plan {
 	p := plan{version: v}
 	for i := range v.Mirrors {
 		m, table := &v.Mirrors[i], &b.Mirrors[i].Table
-		if parent != nil && m.inherit(parent, manifest) {
+		if parent != nil && (m.inherit(parent, manifest) || m.rekey(parent, table.Rekeyed, manifest)) {
 			v.Parent = parent.Version
-			if slices.Contains(parent.Damaged, parent.mirrorOf(m.Table).Name) {
+			v.awaitRepairs(m, table)
+			if slices.Contains(parent.Damaged, parent.mirrorOf(cmp.Or(m.RekeyedFrom, m.Table)).Name) {
 				v.Damaged = append(v.Damaged, m.Name)
 			}
 			continue
@@ -86,18 +88,21 @@ func uncaptured(table *capture.Table, columns []column) string {
 	return fmt.Sprintf("table %q", table.TableName)
 }
 
-// seeding returns the statements that copy the inherited mirrors that are not kept. Their names may have changed.
+// seeding returns the statements that copy the parent's mirrors that are not kept. Their names may have changed.
 func seeding(v, parent *version, b *Bound) (statements []string) {
 	for i, m := range v.Mirrors {
-		if !m.Inherited || m.KeptFrom != 0 {
+		copyFrom := b.Layout.CopyFrom
+		if m.RekeyedFrom != 0 {
+			copyFrom = b.Layout.CopyDistinctFrom
+		} else if !m.Inherited || m.KeptFrom != 0 {
 			continue
 		}
-		old := parent.mirrorOf(m.Table)
+		old := parent.mirrorOf(cmp.Or(m.RekeyedFrom, m.Table))
 		columns := xslices.Map(m.Columns, func(c column) string {
 			return xslices.Find(old.Columns, func(o column) bool { return o.Number == c.Number }).Name
 		})
 		table := parent.kept().Table(old.Name, parent.Version)
-		statements = append(statements, b.Layout.CopyFrom(b.Layout.Sink.Views[i], table, columns))
+		statements = append(statements, copyFrom(b.Layout.Sink.Views[i], table, columns))
 	}
 	return statements
 }

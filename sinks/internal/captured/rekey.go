@@ -12,7 +12,7 @@ import (
 
 // rekey is like [mirror.inherit] for a parent that has the table under its earlier key: see [capture.Rekeyed].
 func (m *mirror) rekey(parent *version, from capture.Rekeyed, manifest *capture.Manifest) bool {
-	old := xslices.FindPointer(parent.Mirrors, func(old mirror) bool { return old.Table == from.Table })
+	old := parent.mirrorOf(from.Table)
 	if old == nil || parent.LSN != from.LSN || parent.Behind && old.KeptFrom != 0 || slices.Contains(parent.Pending, old.Table) {
 		return false
 	}
@@ -27,7 +27,6 @@ func (m *mirror) rekey(parent *version, from capture.Rekeyed, manifest *capture.
 		return false
 	}
 	m.After = old.appliedAt(&parent.position)
-	m.Inherited = true
 	m.RekeyedFrom = old.Table
 	return true
 }

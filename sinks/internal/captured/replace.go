@@ -222,7 +222,7 @@ func (r *Runner) parent(ctx context.Context, st *state, head *capture.Head) (*ve
 		if settled, err := r.reader.Settled(ctx, v.appliedAt(&p)); err != nil || settled+1 < head.Bounds.First {
 			return nil, err
 		}
-		return v, nil
+		return v, r.store.loadListed(ctx, v)
 	}
 	return nil, nil
 }

@@ -26,6 +26,7 @@ func rekeyed(m *capture.Manifest, old, now *capture.Table, columns []int, why ca
 	t.ID = m.Counter
 	t.Rekeyed = capture.Rekeyed{Table: old.ID, LSN: why.released}
 	t.Copy.After = capture.BeforeLog
+	t.Copy.Reason = "" // sinks would report a copy
 	return &t
 }
 

@@ -42,7 +42,11 @@ type quoter struct {
 }
 
 func (q quoter) QuoteColumn(number int) string {
-	return q.dialect.Quote(q.Columns[q.index[number]].Name)
+	name := q.dialect.Quote(q.Columns[q.index[number]].Name)
+	if q.dialect.KeepsText(&q.columns[q.index[number]].Type) {
+		return name + " COLLATE waltz_decimal"
+	}
+	return name
 }
 
 func (q quoter) QuoteValue(number int, text string) string {

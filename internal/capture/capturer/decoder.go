@@ -255,6 +255,10 @@ func (d *decoder) delete(ctx context.Context, r *route) error {
 	if !mayLackKey(r.table, d.at) {
 		return nil
 	}
+	d.merge.reads++
+	if d.copyIsFaster(r.table) {
+		return d.renew(ctx, []*capture.Table{r.table}, "it has got another key, and many of its rows were deleted")
+	}
 	if err := d.await(ctx); err != nil {
 		return err
 	}

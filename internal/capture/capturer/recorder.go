@@ -48,6 +48,7 @@ type merge struct {
 	began     time.Time   // when the session got there, by the same clock
 	problem   string      // why it does not end, or ""
 	repairing bool        // only the [repairer] ends it
+	reads     int         // of the rows that remain for deleted keys
 }
 
 // table returns the captured table with a property, or nil.

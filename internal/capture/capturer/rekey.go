@@ -35,6 +35,13 @@ func hasRekeyed(m *capture.Manifest, above int64) bool {
 	return slices.ContainsFunc(m.Tables, func(t capture.Table) bool { return t.ID > above && t.Rekeyed.Table != 0 })
 }
 
+// copyIsFaster reports whether the reads of single rows for a new key have cost more than a copy of the table.
+func (r *recorder) copyIsFaster(t *capture.Table) bool {
+	const freeReads, rowsPerRead = 1000, 100
+	now := r.catalog.state.Find(t.TableName)
+	return t.Rekeyed.Table != 0 && now != nil && int64(r.merge.reads) > freeReads+now.Copy.Estimate/rowsPerRead
+}
+
 // sendsOldRows reports whether the old rows of a version of PostgreSQL are right. Before 15.6 and 16.2, they may
 // have a null in place of an added column's default.
 func sendsOldRows(version int) bool {

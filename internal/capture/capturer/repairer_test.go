@@ -190,6 +190,7 @@ func TestAKeyOfOtherColumns(t *testing.T) {
 		"ALTER TABLE t REPLICA IDENTITY DEFAULT;" + clean + "| ALTER TABLE t REPLICA IDENTITY FULL;" + rekey: true,
 		clean + "ALTER TABLE t ALTER v TYPE int USING v + 1;" + rekey:                                        true,
 		"ALTER TABLE t DROP id, ADD PRIMARY KEY (v, unused)":                                                 true,
+		"INSERT INTO t (a, b, v) SELECT 1, 1, 1 FROM generate_series(1, 1100);" + clean + rekey:              true,
 		"ALTER TABLE t DROP id, ADD PRIMARY KEY (v, s)":                                                      true,
 	} {
 		r.exec(`DROP TABLE t; CREATE TABLE t (id serial PRIMARY KEY, a int, b int, v int, s text DEFAULT '', unused int DEFAULT 0);

@@ -73,6 +73,25 @@ func plan(was *capture.Manifest, state *pgsource.State, wanted map[capture.Table
 	return &m
 }
 
+// rekeyed returns an old table under its present key and a new ID, if that change alone would cause a copy.
+// Otherwise it returns the old table.
+func rekeyed(m *capture.Manifest, old, now *capture.Table, columns []int, why causes) *capture.Table {
+	if old == nil || !old.Copy.Ready || old.Repairs != nil || !sendsOldRows(m.Database.Version) || !pgsource.CanRekey(old, now) {
+		return old
+	}
+	t := *old
+	t.Key = now.Key
+	if reason, _ := decide(&t, now, columns, why); reason != "" {
+		return old
+	}
+	m.Counter++
+	t.ID = m.Counter
+	t.Rekeyed = capture.Rekeyed{Table: old.ID, LSN: why.released}
+	t.Copy.After = capture.BeforeLog
+	t.Copy.Reason = "" // sinks would report a copy
+	return &t
+}
+
 // decide returns why a table needs a new copy, or "", and whether it keeps its ID.
 func decide(old, now *capture.Table, columns []int, why causes) (reason string, keep bool) {
 	switch {

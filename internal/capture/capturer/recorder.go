@@ -22,6 +22,9 @@ var (
 	errMayOmit     = errors.New("a table was published, and PostgreSQL before 15.13, 16.9 and 17.5 may omit its changes")
 )
 
+// errRekey ends a session whose unreleased changes may have the old key. The next one receives them again.
+var errRekey = errors.New("a table has another key")
+
 // recorder keeps the promise of package capture: it lets commits into the log only after a look at the catalog,
 // and after a manifest for what the look has found.
 type recorder struct {
@@ -140,7 +143,8 @@ func (r *recorder) replan(ctx context.Context, why causes, always bool) error {
 	if !always && reflect.DeepEqual(m, was) {
 		return nil
 	}
-	if why.busy && hasRekeyed(m, was.Counter) {
+	newKey := func(t capture.Table) bool { return t.ID > was.Counter && t.Rekeyed.Table != 0 }
+	if why.busy && slices.ContainsFunc(m.Tables, newKey) {
 		return errRekey
 	}
 	if err := r.beginRepairs(ctx, m); err != nil {

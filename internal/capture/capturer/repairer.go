@@ -128,6 +128,13 @@ func (r *recorder) beginRepairs(ctx context.Context, m *capture.Manifest) error 
 	return r.out.reopen(ctx)
 }
 
+// copyIsFaster reports whether the reads of single rows for a new key have cost more than a copy of the table.
+func (r *recorder) copyIsFaster(t *capture.Table) bool {
+	const freeReads, rowsPerRead = 1000, 100
+	now := r.catalog.state.Find(t.TableName)
+	return t.Rekeyed.Table != 0 && now != nil && int64(r.merge.reads) > freeReads+now.Copy.Estimate/rowsPerRead
+}
+
 // keyPolls is for how many [Options.Poll] all commits wait for a migration to add the key that it has dropped.
 const keyPolls = 5
 

@@ -222,6 +222,12 @@ func (r *route) keepsAll(m *pgstream.Message, version int) bool {
 	return sendsOldRows(version) && len(m.Old) > 0 && !slices.ContainsFunc(r.fields, func(f field) bool { return !f.inOld || f.differs(m) })
 }
 
+// sendsOldRows reports whether the old rows of a version of PostgreSQL are right. Before 15.6 and 16.2, they may
+// have a null in place of an added column's default.
+func sendsOldRows(version int) bool {
+	return version >= 160002 || version >= 150006 && version < 160000
+}
+
 // differs reports whether an update changes a field that its old row has.
 func (f field) differs(m *pgstream.Message) bool {
 	old, now := m.Old[f.place], m.New[f.place]

@@ -52,6 +52,17 @@ func Repairs(was, now *capture.Table, truncated []uint32) (all []capture.Repair,
 	return all, ""
 }
 
+// CanRekey reports whether a table has a key of other columns, by which the stream and all targets can also
+// identify its earlier rows. An earlier string may be too long for an index, and a numeric may have been rounded.
+func CanRekey(was, now *capture.Table) bool {
+	unfit := func(number int) bool {
+		t := &now.Numbered(number).Type
+		return !portable(t, true) || slices.Contains([]string{"text", "varchar", "bpchar", "numeric"}, t.Name)
+	}
+	partial := func(r capture.Relation) bool { return r.Leaf && r.ReplicaIdentity != identityFull }
+	return !slices.Equal(was.Key, now.Key) && !slices.ContainsFunc(now.Key, unfit) && !slices.ContainsFunc(now.Identity.Relations, partial)
+}
+
 // subtree returns the OIDs of a partition and of those below it.
 func subtree(t *capture.Table, oid uint32) []uint32 {
 	oids := []uint32{oid}

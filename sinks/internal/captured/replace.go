@@ -222,7 +222,11 @@ func (r *Runner) parent(ctx context.Context, st *state, head *capture.Head) (*ve
 		if settled, err := r.reader.Settled(ctx, v.appliedAt(&p)); err != nil || settled+1 < head.Bounds.First {
 			return nil, err
 		}
-		return v, r.store.loadListed(ctx, v)
+		hasList, err := r.store.hasList(ctx)
+		if hasList {
+			v.listed, err = r.store.list(v.Version).Columns(ctx, r.store.pool())
+		}
+		return v, err
 	}
 	return nil, nil
 }

@@ -28,6 +28,17 @@ func TestParametersOfOtherClients(t *testing.T) {
 	_, err := admin.Exec(t.Context(), `CREATE SCHEMA "My Shop"`)
 	require.NoError(t, err)
 	proxied := dbtest.SessionProxy(t, direct)
+
+	// A Version needs a session of its own. This comes first, while the pooler's sessions have their first name.
+	for address, works := range map[string]bool{direct: true, proxied: true, pooled: false} {
+		c, err := parse(address)
+		require.NoError(t, err)
+		c.AfterConnect = refusePooler
+		db := standard(c, nil)
+		require.Equal(t, works, db.PingContext(t.Context()) == nil, address)
+		require.NoError(t, db.Close())
+	}
+
 	for address, want := range map[string]string{
 		proxied + "?search_path=public":                                                                          "",
 		proxied + "?search_path=missing":                                                                         "has dropped it",
@@ -69,16 +80,6 @@ func TestParametersOfOtherClients(t *testing.T) {
 	require.NoError(t, err)
 	_, err = probe(t.Context(), config)
 	require.NoError(t, err)
-
-	// A Version needs a session of its own.
-	for address, works := range map[string]bool{direct: true, proxied: true, pooled: false} {
-		c, err := parse(address)
-		require.NoError(t, err)
-		c.AfterConnect = refusePooler
-		db := standard(c, nil)
-		require.Equal(t, works, db.PingContext(t.Context()) == nil, address)
-		require.NoError(t, db.Close())
-	}
 
 	o, err := pgaddress.Parse("postgres://h/d?keepalives_idle=30&keepalives_count=5&keepalives_interval=0", keepAlive())
 	require.NoError(t, err)

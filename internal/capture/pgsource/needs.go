@@ -83,9 +83,20 @@ func (s *State) unmet(need capture.Need) []Finding {
 		add(fmt.Sprintf("role %s may not read %s", show(role), table),
 			fmt.Sprintf("GRANT SELECT ON %s TO %s", Quote(t.TableName), quote(role)))
 	}
-	if r.Filtered {
-		add(fmt.Sprintf("row security hides rows of %s from role %s, but a capture gets all rows, and its views show them to every reader", table, show(role)),
-			fmt.Sprintf("ALTER ROLE %s BYPASSRLS", quote(role)))
+	if text := s.Filtered(need.Table); text != "" {
+		add(text)
 	}
 	return findings
+}
+
+// Filtered says that row security hides rows of a table, or returns "". The remedy has no SQL to
+// paste, because nothing tells whether the application uses the role, too.
+func (s *State) Filtered(name capture.TableName) string {
+	t := s.Find(name)
+	if t == nil || !s.rights[t.Identity.OID].Filtered {
+		return ""
+	}
+	return fmt.Sprintf("row security hides rows of %s from role %s, but a capture gets all rows, and its views show them to every reader: "+
+		"give Waltz a role of its own, with REPLICATION, SELECT and BYPASSRLS. "+
+		"Never give BYPASSRLS to a role that the application uses, because no policy would apply to it", showTable(t.TableName), show(s.session.Role))
 }

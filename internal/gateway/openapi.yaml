@@ -330,6 +330,7 @@ paths:
             `not-for-decisions`: the sink has dead letters, or the view is incomplete or broken. In edition 2, also: the sink has
             skipped a kind with locks, or the gateway has another file than the active version's. `stopped`: an error has stopped
             the view before the position of `after`. `diverged`: the view was made from another log.
+            `broken`, in edition 2: the view has no result, as when its SELECT fails.
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "413":
           description: "`too-large`: a row does not fit into a page."
@@ -638,7 +639,7 @@ components:
       items: { type: integer, format: int64, minimum: -1, nullable: true }
     ReportState:
       type: string
-      description: An incomplete view lacks transactions, or is stopped or paused. A broken one has no rows.
+      description: An incomplete view lacks transactions, or is stopped or paused. A broken one has no rows, and in edition 2 a read of it gets 409.
       enum: [complete, incomplete, broken]
     ReportStatus:
       type: object
@@ -673,7 +674,7 @@ components:
       enum: [
         invalid, unauthenticated, denied, foreign-page, not-found, method-not-allowed, too-slow, lock-conflict, stale, diverged,
         not-for-decisions, stopped, trimmed, too-large, unsupported-media-type, request-id-reused, rate-limited, damaged, internal,
-        unavailable, busy, behind, not-built, unknown, incomplete]
+        unavailable, busy, behind, not-built, unknown, incomplete, broken]
     Problem:
       type: object
       required: [type, title, status, code, detail]

@@ -48,6 +48,8 @@ func (s *source) explain(err error, view string) *problem.Problem {
 		return problem.New(http.StatusServiceUnavailable, "not-built", "no database of the gateway has the service %s yet: start the service, and try again", name)
 	case errors.Is(err, viewread.ErrNoVersion):
 		return problem.New(http.StatusServiceUnavailable, "not-built", "the sink %s has no active version yet: start it with waltz sink run, and try again", name)
+	case errors.Is(err, viewread.ErrBroken):
+		return problem.New(http.StatusConflict, "broken", "%v", err)
 	case errors.Is(err, viewread.ErrUnfit):
 		return notForDecisions(err)
 	case errors.Is(err, viewread.ErrOtherLog):

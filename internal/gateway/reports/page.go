@@ -141,7 +141,7 @@ func (s *Server) await(r *http.Request, from *source, q viewread.Query) error {
 	trial.After = nil
 	trial.Limit = 1
 	_, err := from.read(ctx, caller.From(ctx).Key, trial)
-	if err != nil && !errors.Is(err, viewread.ErrNoVersion) {
+	if err != nil && !errors.Is(err, viewread.ErrNoVersion) && !errors.Is(err, viewread.ErrBroken) { // both may end before the positions
 		return from.explain(err, q.View)
 	}
 	reached, err := from.reader.Wait(ctx, q.After...)

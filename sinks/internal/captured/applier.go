@@ -2,6 +2,7 @@ package captured
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -25,7 +26,7 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (tables.Applier, 
 	o.Policy = applier.PolicyStop
 	o.NoKeys = true
 	if o.Logger != nil {
-		o.Logger = quiet.Logger(o.Logger)
+		o.Logger = quiet.Logger(slog.New(withoutStops{o.Logger.Handler()}))
 	}
 	o.Hooks.Applied = func(p waltz.Partition, transactions int, mark waltz.ID, took time.Duration) {
 		parallel.Wake(f.batches)
@@ -45,4 +46,20 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (tables.Applier, 
 	}
 	a, err := mysql.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InMySQL))
 	return tables.Begin(ctx, a, err, start)
+}
+
+// withoutStops drops the applier's message that it has stopped. The runner recovers, or logs the cause itself.
+type withoutStops struct{ slog.Handler }
+
+// Handle implements slog.Handler.
+func (h withoutStops) Handle(ctx context.Context, r slog.Record) error {
+	if r.Message == "partition stopped" {
+		return nil
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+// WithAttrs implements slog.Handler.
+func (h withoutStops) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return withoutStops{h.Handler.WithAttrs(attrs)}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/test/lossydb"
@@ -27,6 +28,32 @@ func TestFailoverLosesThePromotion(t *testing.T) {
 	r.await("the end of the promotion", func() bool { return sink.Status().State == Following })
 	back()
 	r.settle()
+}
+
+func TestFailoverThatLosesAVersionIsNoAlarm(t *testing.T) {
+	r := newRig(t, "sqlite", 10)
+	runner := r.runner()
+	var logged strings.Builder
+	runner.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+	runner.Applier.Logger = runner.Logger
+	sink := r.start()
+	r.settle()
+	sink.stop()
+	back := lossydb.Open(t, r.address).Save()
+	sink = r.start()
+	r.rewriteDebits(7, 1)
+	r.settle()
+	sink.stop()
+	runner.poll = time.Hour // so the applier meets the loss first
+	sink = r.run(runner)
+	r.await("the start", func() bool { return sink.Status().State == Following })
+	back()
+	r.source.do(func() { r.source.book(1, 2) })
+	r.await("the version", func() bool { return r.status().Version == 2 })
+	sink.stop()
+	if strings.Contains(logged.String(), "ERROR") {
+		t.Fatal(logged.String())
+	}
 }
 
 // A pool reconnects without an error, so the same can happen unnoticed before each transaction of a promotion.

@@ -56,6 +56,10 @@ func (r *Runner) follow(ctx context.Context, v *version, b *Bound) error {
 		f.warn()
 		r.Monitor.setApplier(f.applier)
 		err = errors.Join(f.follow(ctx), f.applier.Close())
+		if err != nil && f.lost(ctx) {
+			r.Logger.Warn("the target has lost a version, as after a failover: the sink makes it again", "version", v.Version)
+			return errChanged
+		}
 	}
 	if reason := whyUnfit(err); reason != "" {
 		r.end(v, reason)
@@ -65,6 +69,16 @@ func (r *Runner) follow(ctx context.Context, v *version, b *Bound) error {
 		return f.stick(ctx, failed)
 	}
 	return err
+}
+
+// lost reports whether the target has gone back to before the version was seeded.
+func (f *follower) lost(ctx context.Context) bool {
+	st, err := f.read(ctx)
+	if err != nil {
+		return false
+	}
+	p := st.newest()
+	return p == nil || p.Version < f.version.Version || p.ID == f.version.ID && !p.Seeded
 }
 
 // open creates and seeds the tables, and opens the applier.

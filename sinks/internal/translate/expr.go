@@ -122,8 +122,11 @@ func (t *translator) operator(n *ast.Node, e *ast.A_Expr) value {
 	if v, is := t.field(n); is {
 		return v
 	}
-	if items := e.Rexpr.GetAArrayExpr().GetElements(); items != nil && name == "=" && e.Kind == ast.A_Expr_Kind_AEXPR_OP_ANY {
-		return t.among(n, t.expr(e.Lexpr), t.list(items...))
+	switch items := elements(e.Rexpr); {
+	case items != nil && name == "=" && e.Kind == ast.A_Expr_Kind_AEXPR_OP_ANY:
+		return t.among(n, " IN ", t.expr(e.Lexpr), t.list(items...))
+	case items != nil && name == "<>" && e.Kind == ast.A_Expr_Kind_AEXPR_OP_ALL:
+		return t.among(n, " NOT IN ", t.expr(e.Lexpr), t.list(items...))
 	}
 	args := t.list(e.Lexpr, e.Rexpr)
 	if e.Kind != ast.A_Expr_Kind_AEXPR_OP {
@@ -140,12 +143,28 @@ func (t *translator) operator(n *ast.Node, e *ast.A_Expr) value {
 	return v
 }
 
-// among translates x = ANY (ARRAY[…]).
-func (t *translator) among(n *ast.Node, x value, items []value) value {
+// elements returns the elements of ARRAY[…], or nil. PostgreSQL prints a list of varchars with a cast to text[].
+func elements(n *ast.Node) []*ast.Node {
+	cast := n.GetTypeCast()
+	if cast == nil || nameOf(cast.TypeName.Names) != "text" {
+		return n.GetAArrayExpr().GetElements()
+	}
+	items := cast.Arg.GetAArrayExpr().GetElements()
+	for _, item := range items {
+		if own := item.GetTypeCast(); own == nil || nameOf(own.TypeName.Names) != "varchar" {
+			return nil
+		}
+	}
+	return items
+}
+
+// among translates x = ANY (ARRAY[…]) and x <> ALL (ARRAY[…]).
+func (t *translator) among(n *ast.Node, in string, x value, items []value) value {
 	v := t.call(n, "in", append([]value{x}, items...)...)
 	t.Edits = append(t.Edits, func(e resolve.Editor) {
 		list := xslices.Join(items, ", ", func(item value) string { return operand(e, item) })
-		replace(e, n, "("+operand(e, x)+" IN ("+list+"))")
+		replace(e, n, "("+operand(e, x)+in+"("+list+"))")
+		e.Translated(n.GetAExpr().Rexpr.GetTypeCast().GetLocation())
 	})
 	return v
 }

@@ -46,6 +46,8 @@ var reports = []string{
 	"SELECT id, status FROM t ORDER BY 2, spent DESC, id LIMIT 15",
 	"SELECT id, doc->>'s' AS s, doc->>'s' = 'a' AS a, doc->>'n' = '5' AS b, (doc->>'n')::int / 2 AS c, (doc->'a'->>'b')::bool AS d FROM t",
 	"SELECT id, CASE WHEN n <> 0 THEN id / n END AS a, nullif(n, 0) / n AS b, n / 30000.0 AS c, s = ANY (ARRAY['a', 'B']) AS d, status = 'paid'::state AS e FROM t",
+	"SELECT id, (status = ANY (ARRAY['new'::state, 'paid'::state])) AS a, (status <> ALL (ARRAY['new'::state, 'done'::state])) AS b FROM t",
+	"SELECT id, s::text <> ALL (ARRAY['a'::character varying]::text[]) AS a FROM t WHERE ((s)::text = ANY ((ARRAY['a'::character varying, 'B'::character varying])::text[]))",
 	"SELECT id FROM (SELECT id, n FROM t WHERE n <> 0) a WHERE id / n > 1",
 	"SELECT status, 100.0 * count(*) / sum(count(*)) OVER () AS share FROM t GROUP BY 1",
 }

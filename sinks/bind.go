@@ -3,7 +3,9 @@ package sinks
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
@@ -12,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/resolve"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
@@ -19,7 +22,12 @@ import (
 )
 
 func (src *captureSource) preview(ctx context.Context, log *waltz.Client) (*Sink, error) {
-	b, err := src.bindNow(ctx, log)
+	b, err := src.bindNow(ctx, log, nil)
+	if _, wrong := errors.AsType[Mistakes](err); wrong { // the target may know of a rename
+		if names := src.storedNames(ctx); names != nil {
+			b, err = src.bindNow(ctx, log, resolve.Hints(names))
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -27,9 +35,10 @@ func (src *captureSource) preview(ctx context.Context, log *waltz.Client) (*Sink
 }
 
 // bindNow compiles the file for the source's present catalog.
-func (src *captureSource) bindNow(ctx context.Context, log *waltz.Client) (boundVersion, error) {
-	catalog, missing, err := src.sourceCatalog(ctx, log, nil)
+func (src *captureSource) bindNow(ctx context.Context, log *waltz.Client, names capture.Names) (boundVersion, error) {
+	catalog, missing, err := src.sourceCatalog(ctx, log, names)
 	if err == nil {
+		maps.DeleteFunc(missing, func(name capture.TableName, _ string) bool { return resolve.Renamed(catalog, name) != nil }) // Bind says more
 		err = src.selects.CheckMissing(missing)
 	}
 	if err != nil {
@@ -71,6 +80,7 @@ func (src *captureSource) bound(b *binding.Binding, version int) (boundVersion, 
 		l.checkMaterialized()
 	}
 	l.warnings = l.list.All()
+	l.renamed = compiled.Renamed
 	return boundVersion{l.spec, src.captureConfig, d, b, compiled}, l.list.Err()
 }
 
@@ -100,7 +110,7 @@ func (src *captureSource) bind(c *capture.Catalog, version int, invalid ...bindi
 	return b, nil
 }
 
-// sourceCatalog returns the description of the tables that the SELECTs name, and [pgsource.State.Missing].
+// sourceCatalog returns the description of the tables that the SELECTs name, and why some are missing or hidden.
 func (src *captureSource) sourceCatalog(ctx context.Context, log *waltz.Client, names capture.Names) (*capture.Catalog, map[capture.TableName]string, error) {
 	if src.postgres != "" {
 		var state *pgsource.State
@@ -110,6 +120,11 @@ func (src *captureSource) sourceCatalog(ctx context.Context, log *waltz.Client, 
 		})
 		if err != nil {
 			return nil, nil, err
+		}
+		for _, name := range src.selects.Tables() {
+			if text := state.Filtered(name); text != "" && src.owned { // a shared capturer may have another role
+				state.Missing[name] = text
+			}
 		}
 		return &state.Catalog, state.Missing, nil
 	}
@@ -171,6 +186,9 @@ func (src *captureSource) checkNextVersion(ctx context.Context, r *registry.Regi
 	}
 	next, err := src.bound(b, version)
 	if err != nil {
+		return err
+	}
+	if err := src.checkCorrections(ctx, r, b); err != nil {
 		return err
 	}
 	return next.checkTarget(ctx, r)

@@ -96,7 +96,7 @@ func (src *captureSource) planBuild(ctx context.Context, connect func() (*waltz.
 		}
 		defer func() { err = errors.Join(err, log.Close()) }()
 	}
-	next, err := src.bindNow(ctx, log)
+	next, err := src.bindNow(ctx, log, nil)
 	if err != nil {
 		return err
 	}

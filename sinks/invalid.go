@@ -66,7 +66,8 @@ func (src *captureSource) tryViews(ctx context.Context, r *registry.Registry, m 
 	for i, d := range src.rules.Derived {
 		broken := slices.ContainsFunc(invalid, func(v binding.Invalid) bool { return v.View == d.Name })
 		if err == nil && !broken && slices.Contains(accepted, src.selects.Digests()[i]) {
-			err = src.checkLostColumns(ctx, r, &m.Catalog, d.Name)
+			lost := func(column string) bool { return src.selects.Lost(&m.Catalog, d.Name, column) }
+			err = src.checkLostColumns(ctx, r, d.Name, lost, "drop that view, and create it again once this one works")
 		}
 	}
 	if err != nil {
@@ -96,15 +97,27 @@ func (src *captureSource) tryViews(ctx context.Context, r *registry.Registry, m 
 	})
 }
 
+// checkCorrections returns a mistake if an edit passes the source's rename on to a view, and a reader's view prevents that.
+func (src *captureSource) checkCorrections(ctx context.Context, r *registry.Registry, b *binding.Binding) error {
+	accepted, names, err := src.store(r, src.rules.Name).Accepted(ctx)
+	for i, d := range src.rules.Derived {
+		if err == nil && len(accepted) > 0 && !slices.Contains(accepted, src.selects.Digests()[i]) {
+			lost := func(column string) bool { return src.selects.Retitles(b, names, d.Name, column) }
+			err = src.checkLostColumns(ctx, r, d.Name, lost, "keep the old name with AS, or drop that view")
+		}
+	}
+	return err
+}
+
 // checkLostColumns returns a mistake if a view would lose a column, and a reader's view prevents that.
-func (src *captureSource) checkLostColumns(ctx context.Context, r *registry.Registry, c *capture.Catalog, view string) error {
+func (src *captureSource) checkLostColumns(ctx context.Context, r *registry.Registry, view string, lost func(column string) bool, remedy string) error {
 	published, err := r.Catalog().Columns(ctx, "", view)
 	if err != nil {
 		return err
 	}
 	l := src.selects.Mistakes()
 	for _, column := range published {
-		if !src.selects.Lost(c, view, column.Name) {
+		if !lost(column.Name) {
 			continue
 		}
 		reader, err := sqlviews.Publisher{DB: r.DB, Dialect: r.Dialect}.Holder(ctx, view, column.Name, src.rules.Names())
@@ -113,7 +126,7 @@ func (src *captureSource) checkLostColumns(ctx context.Context, r *registry.Regi
 		}
 		if reader != "" {
 			l.Add(src.selects.Place(view, -1), binding.CodeSelect,
-				"the source no longer has the column %q, and the view %s prevents its removal: drop that view, and create it again once this one works", column.Name, reader)
+				"the source no longer has the column %q, and the view %s prevents its removal: %s", column.Name, reader, remedy)
 		}
 	}
 	return l.Err()

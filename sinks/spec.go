@@ -45,6 +45,8 @@ type spec struct {
 	// These are for tests.
 	frozen  time.Time          // the clock of the materialized views stands at this time, unless it is zero
 	reached func(stage string) // see [tables.Layout.Reached]
+
+	renamed []string // the old names in the file of a captured sink
 }
 
 // live is what a process knows of its running sink.

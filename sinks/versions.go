@@ -35,7 +35,7 @@ type Version struct {
 
 	IndexBuilds map[string]string `json:"index_builds,omitempty"` // how far PostgreSQL is with new indexes, by table
 
-	Warnings []string `json:"warnings,omitempty"` // about what readers have built on its views
+	Warnings []string `json:"warnings,omitempty"` // about what readers have built on its views, and old names in the file
 }
 
 // Precedes reports whether another version is a later one. A replacement has the place of its file's number, so
@@ -131,6 +131,11 @@ func (s *Sink) Versions(ctx context.Context) (all []Version, err error) {
 		for i := range all {
 			if err := all[i].readViews(ctx, r); err != nil { // the user may lack a privilege, or a later release has stored them
 				s.spec.db.logger(nil).Warn("the states of the materialized views can't be read", "sink", s.Name(), "version", all[i].Version, "error", err)
+			}
+			for _, text := range shown.renamed {
+				if all[i].Shown {
+					all[i].Warnings = append(all[i].Warnings, "file uses an old name: "+text)
+				}
 			}
 		}
 		return err

@@ -62,7 +62,7 @@ func (p Publisher) CheckReaders(ctx context.Context, c *Change, future []View) e
 }
 
 // findUnchangeable selects the views and materialized views of PostgreSQL that read a view, and that this user can't replace.
-const findUnchangeable = `SELECT c.relname::text FROM pg_depend AS d
+const findUnchangeable = `SELECT c.oid::regclass::text FROM pg_depend AS d
 	JOIN pg_rewrite AS w ON d.classid = w.tableoid AND d.objid = w.oid JOIN pg_class AS c ON c.oid = w.ev_class
 	WHERE d.refclassid = c.tableoid AND d.refobjid = to_regclass(quote_ident($1)) AND (c.relkind <> 'v' OR NOT pg_has_role(c.relowner, 'USAGE'))`
 

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
+	"github.com/waltz-log/waltz/sinks/internal/resolve"
 )
 
 // Invalid is a view or a check that has worked, and no longer fits the source. It is stored as JSON.
@@ -63,6 +64,14 @@ func (f *File) Lost(c *capture.Catalog, view, column string) bool {
 	}
 	i := slices.IndexFunc(f.queries, func(q query) bool { return q.view == view })
 	return f.resolve(c, f.Mistakes())[i].Lacks(column)
+}
+
+// Retitles reports whether a view lacks a column whose name is an old one of the source, as after a
+// correction without AS. names has what an earlier file was bound to.
+func (f *File) Retitles(b *Binding, names capture.Names, view, column string) bool {
+	c := b.catalog()
+	i := slices.IndexFunc(f.queries, func(q query) bool { return q.view == view })
+	return resolve.WasColumn(c, names, column) && f.resolve(c, f.Mistakes())[i].Lacks(column)
 }
 
 // Blame returns the view or check that has a mistake, without a stand-in. If there is none, its digest is "".

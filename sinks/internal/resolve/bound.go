@@ -45,7 +45,7 @@ func (r *resolver) find(t *Table) {
 			t.Found = nil
 			return
 		}
-		r.Renamed = append(r.Renamed, problemf(t.At, "table %s is now %s", t.Written, t.Found.TableName))
+		r.Renamed = append(r.Renamed, problemf(t.At, "table %s %s", t.Written, tableAdvice(t.Written, t.Found.TableName)))
 	}
 	for i, was := range bound.Columns {
 		c := bound.Column(t.Found, was)
@@ -54,7 +54,7 @@ func (r *resolver) find(t *Table) {
 		}
 		show(i, was.Written, c)
 		if c != nil && c.Name != was.Written {
-			r.Renamed = append(r.Renamed, problemf(t.At, "column %q of table %s is now %q", was.Written, t.Found.TableName, c.Name))
+			r.Renamed = append(r.Renamed, problemf(t.At, "column %q of table %s %s", was.Written, t.Found.TableName, columnAdvice(was.Written, c.Name)))
 		}
 	}
 }

@@ -151,6 +151,10 @@ func (r *resolver) noTable(t *Table) {
 		r.refuse(t.At, "the source no longer has the table %q", name.String())
 		return
 	}
+	if now := Renamed(r.Catalog, name); now != nil {
+		r.refuse(t.At, "the source has no table %s; it %s", name, tableAdvice(name, now.TableName))
+		return
+	}
 	if name.Schema == "" && slices.Contains(r.Later, name.Name) {
 		r.refuse(t.At, "the source has no table %q, and a view reads only the views before it: move %s up", name.Name, name.Name)
 		return

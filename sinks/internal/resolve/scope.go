@@ -161,6 +161,9 @@ func (r *resolver) noColumn(name string, at int, relations ...relation) {
 		return
 	}
 	hint := suggestion(name, fieldNames(relations...))
+	if now := r.renamedColumn(name, relations); now != nil {
+		hint = "; it " + columnAdvice(name, now.Name)
+	}
 	if len(relations) == 1 && relations[0].table != nil {
 		r.refuse(at, "table %s has no column %q%s", relations[0].table.Found.TableName, name, hint)
 		return

@@ -125,7 +125,7 @@ func (c *checker) checkSelect(ctx context.Context, i int) error {
 		return err
 	}
 	if refused != nil {
-		c.report(s, spot{word: refused.word}, "the target refuses the SELECT: %s%s", c.readable(refused.message), remedyFor(refused.code))
+		c.report(s, spot{word: refused.word}, "the target refuses the SELECT: %s%s", c.readable(refused.message), refused.remedy(remedyFor(refused.code)))
 		return nil
 	}
 	c.checkCollations(s, v)

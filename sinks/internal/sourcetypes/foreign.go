@@ -69,7 +69,7 @@ func (f *foreign) checkAll(ctx context.Context) error {
 			return err
 		}
 		if refused != nil && f.Strict {
-			f.report(s, spot{word: refused.word}, "the source refuses the SELECT: %s: write it in PostgreSQL's SQL", refused.message)
+			f.report(s, spot{word: refused.word}, "the source refuses the SELECT: %s%s", refused.message, refused.remedy(": write it in PostgreSQL's SQL"))
 		}
 		if refused != nil {
 			continue // it is written for the target, and has no result on the source

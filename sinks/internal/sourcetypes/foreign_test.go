@@ -44,6 +44,7 @@ func TestWhatSQLiteOrMySQLWouldMisreadIsRefused(t *testing.T) {
 	}
 	for _, d := range []sqldialect.Dialect{sqldialect.SQLite, sqldialect.MySQL} {
 		judge(d, "UTC", "the source", "SELECT »ifnull(qty, 0) FROM t", "SELECT »round(status) FROM t", "SELECT max(total) FROM earlier")
+		judge(d, "UTC", "renamed label", "SELECT id FROM t WHERE status = »'old'")
 		judge(d, "Europe/Lisbon", "Europe/Lisbon in the source",
 			"SELECT id FROM t WHERE at >= »'2026-12-01'",
 			"SELECT »date(at) FROM t",

@@ -121,13 +121,14 @@ func (c *checker) checkResult(ctx context.Context, source pgx.Tx, i int, v *comp
 	}
 	query := plain.Bind(postgres, "", views[i].Reads(views[:i]), views[i])
 	path := strings.Join(postgres.QuoteAll(c.Database.SearchPath), ", ")
-	if _, err := source.Exec(ctx, "SELECT set_config('search_path', $1, true)", path); err != nil {
+	// No row is read, so a policy must not fail the statement.
+	if _, err := source.Exec(ctx, "SELECT set_config('search_path', $1, true), set_config('row_security', 'on', true)", path); err != nil {
 		return err
 	}
 	described, failed := c.source.PgConn().Prepare(ctx, "", query, nil)
 	refused, err := refusalOf(failed, query)
 	if refused != nil {
-		c.report(s, spot{word: refused.word}, "the source refuses the SELECT: %s: correct the SELECT", refused.message)
+		c.report(s, spot{word: refused.word}, "the source refuses the SELECT: %s%s", refused.message, refused.remedy(": correct the SELECT"))
 	}
 	if failed != nil {
 		return err

@@ -29,6 +29,15 @@ type trial struct {
 type refusal struct {
 	code, message string
 	word          string // at its position
+	label         bool   // an enum lacks a label
+}
+
+// remedy returns the end of a message: the usual one, unless the cause is known better.
+func (r *refusal) remedy(usual string) string {
+	if r.label {
+		return ": write a label that the enum has now; a view does not follow a renamed label"
+	}
+	return usual
 }
 
 // refusalOf returns an error of a statement as a refusal, or else as it is.
@@ -38,7 +47,7 @@ func refusalOf(err error, statement string) (*refusal, error) {
 	if !is || e.Code == noPrivilege || !slices.Contains([]string{"0A", "22", "42", "54"}, e.Code[:2]) && (e.Code[:2] != "3F" || e.Position == 0) {
 		return nil, err
 	}
-	return &refusal{e.Code, e.Message, wordAt(statement, e.Position)}, nil
+	return &refusal{e.Code, e.Message, wordAt(statement, e.Position), e.Routine == "enum_in"}, nil
 }
 
 // try executes a statement. After a refusal, the transaction continues.

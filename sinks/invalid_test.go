@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -112,4 +113,18 @@ func TestAMigrationBreaksOnlyInvalidViews(t *testing.T) {
 		a.source.exec("DELETE FROM stay; DROP TABLE member, stay")
 		await("SELECT id FROM visits", broken)
 	})
+}
+
+func TestLintExplainsRowSecurity(t *testing.T) {
+	t.Parallel()
+	source := newWorkbench(t, servers.PostgreSQL(t).NewDatabase(t))
+	role := "tenant" + source.column("SELECT oid FROM pg_database WHERE datname = current_database()")[0]
+	source.exec("CREATE ROLE "+role+" LOGIN PASSWORD 'secret'", "CREATE TABLE bill (id int PRIMARY KEY)",
+		"ALTER TABLE bill OWNER TO "+role+", ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY")
+	address, err := url.Parse(source.address)
+	require.NoError(t, err)
+	address.User = url.UserPassword(role, "secret")
+	file := fmt.Sprintf("\nsink: guarded\nsource: { postgres: %q }\nderived: [{ view: bills, sql: SELECT id FROM bill }]\n", address)
+	_, err = source.sink(file).Preview(t.Context(), nil)
+	require.ErrorContains(t, err, "a role of its own")
 }

@@ -55,7 +55,7 @@ func (b Broken) Add(err error) bool {
 	return true
 }
 
-func (s Store) brokenName() string { return s.Prefix + "_broken" }
+func (s Store) brokenName() string { return s.StepPrefix() + "_broken" }
 
 // brokenColumn is always 1. MySQL's error for the readers shows its name.
 const brokenColumn = "materialized_view_is_broken"
@@ -77,12 +77,14 @@ func (s Store) Broken(ctx context.Context, c sqltable.Conn) (Broken, error) {
 	return all, err
 }
 
-// BrokenIn is like [Store.Broken], for any stored plan, which may be nil.
+// BrokenIn is like [Store.Broken], for any stored plan, which may be nil. It omits the views of other plans.
 func (s Store) BrokenIn(ctx context.Context, c sqltable.Conn, stored *ivm.Plan) (Broken, error) {
 	if !stored.Isolates() {
 		return Broken{}, nil
 	}
-	return s.Broken(ctx, c)
+	broken, err := s.Broken(ctx, c)
+	maps.DeleteFunc(broken, func(result string, _ Failure) bool { return stored.Step(result) == nil })
+	return broken, err
 }
 
 // Mark stores views as broken. One that is broken already keeps its time.
@@ -109,7 +111,10 @@ func (s Store) Unmark(ctx context.Context, c sqltable.Conn, results []string) er
 
 // forgetRemoved removes the failures of views that a plan no longer has.
 func (s Store) forgetRemoved(ctx context.Context, c sqltable.Conn, plan *ivm.Plan) error {
-	broken, err := s.BrokenIn(ctx, c, plan)
+	if s.FailuresInUse || !plan.Isolates() {
+		return nil
+	}
+	broken, err := s.Broken(ctx, c)
 	if err != nil {
 		return err
 	}

@@ -19,8 +19,10 @@ import (
 type Store struct {
 	Dialect sqldialect.Dialect
 	Prefix  string
-	// Shared replaces Prefix for the steps, indexes and clock, if an earlier set of views has begun them.
+	// Shared replaces Prefix for the steps, indexes, clock and failures, if an earlier set of views has begun them.
 	Shared string
+	// FailuresInUse says that another set of views may need the failures that the plan does not.
+	FailuresInUse bool
 	// Fault classifies an error of the database. It returns false for other errors.
 	Fault func(error) (driver.Fault, bool)
 	// Outdated is a query that has a row while the tables have changes which the views lack. Its
@@ -28,11 +30,8 @@ type Store struct {
 	Outdated string
 }
 
-// StepPrefix begins the names of the steps, indexes and clock.
+// StepPrefix begins the names of the steps, indexes, clock and failures.
 func (s Store) StepPrefix() string { return cmp.Or(s.Shared, s.Prefix) }
-
-// PlanTables returns the names of the tables that no other set of views shares.
-func (s Store) PlanTables() []string { return []string{s.Prefix, s.brokenName()} }
 
 // ErrPlan means that the stored plan can't be used.
 var ErrPlan = errors.New("the plan of the materialized views is damaged, or comes from a later release")
@@ -58,7 +57,7 @@ func (s Store) Tables(plan *ivm.Plan) []Table {
 
 // StateTables returns the names of all tables that any plan may need beside its steps.
 func (s Store) StateTables() []string {
-	return append(s.PlanTables(), (&ivm.Catalog{Prefix: s.StepPrefix()}).ClockTable())
+	return []string{s.Prefix, s.brokenName(), (&ivm.Catalog{Prefix: s.StepPrefix()}).ClockTable()}
 }
 
 // Create returns the statement that creates a table unless it exists.

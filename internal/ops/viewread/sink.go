@@ -69,7 +69,7 @@ func (k *sink) look(ctx context.Context, s snapshot) (*head, error) {
 	case h.stuck: // the problem itself may have addresses, and the SQL of other views
 		h.halted = "a problem has stopped the sink, and until it is corrected these rows don't change: waltz sink status shows it"
 	case shown.Superseded && k.Captured:
-		h.halted = "the sink is copying its source again, and until then these rows don't change"
+		h.halted = "the sink is making a new version of its views, and until then these rows don't change"
 	}
 	return h, nil
 }
@@ -118,6 +118,7 @@ func (k *sink) load(ctx context.Context, s snapshot, c *catalog, view viewstate.
 	if err := c.loadPlan(ctx, s, viewstate.SinkPrefix(view), stamp); err != nil {
 		return err
 	}
+	c.store.Shared = published.Kept.StepPrefix(view)
 	schema, err := s.schema().Schema(ctx)
 	if err != nil {
 		return err

@@ -31,6 +31,8 @@ type Publisher struct {
 	Dialect sqldialect.Dialect
 	Staging Staging
 	Nested  bool // a view may read the owner's other views
+	// Flat reports that a view reads no other one, although its columns may have their names. It may be nil.
+	Flat func(View) bool
 	// If Breakage is set, a change may break a reader's own view, and logs a warning there. Otherwise, and
 	// always on PostgreSQL, such a change is refused.
 	Breakage *slog.Logger
@@ -127,7 +129,8 @@ func (p Publisher) Compare(ctx context.Context, owned []string, wanted []View, c
 		if exists && (!o.View || !slices.Contains(owned, v.Name)) {
 			return nil, &TakenError{v.Name}
 		}
-		if !exists || !current(v, o) || p.Nested && slices.ContainsFunc(changed, v.Mentions) {
+		follows := p.Nested && slices.ContainsFunc(changed, v.Mentions) && (p.Flat == nil || !p.Flat(v))
+		if !exists || !current(v, o) || follows {
 			c.Stale = append(c.Stale, v)
 			changed = append(changed, v.Name)
 		}

@@ -9,7 +9,6 @@ import (
 	"context"
 	"fmt"
 	"regexp"
-	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/plain"
@@ -29,7 +28,7 @@ func (l List) Guard(v plain.View, materialized bool, columns []string) string {
 	if l.Dialect == sqldialect.SQLite {
 		failure = "json_extract('0', 'this view is broken: ' || reason)"
 	}
-	guard := fmt.Sprintf("SELECT max(%s) AS waltz_guard FROM %s AND source_column IN ('%s')", failure, l.rows(), strings.Join(columns, "', '"))
+	guard := fmt.Sprintf("SELECT max(%s) AS waltz_guard FROM %s WHERE %s", failure, l.Table(), l.ofColumns(columns...))
 	return plain.Guarded(l.Dialect, v.SQL, guard, "waltz_values")
 }
 
@@ -44,7 +43,7 @@ func keepOrder(c plain.Clauses) string {
 }
 
 var (
-	guardPattern = regexp.MustCompile(`waltz_guard (FROM \w+ WHERE version = \d+ AND source_column IN \([^)]*\))\) AS waltz_`)
+	guardPattern = regexp.MustCompile(`waltz_guard (FROM \w+ WHERE (?:version = \d+ AND source_column IN \([^)]*\)(?: OR )?)+)\) AS waltz_`)
 	viewPattern  = regexp.MustCompile(`(?s)^SELECT waltz_view\.\* .*? AS waltz_values \w+.JOIN \((.*)\n(?:` + noLimit + `)?\) AS waltz_view `)
 )
 

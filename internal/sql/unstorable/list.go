@@ -1,8 +1,10 @@
 package unstorable
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +19,9 @@ type List struct {
 	Dialect sqldialect.Dialect
 	Sink    string
 	Version int
+	// Kept has the versions that have created the kept mirrors, by the IDs of their tables. Their entries stay
+	// under those versions, so the guards of their views don't change.
+	Kept map[int64]int
 }
 
 // Entry describes a value.
@@ -45,20 +50,57 @@ const entryColumns = "source_column, row_hash, reason, row_key, since"
 // Table returns the name of the table.
 func (l List) Table() string { return viewstate.CaptureTable(l.Sink) + "_unstorable" }
 
-func (l List) rows() string { return fmt.Sprintf("%s WHERE version = %d", l.Table(), l.Version) }
-
-// Forget returns the statement that removes all entries.
-func (l List) Forget() string { return "DELETE FROM " + l.rows() }
-
-// ForgetTable returns the statement that removes the entries of a table.
-func (l List) ForgetTable(table int64) string {
-	return fmt.Sprintf("%s AND source_column LIKE '%d.%%'", l.Forget(), table)
+// home returns the version under which the entries of a column are stored.
+func (l List) home(column string) int {
+	table, _ := ParseColumn(column)
+	return cmp.Or(l.Kept[table], l.Version)
 }
 
-// Inherit returns the statement that copies the entries of some columns from another version.
-func (l List) Inherit(parent int, columns []string) string {
-	return fmt.Sprintf("INSERT INTO %s (version, %s) SELECT %d, %[2]s FROM %[1]s WHERE version = %[4]d AND source_column IN ('%s')",
-		l.Table(), entryColumns, l.Version, parent, strings.Join(columns, "', '"))
+// ofColumns returns the condition for the entries of some columns.
+func (l List) ofColumns(columns ...string) string {
+	byHome := map[int][]string{}
+	for _, column := range columns {
+		byHome[l.home(column)] = append(byHome[l.home(column)], column)
+	}
+	var terms []string
+	for _, home := range slices.Sorted(maps.Keys(byHome)) {
+		terms = append(terms, fmt.Sprintf("version = %d AND source_column IN ('%s')", home, strings.Join(byHome[home], "', '")))
+	}
+	return strings.Join(terms, " OR ")
+}
+
+func (l List) ofTable(table int64) string {
+	return fmt.Sprintf("version = %d AND source_column LIKE '%d.%%'", cmp.Or(l.Kept[table], l.Version), table)
+}
+
+func (l List) remove(condition string) string {
+	return "DELETE FROM " + l.Table() + " WHERE " + condition
+}
+
+// Forget returns the statement that removes the entries of this version and earlier ones, except those of other lists.
+func (l List) Forget(others []List) string {
+	terms := []string{fmt.Sprint("version <= ", l.Version)}
+	for _, o := range others {
+		terms = append(terms, fmt.Sprint("version <> ", o.Version))
+		for table := range o.Kept {
+			terms = append(terms, "NOT ("+o.ofTable(table)+")")
+		}
+	}
+	return l.remove(strings.Join(terms, " AND "))
+}
+
+// ForgetTable returns the statement that removes the entries of a table.
+func (l List) ForgetTable(table int64) string { return l.remove(l.ofTable(table)) }
+
+// Inherit returns the statements that copy the entries of some columns from another version, unless they are kept.
+func (l List) Inherit(parent List, columns []string) (statements []string) {
+	const insert = "INSERT INTO %s (version, %s) SELECT %d, %[2]s FROM %[1]s WHERE %[4]s"
+	for _, column := range columns {
+		if l.home(column) == l.Version {
+			statements = append(statements, fmt.Sprintf(insert, l.Table(), entryColumns, l.Version, parent.ofColumns(column)))
+		}
+	}
+	return statements
 }
 
 // statementRows is the largest number of entries in a statement.
@@ -71,11 +113,11 @@ func (l List) Write(ctx context.Context, c sqltable.Conn, column string, entries
 		hashes = append(hashes, hash)
 		if e != nil {
 			rows = append(rows, fmt.Sprintf("(%d, '%s', '%s', %s, %s, %d)",
-				l.Version, column, hash, l.Dialect.QuoteText(e.Reason), l.Dialect.QuoteText(e.Key), e.Since.UnixMilli()))
+				l.home(column), column, hash, l.Dialect.QuoteText(e.Reason), l.Dialect.QuoteText(e.Key), e.Since.UnixMilli()))
 		}
 	}
 	for some := range slices.Chunk(hashes, statementRows) {
-		statements = append(statements, fmt.Sprintf("%s AND source_column = '%s' AND row_hash IN ('%s')", l.Forget(), column, strings.Join(some, "', '")))
+		statements = append(statements, fmt.Sprintf("%s AND row_hash IN ('%s')", l.remove(l.ofColumns(column)), strings.Join(some, "', '")))
 	}
 	for some := range slices.Chunk(rows, statementRows) {
 		statements = append(statements, fmt.Sprintf("INSERT INTO %s (version, %s) VALUES %s", l.Table(), entryColumns, strings.Join(some, ", ")))
@@ -85,10 +127,19 @@ func (l List) Write(ctx context.Context, c sqltable.Conn, column string, entries
 
 // Columns returns the columns that have entries. It reads one entry of each.
 func (l List) Columns(ctx context.Context, c sqltable.Conn) (all []string, _ error) {
-	for last := ""; ; all = append(all, last) {
-		query := fmt.Sprintf("SELECT coalesce(min(source_column), '') FROM %s AND source_column > '%s'", l.rows(), last)
-		if err := sqltable.First(ctx, c, query, &last); err != nil || last == "" {
-			return all, err
+	const next = "SELECT coalesce(min(source_column), '') FROM %s WHERE version = %d AND source_column > '%s'"
+	for _, home := range append(slices.Compact(slices.Sorted(maps.Values(l.Kept))), l.Version) {
+		for last := ""; ; {
+			if err := sqltable.First(ctx, c, fmt.Sprintf(next, l.Table(), home, last), &last); err != nil {
+				return nil, err
+			}
+			if last == "" {
+				break
+			}
+			if l.home(last) == home {
+				all = append(all, last)
+			}
 		}
 	}
+	return all, nil
 }

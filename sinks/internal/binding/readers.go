@@ -16,7 +16,9 @@ func (s *Sink) protectReaders(b *Binding, results []*resolve.Result) {
 	if second && slices.ContainsFunc(s.Mirrors, Compiled.narrow) {
 		s.Rules.Guarded = map[string][]string{}
 	}
+	s.Rules.TableIDs = map[string]int64{}
 	for i, m := range b.Mirrors {
+		s.Rules.TableIDs[m.Name] = m.Table.ID
 		if m.Table.RowSecurity {
 			s.Rules.Private = append(s.Rules.Private, m.Name)
 		}

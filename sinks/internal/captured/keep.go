@@ -105,7 +105,7 @@ func (s *Store) setStage(ctx context.Context, c sqltable.Conn, version, stage in
 
 // withCatchUp applies the changes that the kept mirrors lack, and calls publish in the same transaction.
 func (f *follower) withCatchUp(ctx context.Context, publish func(sqltable.Conn) error) error {
-	broken := upkeep.Broken{} // the keeper would forget them while a repetition skips a large copy
+	broken := upkeep.Broken{}
 	for {
 		err := f.store.registry.Transaction(ctx, func(tx *sql.Tx) error {
 			if err := f.catchUp(ctx, tx, broken); err != nil {
@@ -162,14 +162,16 @@ func (f *follower) catchUp(ctx context.Context, tx *sql.Tx, broken upkeep.Broken
 	if err := s.setStage(ctx, c, v.Version, stageApplying); err != nil || !p.Behind {
 		return err
 	}
-	b := &batch{writer: new(*f.writer), tx: f.bound.Layout.InTransaction(tx)}
+	l := f.bound.Layout
+	l.Keeper = new(upkeep.Keeper) // after a rollback, no batch may store the failures that were found here
+	b := &batch{writer: new(*f.writer), tx: l.InTransaction(tx)}
 	b.standing = false
 	b.mirrors = maps.Clone(b.mirrors)
 	maps.DeleteFunc(b.mirrors, func(_ int64, m *decoder) bool { return m.KeptFrom == 0 })
-	if err := f.bound.Layout.Store().Mark(ctx, c, broken); err != nil {
+	if err := l.Store().Mark(ctx, c, broken); err != nil {
 		return err
 	}
-	restore, err := f.bound.Layout.Store().KeepSettings(ctx, c)
+	restore, err := l.Store().KeepSettings(ctx, c)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package captured
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"iter"
 	"strings"
 	"sync/atomic"
@@ -13,8 +14,10 @@ import (
 
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/unstorable"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -94,6 +97,90 @@ func TestNewVersionKeepsUnrelatedTables(t *testing.T) {
 		r.must(err)
 		assert.Empty(r, mirrors)
 	})
+}
+
+// guardingRunner gives the views balance and credited the guards against unstorable amounts.
+func (r *rig) guardingRunner() *Runner {
+	runner := r.runner()
+	bind := runner.Bind
+	runner.Bind = func(c *capture.Catalog, version int, _ ...binding.Invalid) (*Bound, error) {
+		b, err := bind(c, version)
+		if r.store.dialect != sqldialect.PostgreSQL {
+			amounts := []string{unstorable.Column(c.Tables[credits].ID, 2), unstorable.Column(c.Tables[debits].ID, 2)}
+			b.Layout.Sink.Guarded = map[string][]string{"balance": amounts, "credited": amounts[:1]}
+			b.Layout.Sink.TableIDs = map[string]int64{"m_credits": c.Tables[credits].ID, "m_debits": c.Tables[debits].ID}
+		}
+		return b, err
+	}
+	return runner
+}
+
+func TestAReaderOfAKeptViewHoldsUpNothing(t *testing.T) {
+	testrun.Also(testrun.OnMySQL)
+	onTargets(t, 4, func(r *rig) {
+		r.file.views = append(r.file.views, rules.Derived{Name: "credited", Materialized: true, SQL: "SELECT id AS balance, amount FROM m_credits"})
+		r.run(r.guardingRunner())
+		r.settle()
+		r.exec("CREATE VIEW own AS SELECT amount FROM credited")
+		reader, err := r.db.BeginTx(r.ctx, &sql.TxOptions{ReadOnly: true, Isolation: sql.LevelRepeatableRead})
+		r.must(err)
+		read := func() (total int) {
+			r.must(reader.QueryRow("SELECT sum(amount) FROM own").Scan(&total))
+			return total
+		}
+		before := read()
+		for i := range 2 {
+			r.rewriteDebits(8+i, 1)
+			r.settle()
+			assert.Equal(r, r.source.total(), r.number("SELECT sum(amount) FROM own"))
+			assert.Equal(r, before, read())
+		}
+		r.must(reader.Rollback())
+	})
+}
+
+func TestUnstorableValuesStayWithAKeptMirror(t *testing.T) {
+	r := newRig(t, "sqlite", 4)
+	r.run(r.guardingRunner())
+	r.settle()
+	for _, table := range r.source.manifest.Tables {
+		entries := map[string]*unstorable.Entry{hashOf([]rules.Value{{Int: 2}}): {Reason: "NaN in " + table.Name}}
+		r.must(r.store.list(1).Write(r.ctx, r.store.pool(), unstorable.Column(table.ID, 2), entries))
+	}
+	r.rewriteDebits(8, 1)
+	r.source.finishCopies()
+	r.await("the old version is dropped", func() bool { return r.number("SELECT min(version) FROM "+r.store.positions) == 2 })
+	assert.Equal(r, 1, r.number("SELECT count(*) FROM "+r.store.list(0).Table()))
+	shown, err := r.store.registry.Find(r.ctx, r.store.sink, 2)
+	r.must(err)
+	failures, err := viewhost.Unstorable(r.ctx, r.store.pool(), shown.Views(), false)
+	r.must(err)
+	assert.Equal(r, "NaN in credits", failures["balance"].Reason)
+
+	r.rewriteDebits(9, 2)
+	_, err = r.read()
+	assert.ErrorContains(r, err, "NaN in credits")
+	r.settle()
+}
+
+func TestAnUnpublishedVersionNeitherBreaksNorHeals(t *testing.T) {
+	r := newRig(t, "sqlite", 4)
+	r.file.views = append(r.file.views, rules.Derived{
+		Name: "parsed", Materialized: true, SQL: "SELECT id, json(CASE amount WHEN -77 THEN '{' ELSE '1' END) AS value FROM m_debits",
+	})
+	sink := r.start()
+	r.settle()
+	old := r.layout()
+	r.rewriteDebits(77, 1)
+	sink.stop()
+	r.must(old.Store().Mark(r.ctx, r.store.pool(), upkeep.Broken{old.ViewPlan().Result("balance"): {Reason: "earlier"}}))
+	assert.ErrorIs(r, viewhost.New(r.store.registry, r.layout()).Promote(r.ctx, true, "1 = 0"), errChanged)
+	_, err := r.read()
+	assert.ErrorContains(r, err, "is broken: earlier")
+	assert.Equal(r, 4, r.number("SELECT count(*) FROM parsed"))
+	r.start()
+	r.settle()
+	assert.ErrorContains(r, r.db.QueryRow("SELECT id FROM parsed").Scan(new(int)), "is broken")
 }
 
 func TestCatchUpBreaksOnlyTheViewThatFails(t *testing.T) {

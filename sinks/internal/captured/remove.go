@@ -45,7 +45,10 @@ func (s *Store) sweep(ctx context.Context, st *state) error {
 // forget removes a version that the registry does not have.
 func (s *Store) forget(ctx context.Context, st *state, number int) error {
 	p := xslices.Find(st.positions, func(p position) bool { return p.Version == number })
-	var statements []string
+	statements, err := s.forgetList(ctx, number)
+	if err != nil {
+		return err
+	}
 	if s.dialect == sqldialect.MySQL && !p.Seeded { // it keeps the tables if a process dies while it creates them
 		v, err := s.load(ctx, &position{Version: number})
 		switch {
@@ -56,11 +59,6 @@ func (s *Store) forget(ctx context.Context, st *state, number int) error {
 		case !errors.Is(err, errChanged) && !errors.Is(err, errStored):
 			return err
 		}
-	}
-	if exists, err := s.hasList(ctx); err != nil {
-		return err
-	} else if exists {
-		statements = append(statements, s.list(number).Forget())
 	}
 	for _, table := range []string{s.versions, s.positions} {
 		statements = append(statements, fmt.Sprintf("DELETE FROM %s WHERE version = %d", table, number))

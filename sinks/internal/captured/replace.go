@@ -224,7 +224,7 @@ func (r *Runner) parent(ctx context.Context, st *state, head *capture.Head) (*ve
 		}
 		hasList, err := r.store.hasList(ctx)
 		if hasList {
-			v.listed, err = r.store.list(v.Version).Columns(ctx, r.store.pool())
+			v.listed, err = r.store.list(v.Version, v.Mirrors...).Columns(ctx, r.store.pool())
 		}
 		return v, err
 	}

@@ -16,8 +16,35 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
-func (s *Store) list(version int) unstorable.List {
-	return unstorable.List{Dialect: s.dialect, Sink: s.sink, Version: version}
+func (s *Store) list(version int, mirrors ...mirror) unstorable.List {
+	kept := map[int64]int{}
+	for _, m := range mirrors {
+		if m.KeptFrom != 0 {
+			kept[m.Table] = m.KeptFrom
+		}
+	}
+	return unstorable.List{Dialect: s.dialect, Sink: s.sink, Version: version, Kept: kept}
+}
+
+// forgetList returns the statements that remove the entries which only a dropped version has used.
+func (s *Store) forgetList(ctx context.Context, version int) ([]string, error) {
+	if exists, err := s.hasList(ctx); !exists || err != nil {
+		return nil, err
+	}
+	all, err := s.readPositions(ctx, s.pool())
+	var others []unstorable.List
+	for _, p := range all {
+		switch v, err := s.load(ctx, &p); {
+		case errors.Is(err, errStored): // it may use any entry
+			return nil, nil
+		case errors.Is(err, errChanged): // it is gone
+		case err != nil:
+			return nil, err
+		case v.Version != version:
+			others = append(others, s.list(v.Version, v.Mirrors...))
+		}
+	}
+	return []string{s.list(version).Forget(others)}, err
 }
 
 func (s *Store) hasList(ctx context.Context) (bool, error) {
@@ -26,7 +53,7 @@ func (s *Store) hasList(ctx context.Context) (bool, error) {
 
 // prepareList creates the list of unstorable values if the views need it. It returns the statements that seed it.
 func (s *Store) prepareList(ctx context.Context, v *version, needed bool) (seeding []string, _ error) {
-	list := s.list(v.Version)
+	list := s.list(v.Version, v.Mirrors...)
 	exists, err := s.hasList(ctx)
 	if err != nil || !exists && !needed {
 		return nil, err
@@ -35,8 +62,12 @@ func (s *Store) prepareList(ctx context.Context, v *version, needed bool) (seedi
 		return nil, s.registry.Prepare(ctx, []string{upkeep.Store{Dialect: s.dialect}.Create(list.Table(), unstorable.Definition)})
 	}
 	from := list
-	if !v.Seeded {
-		from.Version = v.Parent
+	if !v.Seeded && v.Parent != 0 {
+		parent, err := s.load(ctx, &position{Version: v.Parent})
+		if err != nil {
+			return nil, err
+		}
+		from = s.list(v.Parent, parent.Mirrors...)
 	}
 	listed, err := from.Columns(ctx, s.pool())
 	var own []string
@@ -53,7 +84,7 @@ func (s *Store) prepareList(ctx context.Context, v *version, needed bool) (seedi
 	if !needed {
 		return nil, errors.New("the mirrors lack values that the target can't store: keep edition: 2, or correct them and run waltz sink rebuild")
 	}
-	return []string{list.Inherit(v.Parent, own), s.raiseFormat(v.Version)}, err
+	return append(list.Inherit(from, own), s.raiseFormat(v.Version)), err
 }
 
 // raiseFormat returns the statement that makes release 0.4.0 refuse a version. It would take the nulls for values.

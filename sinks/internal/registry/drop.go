@@ -93,7 +93,7 @@ func (r *Registry) removal(ctx context.Context, v Version, others []Version) ([]
 		used := o.TableNames()
 		shared := o.Store(r.Dialect).StepPrefix()
 		names = slices.DeleteFunc(names, func(name string) bool {
-			return slices.Contains(used, name) || strings.HasPrefix(name, shared) && !slices.Contains(store.PlanTables(), name)
+			return slices.Contains(used, name) || strings.HasPrefix(name, shared) && name != store.Prefix
 		})
 	}
 	slices.Reverse(names)

@@ -48,7 +48,11 @@ const newPrefix = "waltz_new_"
 
 func (r *Registry) publisher() sqlviews.Publisher {
 	staging := sqlviews.Staging{New: newPrefix, Old: "waltz_old_", Marker: "waltz_next"}
-	return sqlviews.Publisher{DB: r.DB, Dialect: r.Dialect, Staging: staging, Nested: true}
+	return sqlviews.Publisher{DB: r.DB, Dialect: r.Dialect, Staging: staging, Nested: true, Flat: r.readsStep}
+}
+
+func (r *Registry) readsStep(v sqlView) bool {
+	return ivm.ParseSelect(r.Dialect, "waltz_", v.SQL).Step != ""
 }
 
 // textList returns names of a sink as texts in SQL. They have no quotes.
@@ -99,7 +103,7 @@ func (p *Publication) planSnapshots(shown Version) {
 		return
 	}
 	for _, v := range p.views {
-		if slices.Contains(p.to.Tables, v.Name) || ivm.ParseSelect(p.registry.Dialect, "waltz_", v.SQL).Step != "" || selectsClock.MatchString(v.SQL) {
+		if slices.Contains(p.to.Tables, v.Name) || p.registry.readsStep(v) || selectsClock.MatchString(v.SQL) {
 			p.Direct = append(p.Direct, v.Name)
 		}
 	}

@@ -70,12 +70,14 @@ func (r *Registry) MarkSwept(ctx context.Context, v Version, plan *ivm.Plan) err
 	return sqlviews.Execute(ctx, r.DB, []string{v.setStamp(upkeep.Stamp(plan)) + unchanged})
 }
 
-// Glance is a cheap [Registry.Find]. It reads only the fingerprint, the stamp and ShownAt.
+// Glance is a cheap [Registry.Find]. It reads only the fingerprint, the stamp, the tables and ShownAt.
 func (r *Registry) Glance(ctx context.Context, sink string, version int) (Version, error) {
 	v := Version{Sink: sink, Version: version}
 	var shownAt int64
-	query := fmt.Sprintf("SELECT fingerprint, shown_at FROM waltz_sinks WHERE name = '%s' AND version = %d", v.Sink, v.Version)
-	err := r.DB.QueryRowContext(ctx, query).Scan(&v.Fingerprint, &shownAt)
+	var names string
+	query := fmt.Sprintf("SELECT fingerprint, tables, shown_at FROM waltz_sinks WHERE name = '%s' AND version = %d", v.Sink, v.Version)
+	err := r.DB.QueryRowContext(ctx, query).Scan(&v.Fingerprint, &names, &shownAt)
+	v.Tables, v.Kept = viewstate.SplitTables(names)
 	v.Fingerprint, v.Stamp = viewstate.SplitStamp(v.Fingerprint)
 	if shownAt > 0 {
 		v.ShownAt = time.UnixMilli(shownAt).UTC()

@@ -131,6 +131,8 @@ type Sink struct {
 
 	// Guarded has the columns whose unstorable values break each view. If it is nil, such a value stops the sink.
 	Guarded map[string][]string
+	// TableIDs has the IDs of the captured tables, by the names of their mirrors.
+	TableIDs map[string]int64
 	// Private names the mirrors of tables with row security, and the views that read them.
 	Private []string
 	// ClosesViews says that default privileges don't open those views either.

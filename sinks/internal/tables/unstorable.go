@@ -11,7 +11,11 @@ import (
 
 // Unstorable returns the version's list of the values that its mirrors lack.
 func (l Layout) Unstorable() unstorable.List {
-	return unstorable.List{Dialect: l.Dialect, Sink: l.Sink.Name, Version: l.Sink.Version}
+	kept := map[int64]int{}
+	for name, version := range l.Sink.Kept.Tables {
+		kept[l.Sink.TableIDs[name]] = version
+	}
+	return unstorable.List{Dialect: l.Dialect, Sink: l.Sink.Name, Version: l.Sink.Version, Kept: kept}
 }
 
 // Guarded returns one of [Layout.SQLViews] as readers get it.

@@ -134,8 +134,8 @@ func (c change) prune(ctx context.Context, v registry.Version) error {
 	if v.Stamp == upkeep.Stamp(f.Plan) && (f.Plan == nil || !c.options.Refill && !c.options.Repair) {
 		return nil
 	}
-	if f.Shared != f.Prefix { // these are dropped with their version
-		f.HostTables = upkeep.Store{Prefix: f.Shared}.PlanTables()
+	if f.Shared != f.Prefix { // that plan is dropped with its version
+		f.HostTables = []string{f.Shared}
 	}
 	pruned, err := f.Prune(ctx)
 	if err != nil || c.Within != nil { // the batches wait for this promotion, so a refresh sweeps beside them

@@ -15,6 +15,7 @@ import (
 
 // Versions that share tables also share the prefix of their steps. The name of a step is a hash of its definition,
 // which names its tables. So a step that two versions have in common reads only kept tables, and needs no fill.
+// A failure is stored under the name of a step, so they share those too, and the SQL view of a kept step stays as it is.
 
 // predecessor returns the version that readers see, if the host's version can keep steps of it. Otherwise it returns nil.
 func (h Host) predecessor(all []registry.Version) *owner {

@@ -60,7 +60,13 @@ func (o owner) lock(ctx context.Context, tx *sql.Tx, marks func(viewstate.Store,
 func (o owner) Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error {
 	c := sqltable.Standard(tx)
 	if plan != nil {
-		if err := o.Store().Save(ctx, c, plan); err != nil {
+		superseded, err := o.superseded(ctx, c)
+		if err != nil {
+			return err
+		}
+		store := o.Store()
+		store.FailuresInUse = superseded || o.Sink.Kept.Steps != 0 && !o.version.Shown
+		if err := store.Save(ctx, c, plan); err != nil {
 			return err
 		}
 	}

@@ -243,14 +243,15 @@ func TestNamesThatAreSwappedBackInAPartition(t *testing.T) {
 
 func TestAKeyWithAnUnvalidatedNotNullIsRefused(t *testing.T) {
 	r := newRig(t, "CREATE TABLE t (id int NOT NULL UNIQUE); ALTER TABLE t REPLICA IDENTITY FULL", map[string][]string{"t": nil})
+	constraint, validate := "NOT NULL id", "VALIDATE CONSTRAINT c"
 	if r.is("current_setting('server_version_num')::int < 180000") {
-		t.Skip("it needs PostgreSQL 18")
+		constraint, validate = "CHECK (id IS NOT NULL)", "ALTER id SET NOT NULL"
 	}
 	r.start()
 	r.agree()
-	r.exec("ALTER TABLE t ALTER id DROP NOT NULL; INSERT INTO t VALUES (NULL); ALTER TABLE t ADD CONSTRAINT c NOT NULL id NOT VALID")
+	r.exec("ALTER TABLE t ALTER id DROP NOT NULL; INSERT INTO t VALUES (NULL); ALTER TABLE t ADD CONSTRAINT c " + constraint + " NOT VALID")
 	r.until("the table is refused", func() bool { return r.manifest.Problem != "" })
-	r.exec("UPDATE t SET id = 1; ALTER TABLE t VALIDATE CONSTRAINT c")
+	r.exec("UPDATE t SET id = 1; ALTER TABLE t " + validate)
 	r.until("the table is captured", func() bool { return r.manifest.Problem == "" })
 	r.agree()
 }

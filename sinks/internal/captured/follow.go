@@ -135,8 +135,12 @@ func (f *follower) obstacles() func(*capture.Manifest) string {
 				continue
 			}
 			name := f.bound.Mirrors[i].Table.TableName
-			if t := m.Find(name); t != nil && t.ID != v.Mirrors[i].Table && t.Copy.Reason != "" {
+			switch t := m.Find(name); {
+			case t == nil || t.ID == v.Mirrors[i].Table:
+			case t.Copy.Reason != "":
 				return fmt.Sprintf("table %q is copied again: %s", name, t.Copy.Reason)
+			case t.Rekeyed != capture.Rekeyed{}:
+				return fmt.Sprintf("table %q has another key", name)
 			}
 			return fmt.Sprintf("table %q is no longer captured as before", name)
 		}

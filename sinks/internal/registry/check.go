@@ -90,7 +90,7 @@ func (in Installer) crashSafe(ctx context.Context) error {
 	for _, v := range in.Sink.Views {
 		switch kind, remedy, err := in.Registry.Catalog().CrashUnsafe(ctx, in.Table(v)); {
 		case kind != "":
-			wrong = append(wrong, fmt.Errorf("table %s: SINK044 it is %s, so a crash would leave wrong rows in it: run ALTER TABLE %[1]s %[3]s; and start again", in.Table(v), kind, remedy))
+			wrong = append(wrong, fmt.Errorf("table %s: SINK044 it is %s, so a crash would leave wrong rows in it: run ALTER TABLE %[1]s %[3]s;", in.Table(v), kind, remedy))
 		case err != nil:
 			return fmt.Errorf("look at the tables: %w", err)
 		}

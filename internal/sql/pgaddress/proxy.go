@@ -49,7 +49,7 @@ func CheckSchema(ctx context.Context, conn *pgconn.PgConn, schema string) error 
 	if err != nil || found[0] == schema {
 		return err
 	}
-	return fmt.Errorf("the address names the schema %q, but the connection has %q: create the schema, grant USAGE on it, and if that is done, run: ALTER ROLE %s SET search_path = %s;", //nolint:revive // it ends with SQL
+	return fmt.Errorf("the address names the schema %q, but the connection has %q: create the schema, grant USAGE on it, and if that is done, run: ALTER ROLE %s SET search_path = %s;",
 		schema, found[0], pgx.Identifier{found[1]}.Sanitize(), pgx.Identifier{schema}.Sanitize())
 }
 

@@ -11,11 +11,9 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/resolve"
 )
 
-var (
-	// essence removes what makes no difference between a call and its translation.
-	essence = strings.NewReplacer(" ", "", "(", "", ")", "", "as int)", "asinteger", "as bigint)", "asinteger",
-		"as double precision)", "asreal", "as float)", "asreal", "pow(", "power")
-)
+// essence removes what makes no difference between a call and its translation.
+var essence = strings.NewReplacer(" ", "", "(", "", ")", "", "as int)", "asinteger", "as bigint)", "asinteger",
+	"as double precision)", "asreal", "as float)", "asreal", "pow(", "power")
 
 // render replaces a call by the template of its rule.
 func (t *translator) render(e resolve.Editor, n *ast.Node, r rule, args []value, result value) {

@@ -99,7 +99,8 @@ func TestService(t *testing.T) {
 		// An instance without reports moves only the marks of the tables.
 		stop()
 		require.NoError(t, sqldb.Exec(t.Context(), db, "UPDATE waltz_high_water_marks SET applied = applied + 1"))
-		require.Equal(t, viewread.Broken, read(t, r, viewread.Query{View: "best_sellers"}).State)
+		_, err = r.Read(t.Context(), viewread.Query{View: "best_sellers"})
+		require.ErrorIs(t, err, viewread.ErrBroken)
 		require.Equal(t, viewread.Complete, read(t, r, viewread.Query{View: "sales"}).State)
 
 		s, _ = runShop(t, log, system, db, 2)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/plain"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -131,11 +132,16 @@ const (
 func (p Publisher) witnessMySQL(ctx context.Context, c *Change) (string, error) {
 	number := fmt.Sprint(time.Now().UnixNano())
 	exists := fmt.Sprintf("EXISTS (SELECT 1 FROM %s WHERE %s = %s)", witnessTable, witnessColumn, number)
-	err := Execute(ctx, p.DB, []string{
-		"CREATE TABLE IF NOT EXISTS " + witnessTable + " (" + witnessColumn + " bigint PRIMARY KEY)" + p.Dialect.TableOptions(),
-		"SELECT " + exists, // the views need that privilege
-		"INSERT INTO " + witnessTable + " VALUES (" + number + ")",
-	})
+	created, err := sqlcatalog.On(sqltable.Standard(p.DB), p.Dialect).Exists(ctx, witnessTable)
+	if err == nil && !created { // even with IF NOT EXISTS, MySQL would lock all views that read the table
+		err = Execute(ctx, p.DB, []string{"CREATE TABLE IF NOT EXISTS " + witnessTable + " (" + witnessColumn + " bigint PRIMARY KEY)" + p.Dialect.TableOptions()})
+	}
+	if err == nil {
+		err = Execute(ctx, p.DB, []string{
+			"SELECT " + exists, // the views need that privilege
+			"INSERT INTO " + witnessTable + " VALUES (" + number + ")",
+		})
+	}
 	if Denied(err) {
 		return "", nil
 	}

@@ -103,6 +103,7 @@ func TestUnstorableValueBreaksOnlyItsViews(t *testing.T) {
 }
 
 func TestDefaultPrivilegesOpenNoRowsUnderRowSecurity(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	a := newWatched(t, servers.PostgreSQL(t).NewDatabase(t), `
   - { view: notes, materialized: true, sql: 'SELECT note, count(DISTINCT id) AS n FROM secrets GROUP BY 1' }`,
@@ -133,6 +134,7 @@ func TestDefaultPrivilegesOpenNoRowsUnderRowSecurity(t *testing.T) {
 }
 
 func TestStatusShowsAnIndexBuild(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	a := newWatched(t, servers.PostgreSQL(t).NewDatabase(t), "")
 	a.start()

@@ -378,6 +378,7 @@ func TestMaterializedViewsOfEachRule(t *testing.T) {
 
 // MariaDB sorts by the alias, and the others by the column.
 func TestMaterializedWindowOrderWithTheNameOfAnAlias(t *testing.T) {
+	testrun.Long(t)
 	onViews(t, 1, []string{"ranked: SELECT rank() OVER (ORDER BY g) AS r, -g AS g FROM items"}, func(s *judgedSink) {
 		s.commit(stockChange{"items": {{"id": 1, "g": 1}, {"id": 2, "g": 2}}})
 		s.has("ranked", s.shows("SELECT rank() OVER (ORDER BY g) AS r, -g AS g FROM items"))

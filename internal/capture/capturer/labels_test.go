@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func TestLabelsAndWiderTypesAreCopiedOnlyAfterARename(t *testing.T) {
+	testrun.Long(t)
 	r := newRig(t, `CREATE TYPE e AS ENUM ('a'); CREATE DOMAIN d AS e;
 		CREATE TABLE t (id int PRIMARY KEY, one d, many e[], name varchar(3)); INSERT INTO t VALUES (1, 'a', '{}', '')`,
 		map[string][]string{"t": {"one", "many", "name"}})

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // recount makes the table total have the number of rows in p, in the same transaction.
@@ -43,6 +44,7 @@ func newPartitionRig(t *testing.T) *rig {
 }
 
 func TestAPartitionConcernsOnlyItsRows(t *testing.T) {
+	testrun.Long(t)
 	r := newPartitionRig(t)
 	id := r.id("p")
 	// Several transactions, which | separates, run while the capturer is stopped.
@@ -90,6 +92,7 @@ func TestARangeThatEndsAtInfinityExcludesIt(t *testing.T) {
 }
 
 func TestARepairOutlastsItsSession(t *testing.T) {
+	testrun.Long(t)
 	r := newPartitionRig(t)
 	id := r.id("p")
 	key := r.mirror("p").table.Identity.Key
@@ -117,6 +120,7 @@ func TestARepairOutlastsItsSession(t *testing.T) {
 
 // A chunk reads a row of a partition that no look has seen. That row is deleted before the partition's repair begins.
 func TestAPartitionComesDuringARead(t *testing.T) {
+	testrun.Long(t)
 	for read, cause := range map[string]string{"repair": "", "copy": "ALTER TABLE p ALTER v TYPE bigint"} {
 		t.Run(read, func(t *testing.T) {
 			r := newRig(t, `CREATE TABLE p (id int PRIMARY KEY, v int) PARTITION BY LIST (id);
@@ -175,6 +179,7 @@ func TestAReplacedKeyCopiesNothing(t *testing.T) {
 }
 
 func TestAKeyOfOtherColumns(t *testing.T) {
+	testrun.Long(t)
 	const (
 		write = "INSERT INTO t (a, b, v) VALUES (2, 2, 6), (3, 3, 7), (NULL, 3, 8);"
 		clean = "DELETE FROM t WHERE v IN (1, 6) OR a IS NULL; UPDATE t SET b = 9 WHERE v = 3;"

@@ -53,6 +53,7 @@ func (r *rig) rewriteDebits(amount int, ids ...int) {
 }
 
 func TestNewVersionKeepsUnrelatedTables(t *testing.T) {
+	testrun.Long(t)
 	onTargets(t, 6, func(r *rig) {
 		s := r.source
 		r.file.views = append(r.file.views,

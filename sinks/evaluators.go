@@ -53,7 +53,7 @@ const (
 	recallWait  = 3 * time.Second
 )
 
-// recall shows an evaluator the transactions before one, as far as the log has them at hand.
+// recall replays the transactions before next, so that the evaluator knows recent key changes. It stops if a read fails.
 func recall(ctx context.Context, e *rules.Evaluator, log applier.Log, next waltz.Committed) {
 	source, is := unshared(log).(clientLog)
 	if !is || next.ID == 0 {

@@ -15,7 +15,7 @@ func (s *Store) target() sourcetypes.Target {
 	return sourcetypes.Target{Dialect: s.dialect, Sink: s.sink}
 }
 
-// carry returns a manifest of the log with the types that the mirrors keep from a stored one.
+// carry adds the mirrors' column types, which the stored manifest has, to a manifest from the log.
 func (s *Store) carry(stored, m *capture.Manifest) *capture.Manifest {
 	return s.target().Carry(stored, m, s.Roomy)
 }

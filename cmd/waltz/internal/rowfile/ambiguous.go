@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// columnName matches what is rather the name of a column than a title.
+// columnName matches a lowercase identifier, which is more likely a column name than a title.
 var columnName = regexp.MustCompile(`^\p{Ll}[\pL\d_]*$`)
 
 func errSeparators(a, b rune) error {
@@ -35,7 +35,7 @@ func otherReading(found []header, single header, o Options) error {
 	return nil
 }
 
-// hasValues reports whether most rows below the header have a number or a date, as sentences that are cut apart have not.
+// hasValues reports whether most rows below the header have a number or a date. That suggests a table, and not prose.
 func (h header) hasValues() bool {
 	rows := 0
 	for _, row := range h.below {

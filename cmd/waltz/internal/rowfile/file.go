@@ -149,7 +149,7 @@ func (f *File) format(text *bufio.Reader) string {
 	return CSV
 }
 
-// extension returns that of the file's name, in small letters and without .gz.
+// extension returns the file name's extension in lowercase. It ignores a final .gz.
 func (f *File) extension() string {
 	return filepath.Ext(strings.TrimSuffix(strings.ToLower(f.name), ".gz"))
 }

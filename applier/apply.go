@@ -145,8 +145,10 @@ func (w *worker[Tx, S]) persist(ctx context.Context, b *batch[Tx], p part, aside
 		}
 		again := interrupted && w.handlersRan && !f.ReadOnly
 		interrupted = w.handlersRan && !f.ReadOnly
-		if n := b.weight(p); f.Class != ClassUnknown && (f.TooMuch || again) && n > 1 && p.new-p.old > 1 {
-			w.shrink(n, f, time.Since(first))
+		tooLarge := (f.TooMuch || again) && b.weight(p) > 1 && p.new-p.old > 1
+		took := time.Since(first)
+		if tooLarge && f.Class != ClassUnknown {
+			w.shrink(b.weight(p), f, took)
 			return at, errTooLarge
 		}
 		if unavailable := f.Class == ClassBackOff && !w.handlersRan && !f.TooMuch; unavailable || f.ReadOnly {
@@ -166,6 +168,10 @@ func (w *worker[Tx, S]) persist(ctx context.Context, b *batch[Tx], p part, aside
 			}
 			if done {
 				return at, nil
+			}
+			if tooLarge { // COMMIT may have been sent with the statement that was interrupted
+				w.shrink(b.weight(p), f, took)
+				return at, errTooLarge
 			}
 		}
 	}

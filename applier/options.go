@@ -143,8 +143,9 @@ type Options struct {
 	BatchBytesMax int
 	// Linger is the least time from one batch to the next, while a partition is busy and no call of
 	// [Applier.WaitFor] waits. Larger batches cost the database less, and other readers see a transaction
-	// later by up to this time. With [ModeRace], an instance that has lost a race then also leaves the
-	// batches to the winner, until the mark stands still for four times as long. Default 0.
+	// later by up to this time. With [ModeRace], an instance that has lost a race leaves the batches to the
+	// winner while no call waits. It takes over when the mark stands still for this time, or for four
+	// times as long in a busy partition. Default 0.
 	Linger time.Duration
 
 	// RetryMin and RetryMax limit the pauses before an SQL transaction is tried

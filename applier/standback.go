@@ -4,18 +4,23 @@ import (
 	"context"
 )
 
-// standBackLingers is for how many times Options.Linger an instance leaves a batch to another one.
+// standBackLingers is for how many times Options.Linger an instance leaves a batch of a busy
+// partition to another one.
 const standBackLingers = 4
 
 // standBack leaves a batch to the instance that has won the last race, because a lost race costs the
-// database almost as much as a won one. It returns when that instance has applied the batch, when
+// database several statements. It returns when that instance has applied the batch, when
 // the mark stops moving, or when somebody waits for the tables. The caller applies what is left.
 func (w *worker[Tx, S]) standBack(ctx context.Context, b *batch[Tx]) error {
-	pause := standBackLingers * w.a.o.Linger
-	if pause <= 0 || len(b.items) < busyMin {
+	longest := standBackLingers * w.a.o.Linger
+	if longest <= 0 {
 		return nil
 	}
-	for w.overtaken && b.mark > w.row.HighWaterMark && !w.wantedWithin(pause) {
+	pause := longest
+	if len(b.items) < busyMin { // the winner does not linger, so it is overdue sooner
+		pause = w.a.o.Linger
+	}
+	for w.overtaken && b.mark > w.row.HighWaterMark && !w.wantedWithin(longest) {
 		w.pause(ctx, pause)
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -53,24 +53,19 @@
 //
 // # How a batch is written
 //
-// A batch is one SQL transaction and takes two round trips. First, BEGIN, the
-// compare-and-set of the high-water mark, the queued statements of the handlers, the
-// business keys and the dead letters go out in one pipeline. When all of them are
-// answered, COMMIT follows.
+// A batch is one SQL transaction and takes two round trips, and one more whenever a handler waits
+// for an answer. The first has BEGIN and the compare-and-set of the high-water mark. The second
+// has the queued statements of the handlers, the business keys, the dead letters and COMMIT.
 //
-//	client  BEGIN  cas  q q q q q q  keys  Sync            COMMIT
-//	server               └─ answers ──────────┘ status 'T'?        └─ outcome
+//	client  BEGIN  cas  Sync              q q q q  keys  Sync  COMMIT  Sync
+//	server                └─ one row?                      └─ status 'T'? └─ outcome
 //
-// If another instance has changed the mark, no statement after the compare-and-set may
-// run. The server skips the rest of a pipeline only after an error. So in this case, the
-// compare-and-set divides by zero on purpose. BEGIN is needed, too. Without it, the
-// server would commit the statements after a compare-and-set that has changed no row.
+// If another instance has changed the mark, no statement after the compare-and-set may run. The
+// server skips the rest of a pipeline only after an error, which it would log. So the handlers
+// begin after the answer.
 //
-// COMMIT is sent alone, which costs a round trip for each batch. That is about 15% of
-// the time of a batch with one transaction (BenchmarkRoundTrips). In return, the package
-// can check the state of the SQL transaction first. And if the connection breaks, only
-// the outcome of COMMIT itself can be unknown. Then the mark shows whether the batch was
-// committed (I7).
+// If a later statement fails, the server takes COMMIT for a ROLLBACK. If the connection breaks
+// after COMMIT was sent, the mark shows whether the batch was committed (I7).
 //
 // The isolation level is READ COMMITTED. That is enough, because the appliers of a
 // partition take turns by locking the row of its mark.

@@ -46,8 +46,8 @@ type handle struct {
 
 // Queue sends a statement without waiting for its answer. Statements are executed in
 // the order of the calls, together with those of Exec and Query. If the statement
-// fails, a later call returns the error, or the applier gets it before the SQL
-// transaction is committed. The arguments may be changed after the call.
+// fails, a later call returns the error, or the applier gets it, and nothing
+// is committed. The arguments may be changed after the call.
 func (t *Tx) Queue(ctx context.Context, query string, args ...any) error {
 	return t.h.queue(ctx, query, args)
 }

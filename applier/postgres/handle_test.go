@@ -194,7 +194,7 @@ func TestContextEndsAStep(t *testing.T) {
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	f, is := b.Fault(err)
 	require.True(t, is)
-	require.Equal(t, applier.ClassBackOff, f.Class)
+	require.Equal(t, applier.ClassUnknown, f.Class, "COMMIT was on its way")
 	require.NoError(t, b.step(0, insert(1)))
 }
 

@@ -53,26 +53,27 @@ type session struct {
 // sent is a statement whose answer was not read yet.
 type sent struct {
 	what want
-	rows int64 // number of rows that it must change, for wantMark and wantRows
 }
 
 // want says which answer a statement must have.
 type want int
 
 const (
-	wantAny  want = iota // any answer that is not an error
-	wantMark             // the compare-and-set; its own error means that another instance was faster
-	wantRows             // must change sent.rows rows; otherwise somebody else was faster
-	wantRow              // returns one row of four integers
-	wantSync             // end of a piece
-	wantKeys             // inserts new keys; if one exists already, that is not an error of the data
+	wantAny    want = iota // any answer that is not an error
+	wantMark               // a compare-and-set; if its table stays locked, the step is lost
+	wantWait               // awaitRow; a role that can't use PL/pgSQL loses the step, and the applier tries again
+	wantCommit             // COMMIT
+	wantRow                // returns one row of four integers
+	wantSync               // end of a piece
+	wantKeys               // inserts new keys; if one exists already, that is not an error of the data
 )
 
 // Error codes that are normal answers to the package's own statements.
 const (
-	lostCode   = "22012" // division_by_zero: the compare-and-set has found another mark or epoch
-	lockedCode = "55P03" // lock_not_available: another instance has locked the mark's row
-	takenCode  = "23505" // unique_violation: a key exists already
+	lockedCode     = "55P03" // lock_not_available
+	deniedCode     = "42501" // insufficient_privilege
+	noLanguageCode = "42704" // undefined_object
+	takenCode      = "23505" // unique_violation: a key exists already
 )
 
 // open starts a pipeline if none is open.
@@ -90,11 +91,16 @@ func (s *session) open(ctx context.Context) error {
 // sendText sends one of the package's own statements without preparing it. It must have
 // no arguments.
 func (s *session) sendText(ctx context.Context, sql string) error {
+	return s.sendWanting(ctx, wantAny, sql)
+}
+
+// sendWanting is like sendText, and says which answer the statement must have.
+func (s *session) sendWanting(ctx context.Context, what want, sql string) error {
 	if err := s.open(ctx); err != nil {
 		return err
 	}
 	s.pipe.SendQueryParams(sql, nil, nil, nil, nil)
-	return s.push(sent{}, len(sql))
+	return s.push(sent{what: what}, len(sql))
 }
 
 // send sends a statement. Statements are executed in the order of the calls.
@@ -183,6 +189,11 @@ func (s *session) clear() {
 func (s *session) next() error {
 	w := s.sent[s.head]
 	s.head++
+	if w.what == wantCommit {
+		if err := s.checkOpen(); err != nil {
+			return s.broken(err)
+		}
+	}
 	r, err := s.pipe.GetResults()
 	if rows, is := r.(*pgconn.ResultReader); is && err == nil {
 		if w.what == wantRow {
@@ -194,11 +205,10 @@ func (s *session) next() error {
 		}
 		s.tag = tag
 	}
-	if err == nil {
-		err = w.checkRows(s.tag)
-	}
 	switch {
-	case w.answers(err, wantMark, lostCode), w.answers(err, wantMark, lockedCode):
+	case w.what == wantCommit && err != nil:
+		return &commitError{s.broken(err)}
+	case w.answers(err, wantMark, lockedCode), w.answers(err, wantWait, deniedCode), w.answers(err, wantWait, noLanguageCode):
 		err = driver.ErrLost
 	case w.answers(err, wantKeys, takenCode):
 		err = errKeyTaken
@@ -227,10 +237,16 @@ func integers(rows *pgconn.ResultReader) (row [4]int64, err error) {
 	return row, nil
 }
 
-// checkRows returns ErrLost if a statement has not changed the expected number of rows.
+// expect executes a statement, and returns ErrLost unless it has changed so many rows.
 // That is not an error in SQL. It means that another instance was faster.
-func (w sent) checkRows(tag pgconn.CommandTag) error {
-	if (w.what == wantMark || w.what == wantRows) && tag.RowsAffected() != w.rows {
+func (s *session) expect(ctx context.Context, rows int, sql string, args []any) error {
+	if err := s.send(ctx, sent{what: wantMark}, sql, args); err != nil {
+		return err
+	}
+	if err := s.sync(); err != nil {
+		return err
+	}
+	if s.tag.RowsAffected() != int64(rows) {
 		return driver.ErrLost
 	}
 	return nil
@@ -293,22 +309,26 @@ func (s *session) checkOpen() error {
 	}
 }
 
-// commit commits the SQL transaction. All answers must have been read.
+// commit commits the SQL transaction. It does not wait for missing answers first: if one of
+// those statements fails, the server takes COMMIT for a ROLLBACK.
 func (s *session) commit(ctx context.Context) error {
+	if err := s.advance(); err != nil { // the answer to its Sync has the state for checkOpen
+		return err
+	}
 	if err := s.closeStatements(ctx); err != nil {
 		return err
 	}
-	if err := s.checkOpen(); err != nil {
+	if err := s.sendWanting(ctx, wantCommit, "COMMIT"); err != nil {
 		return err
 	}
-	tag, err := command(ctx, s.conn, "COMMIT")
-	if err == nil && tag.String() != "COMMIT" {
-		return fmt.Errorf("commit: the server answered %s", tag)
+	err := s.sync()
+	if _, lost := err.(*lostError); lost { //nolint:errorlint // if it is wrapped, it is a commitError already
+		return &commitError{err}
 	}
-	if err != nil {
-		return &commitError{s.trouble(err)}
+	if err == nil && s.tag.String() != "COMMIT" {
+		return fmt.Errorf("commit: the server answered %s", s.tag)
 	}
-	return nil
+	return err
 }
 
 // rollback rolls the SQL transaction back. If that fails, the pool closes the
@@ -322,16 +342,7 @@ func (s *session) rollback(ctx context.Context) {
 	if s.conn.IsClosed() {
 		return
 	}
-	if err := s.closeStatements(ctx); err == nil {
-		_, _ = command(ctx, s.conn, "ROLLBACK") // if it fails, the server rolls back when the connection ends
+	if err := s.closeStatements(ctx); err == nil && s.conn.PgConn().TxStatus() != 'I' {
+		_ = s.conn.PgConn().Exec(ctx, "ROLLBACK").Close() // if it fails, the server rolls back when the connection ends
 	}
-}
-
-// command executes one of the package's own statements with the simple protocol.
-func command(ctx context.Context, conn *pgx.Conn, words string) (pgconn.CommandTag, error) {
-	r, err := conn.PgConn().Exec(ctx, words).ReadAll()
-	if err != nil {
-		return pgconn.CommandTag{}, err
-	}
-	return r[len(r)-1].CommandTag, r[len(r)-1].Err
 }

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -11,25 +12,31 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/tables"
 )
 
-// compareAndSet is the first statement of every step. If the mark or the epoch is not
-// the expected one, it divides by zero, so that the server skips everything that was
-// sent after it. If another instance has locked the row, the statement waits and then
-// reads the row again. If there is no row, that is not an error in SQL, so the number
-// of rows is checked.
+// compareAndSet is the first statement of every step. It changes no row if the mark or the epoch
+// is not the expected one, or if another SQL transaction has locked the row.
 const compareAndSet = `
-UPDATE waltz_high_water_marks m SET
-	high_water_mark = CASE WHEN high_water_mark = $9 AND ` + unchanged + ` THEN $10::bigint ELSE 1 / (number - number) END,
+UPDATE waltz_high_water_marks SET high_water_mark = $10,
 	owner = $11, lease_until = 'epoch', stamp = $12,
 	applied = applied + $13, open_letters = open_letters + $14, skipped = skipped + $15, meaning_hash = $16,
 	state = 'applying', last_error_code = '', updated_at = ` + now + `
-WHERE ` + isRow
+WHERE number = (` + expectedRow + ` AND high_water_mark = $9 ` + unlessLocked + `)`
 
 // The conditions that all steps share. expecting returns their arguments. The SELECT hides $6 from the
 // planner, which would otherwise find a cheaper plan for its value, and so plan each step again.
 const (
 	isRow     = `m.number = $1 AND m.name = $2 AND m.version = $3 AND m.partition = $4`
 	unchanged = `epoch = $5 AND stamp >= 0 AND (NOT (SELECT $6::boolean) OR open_letters = 0 AND $7::bigint = 0 OR $7 = (` + tables.DigestUpTo + `$8))`
+
+	expectedRow  = `SELECT m.number FROM waltz_high_water_marks m WHERE ` + isRow + ` AND ` + unchanged
+	unlessLocked = `FOR NO KEY UPDATE SKIP LOCKED`
 )
+
+// awaitRow waits for the lock of a mark's row, and keeps it if the row still meets a condition. A
+// healthy batch may take longer than lock_timeout, and the server does not log an error that is caught.
+const awaitRow = `DO $$ BEGIN
+	PERFORM FROM waltz_high_water_marks WHERE number = %d AND %s FOR NO KEY UPDATE;
+	IF NOT FOUND THEN RAISE lock_not_available; END IF;
+EXCEPTION WHEN lock_not_available THEN NULL; END $$`
 
 // expecting returns the arguments of isRow and unchanged, followed by others.
 func expecting(step *driver.Step[*Tx], others ...any) []any {
@@ -43,9 +50,8 @@ const extendLease = `UPDATE waltz_high_water_marks SET lease_until = ` + now + `
 // raiseEpoch is the first statement of a step that changes letters and not the mark.
 // The new epoch stops instances that still have an old list of the letters.
 const raiseEpoch = `
-UPDATE waltz_high_water_marks m SET
-	epoch = CASE WHEN ` + unchanged + ` THEN epoch + 1 ELSE 1 / (number - number) END, open_letters = open_letters - $9, updated_at = ` + now + `
-WHERE ` + isRow
+UPDATE waltz_high_water_marks SET epoch = epoch + 1, open_letters = open_letters - $9, updated_at = ` + now + `
+WHERE number = (` + expectedRow + ` ` + unlessLocked + `)`
 
 // readCommitted is the isolation level of a step. It is enough, because only one instance
 // at a time can lock the row of the mark.
@@ -101,10 +107,11 @@ func perform(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
 	if err == nil {
 		err = sendRest(ctx, s, step)
 	}
-	_ = s.sync() // s.failed has its error
+	if err != nil || step.Reached != nil {
+		_ = s.sync() // s.failed has its error
+	}
 	// The server's error counts more than the handler's, which may only be a consequence
-	// of it with another text. And if another instance was faster, the error must not be
-	// taken for one of a transaction.
+	// of it with another text.
 	if s.failed != nil && !errors.Is(err, s.failed) {
 		err = errors.Join(s.failed, err)
 	}
@@ -121,43 +128,50 @@ func reached(step *driver.Step[*Tx], at driver.Stage) {
 	}
 }
 
-// begin sends BEGIN and the compare-and-set. If the step applies letters, it deletes
-// them.
+// begin executes BEGIN and the compare-and-set. If the step applies letters, it deletes them.
 func begin(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
 	if err := s.begin(ctx, readCommitted); err != nil {
 		return err
 	}
-	if err := sendMark(ctx, s, step); err != nil {
+	if err := takeRow(ctx, s, step); err != nil {
 		return err
 	}
-	if step.Reached == nil && step.Retried == nil {
-		if step.Lease > 0 {
-			return s.advance() // lock the row before the handlers begin, so that the lease can't be lost
+	if step.Retried != nil {
+		args := []any{step.Name, step.Version, int(step.Partition), step.Retried}
+		if err := s.expect(ctx, len(step.Retried), deleteLetters, args); err != nil {
+			return err
 		}
-		return nil
-	}
-	if err := s.sync(); err != nil {
-		return err
 	}
 	reached(step, driver.StageMarked)
 	return nil
 }
 
-// sendMark sends the compare-and-set, or the statements that take letters out of the
-// table.
-func sendMark(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
-	one := sent{wantMark, 1}
-	if step.Retried == nil {
-		return s.send(ctx, one, compareAndSet, expecting(step,
-			int64(step.Old), int64(step.New), step.Owner, int64(step.Stamp),
-			step.Transactions, len(step.Letters), step.Skipped, step.Release,
-		))
-	}
-	if err := s.send(ctx, one, raiseEpoch, expecting(step, len(step.Retried))); err != nil {
+// takeRow executes the compare-and-set. If that changes no row, it waits for whoever may have locked
+// the row, and tries once more.
+func takeRow(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
+	err := compare(ctx, s, step)
+	if !errors.Is(err, driver.ErrLost) || s.failed != nil {
 		return err
 	}
-	return s.send(ctx, sent{wantRows, int64(len(step.Retried))}, deleteLetters,
-		[]any{step.Name, step.Version, int(step.Partition), step.Retried})
+	condition := fmt.Sprint("epoch = ", step.Epoch)
+	if step.Retried == nil {
+		condition += fmt.Sprint(" AND high_water_mark = ", int64(step.Old))
+	}
+	if err := s.sendWanting(ctx, wantWait, fmt.Sprintf(awaitRow, step.Number, condition)); err != nil {
+		return err
+	}
+	return compare(ctx, s, step)
+}
+
+// compare executes the compare-and-set once.
+func compare(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
+	if step.Retried != nil {
+		return s.expect(ctx, 1, raiseEpoch, expecting(step, len(step.Retried)))
+	}
+	return s.expect(ctx, 1, compareAndSet, expecting(step,
+		int64(step.Old), int64(step.New), step.Owner, int64(step.Stamp),
+		step.Transactions, len(step.Letters), step.Skipped, step.Release,
+	))
 }
 
 const (

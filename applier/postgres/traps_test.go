@@ -84,15 +84,14 @@ func TestTheTrapOfPipelinedBatches(t *testing.T) {
 	require.Equal(t, int64(1), b.count("SELECT count(*) FROM t"), "the stale write is there")
 }
 
-// A step with an old mark or epoch writes nothing, even though its statements were
-// sent together with the compare-and-set.
+// A step with an old mark or epoch writes nothing.
 func TestStaleStepWritesNothing(t *testing.T) {
 	b := newBench(t, migrated(t))
 	require.ErrorIs(t, b.step(7, insert(1)), driver.ErrLost)
 	b.row.Epoch++
 	require.ErrorIs(t, b.step(waltz.None, insert(2)), driver.ErrLost)
 	b.row.Epoch--
-	b.row.Number++ // no such row: nothing divides by zero
+	b.row.Number++ // no such row
 	require.ErrorIs(t, b.step(waltz.None, insert(3)), driver.ErrLost)
 	b.row.Number--
 	require.Zero(t, b.count("SELECT count(*) FROM t"))

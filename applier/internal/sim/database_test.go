@@ -174,7 +174,7 @@ func (d *database) Apply(ctx context.Context, step *driver.Step[*state]) error {
 			return err
 		}
 		if step.Transactions > 1 && d.accident(10) {
-			return errTooMuch
+			return pick(d.random, errTooMuch, errUnknown) // COMMIT may be sent with the statements
 		}
 		for _, k := range step.Keys {
 			s.keys |= only(k.ID)

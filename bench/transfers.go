@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/transferbench"
@@ -11,18 +12,21 @@ import (
 
 // compareTransfers compares SQL with both ways to write a service with own SQL, and prints the medians. "waltz bench service" does more.
 func (o options) compareTransfers(ctx context.Context, stdout, stderr io.Writer) error {
+	r, err := transferbench.Run(ctx, transferbench.Options{
+		Database: o.db, Dir: o.dir, Duration: o.duration, Rounds: o.count,
+		Cases:    []string{"spread", "crowded", "hot", "single"},
+		States:   map[transferbench.State][]int{transferbench.Young: {1}},
+		Ways:     []transferbench.Way{transferbench.Changes, transferbench.Updates},
+		Progress: func(line string) { fmt.Fprintln(stderr, line) },
+	})
+	if err != nil {
+		return err
+	}
 	var rows []string
-	for _, name := range []string{"spread", "crowded", "hot", "single"} {
-		r, err := transferbench.Run(ctx, transferbench.Options{
-			Database: o.db, Dir: o.dir, Duration: o.duration, Rounds: o.count,
-			Progress: func(round string) { fmt.Fprintf(stderr, "%s: %s\n", name, round) },
-		}, transferbench.Cases[name], transferbench.Changes, transferbench.Updates)
-		if err != nil {
-			return err
-		}
-		row := fmt.Sprintf("%s\t%.0f\t%.1f\t", name, r[transferbench.SQL].PerSec, bench.Millis(r[transferbench.SQL].P99))
-		for _, f := range []transferbench.Figures{r[transferbench.Changes], r[transferbench.Updates]} {
-			row += fmt.Sprintf("%.0f\t%.1f\t%.2f\t", f.PerSec, bench.Millis(f.P99), f.PerSec/r[transferbench.SQL].PerSec)
+	for ways := range slices.Chunk(r.Rows, 2) {
+		row := fmt.Sprintf("%s\t%.0f\t%.1f\t", ways[0].Case, ways[0].SQL.PerSec, bench.Millis(ways[0].SQL.P99))
+		for _, w := range ways {
+			row += fmt.Sprintf("%.0f\t%.1f\t%.2f\t", w.Service.PerSec, bench.Millis(w.Service.P99), w.Service.PerSec/w.SQL.PerSec)
 		}
 		rows = append(rows, row)
 	}

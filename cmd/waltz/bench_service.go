@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,21 +21,36 @@ import (
 )
 
 type benchServiceFlags struct {
-	options transferbench.Options
-	cases   []string
-	way     string
+	options   transferbench.Options
+	states    []string
+	instances int
+	way       string
 }
 
 func newBenchService() *command {
 	var flags benchServiceFlags
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "service",
-		Short: "Compare a service with well-written SQL on PostgreSQL",
-		Long: `Make transfers between accounts, with a service and with a function in PostgreSQL that
-takes one round trip. A transfer has an idempotency key, must not overdraw the payer,
-adds a row and changes two balances. Both sync it to disk before they answer. A rate
-includes the time until the tables show every transfer, and every balance is checked.
-The two take turns, and the medians are reported.
+		Short: "Compare a service with well-written SQL",
+		Long: `Make transfers between accounts, with a service and with a routine in PostgreSQL, MySQL
+or MariaDB that takes one round trip.
+
+A transfer has an idempotency key, must not overdraw the payer, adds a row and changes
+two balances. Both sync it to disk before they answer. A rate includes the time until the
+tables show every transfer, and every balance is checked after each run. The two take
+turns, and the medians are reported.
+
+The states:
+
+  young       new tables, whose rows are in memory
+  restarted   aged tables, and new instances without a warm-up
+  outgrown    aged tables, 1 MiB of memory, and all accounts in use (crowded: 100)
+  deploy      aged tables; after the run, the instances are replaced under load, one
+              in each --duration. DEPLOY_P99_MS is the p99 of that time
+
+Aged tables are filled once, by SQL, with --keys old keys and transfers, and as many
+accounts, up to a million. START_MS is the time until an instance is ready. HEAP_MIB is the
+growth of the live heap for each instance, which includes a log in this process.
 
 The cases, with 64 callers:
 
@@ -44,24 +61,33 @@ The cases, with 64 callers:
   single    10,000 accounts, and only one caller
 
 The service keeps its tables as the README teaches. With --way changes or updates, it has
-its own SQL, and service.Changes or service.Updates.
+its own SQL, and service.Changes or service.Updates. With handle, it is called through
+service.Handle with a caller. With expiring, the keys of these calls also expire.
 
 Your tables are not touched. A log that --log names keeps the transfers.`,
 		Example: `  waltz bench service --db postgres://app@localhost/app
-  waltz bench service --db postgres://app@localhost/app --cases hot --instances 2 --output json`,
+  waltz bench service --db postgres://app@localhost/app --cases hot --instances 2 --output json
+  waltz bench service --db postgres://app@localhost:5432/app --storages 3 --delay 1ms --states young:2,restarted:1,restarted:2,outgrown:2
+  waltz bench service --db mysql://app@localhost:3306/app --states deploy:2 --rate 500`,
 		Args: cobra.NoArgs,
 	})
 	f := cmd.Flags()
 	dbFlags(cmd)
 	disposableFlags(cmd)
-	f.StringVar(&cmd.log, "log", "", "address of the log: zk://host:port,.../path or waltz://host:port,... (default: a temporary log in this process)")
+	f.StringVar(&cmd.log, "log", "", "address of the log: zk://host:port,.../path or waltz://host:port,... (default: a temporary log, in this process unless it has --storages or --delay)")
 	f.StringVar(&flags.options.Dir, "dir", os.TempDir(), "folder for the temporary log")
-	f.StringSliceVar(&flags.cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
-	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the service is written: tables, changes or updates")
-	f.IntVar(&flags.options.Instances, "instances", 1, "number of instances of the service, all in this process")
-	f.DurationVar(&flags.options.Duration, "duration", 3*time.Second, "duration of one run, after a warm-up of a quarter of it")
+	f.StringSliceVar(&flags.options.Cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
+	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the service is written: tables, changes, updates, handle or expiring")
+	f.IntVar(&flags.instances, "instances", 1, "number of instances of the service, all in this process")
+	f.DurationVar(&flags.options.Duration, "duration", 3*time.Second, "duration of one run, after a warm-up of a quarter of it (deploy: of all of it)")
 	f.IntVar(&flags.options.Rounds, "rounds", 3, "number of runs of each kind")
 	f.StringVar(&cmd.process.profile, "profile", "", "write a CPU profile of this process to this file")
+	f.StringVar(&flags.options.Profiles, "profiles", "", "write a CPU profile of each run of the service into this folder, as STATE-INSTANCES-CASE-ROUND.pprof")
+	f.StringSliceVar(&flags.states, "states", []string{string(transferbench.Young)}, "the states to measure, each as STATE or STATE:INSTANCES")
+	f.IntVar(&flags.options.Keys, "keys", 3_000_000, "number of old keys and transfers in aged tables")
+	f.IntVar(&flags.options.Storages, "storages", 0, "run the temporary log as a server and this many storage nodes")
+	f.DurationVar(&flags.options.Delay, "delay", 0, "add this time to each round trip to the database, to the temporary log and to its storage nodes")
+	f.IntVar(&flags.options.Rate, "rate", 0, "begin this many transfers a second, whether or not earlier ones are answered (default: as many as the callers can)")
 	return cmd
 }
 
@@ -74,32 +100,84 @@ type serviceCase struct {
 	Mean      float64 `json:"mean_ms"`
 	P99       float64 `json:"p99_ms"`
 	SQLP99    float64 `json:"sql_p99_ms"`
+
+	State     transferbench.State `json:"state"`
+	Instances int                 `json:"instances"`
+	P50       float64             `json:"p50_ms"`
+	SQLP50    float64             `json:"sql_p50_ms"`
+	Start     float64             `json:"start_ms"`
+	Heap      int64               `json:"heap_bytes"`
+	DeployP99 float64             `json:"deploy_p99_ms,omitempty"`
 }
 
 // benchInstancesMax keeps the connections of all instances within what PostgreSQL allows by default.
 const benchInstancesMax = 4
 
-func checkBenchService(o transferbench.Options, cases []string, way transferbench.Way) error {
+// benchStoragesMax limits the processes of a temporary log.
+const benchStoragesMax = 5
+
+func (flags *benchServiceFlags) check(cmd *invocation) error {
+	o := flags.options
 	switch {
-	case len(cases) == 0 || slices.ContainsFunc(cases, func(name string) bool { return transferbench.Cases[name].Callers == 0 }):
-		return usagef("--cases %q: want one or more of spread, crowded, hot, large and single", strings.Join(cases, ","))
-	case !way.Valid():
-		return usagef("--way %q: want tables, changes or updates", way)
-	case o.Instances < 1 || o.Instances > benchInstancesMax:
-		return usagef("--instances %d: want 1 to %d", o.Instances, benchInstancesMax)
+	case len(o.Cases) == 0 || slices.ContainsFunc(o.Cases, func(name string) bool { return transferbench.Cases[name].Callers == 0 }):
+		return usagef("--cases %q: want one or more of spread, crowded, hot, large and single", strings.Join(o.Cases, ","))
+	case !transferbench.Way(flags.way).Valid():
+		return usagef("--way %q: want tables, changes, updates, handle or expiring", flags.way)
+	case flags.instances < 1 || flags.instances > benchInstancesMax:
+		return usagef("--instances %d: want 1 to %d", flags.instances, benchInstancesMax)
 	case o.Duration <= 0:
 		return usagef("--duration %s: want a time above 0", o.Duration)
 	case o.Rounds < 1:
 		return usagef("--rounds %d: want 1 or more", o.Rounds)
+	case len(flags.states) == 0:
+		return usagef("--states is empty: want one or more of young, restarted, outgrown and deploy")
+	case o.Keys < 1:
+		return usagef("--keys %d: want 1 or more", o.Keys)
+	case o.Rate < 0:
+		return usagef("--rate %d: want 0 or more", o.Rate)
+	case o.Storages < 0 || o.Storages > benchStoragesMax:
+		return usagef("--storages %d: want 0 to %d", o.Storages, benchStoragesMax)
+	case o.Delay < 0 || o.Delay > 100*time.Millisecond:
+		return usagef("--delay %s: want 0 to 100ms", o.Delay)
+	case cmd.log != "" && (o.Delay > 0 || o.Storages > 0):
+		return usagef("--delay and --storages need a temporary log: remove --log")
+	case o.Profiles != "" && cmd.process.profile != "":
+		return usagef("a process writes one profile at a time: remove --profile or --profiles")
 	}
 	return nil
 }
 
-func (flags *benchServiceFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+// parseStates returns the numbers of instances for each state.
+func (flags *benchServiceFlags) parseStates() (map[transferbench.State][]int, error) {
+	all := map[transferbench.State][]int{}
+	for _, text := range flags.states {
+		name, number, found := strings.Cut(text, ":")
+		state := transferbench.State(name)
+		n := flags.instances
+		if found {
+			n, _ = strconv.Atoi(number) // what is no number is out of range
+		}
+		if !state.Valid() || n < 1 || n > benchInstancesMax {
+			return nil, usagef("--states %q: want young, restarted, outgrown or deploy, alone or with 1 to %d instances, as in restarted:2", text, benchInstancesMax)
+		}
+		all[state] = append(all[state], n)
+	}
+	return all, nil
+}
+
+func (flags *benchServiceFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
+	if err := flags.check(cmd); err != nil {
+		return err
+	}
 	o := flags.options
 	o.Schemes = []waltz.Scheme{zk.NewScheme(zk.Options{}), embedded.Scheme}
-	way := transferbench.Way(flags.way)
-	if err := checkBenchService(o, flags.cases, way); err != nil {
+	o.Ways = []transferbench.Way{transferbench.Way(flags.way)}
+	lines := log.New(cmd.stderr, "", 0)
+	o.Progress = func(line string) { lines.Print(line) }
+	if o.States, err = flags.parseStates(); err != nil {
+		return err
+	}
+	if o.Waltz, err = os.Executable(); err != nil {
 		return err
 	}
 	o.Database = cmd.db
@@ -116,29 +194,43 @@ func (flags *benchServiceFlags) run(ctx context.Context, cmd *invocation, _ []st
 			return err
 		}
 	}
-	var rows []serviceCase
-	err := bench.Profile(cmd.process.profile, func() error {
-		for _, name := range flags.cases {
-			o.Progress = func(round string) { fmt.Fprintf(cmd.stderr, "%s: %s\n", name, round) }
-			r, err := transferbench.Run(ctx, o, transferbench.Cases[name], way)
-			if err != nil {
-				return err
-			}
-			ours, sql := r[way], r[transferbench.SQL]
-			rows = append(rows, serviceCase{name, ours.PerSec, sql.PerSec, ours.PerSec / sql.PerSec, bench.Millis(ours.Mean), bench.Millis(ours.P99), bench.Millis(sql.P99)})
+	if o.Profiles != "" {
+		if err := os.MkdirAll(o.Profiles, 0o755); err != nil {
+			return err
 		}
-		return nil
+	}
+	return bench.Profile(cmd.process.profile, func() error {
+		result, err := transferbench.Run(ctx, o)
+		if err != nil {
+			return err
+		}
+		return flags.print(cmd, result)
 	})
-	if err != nil {
-		return err
+}
+
+func (flags *benchServiceFlags) print(cmd *invocation, result transferbench.Result) error {
+	var rows []serviceCase
+	for _, r := range result.Rows {
+		rows = append(rows, serviceCase{
+			Case: r.Case, State: r.State, Instances: r.Instances,
+			PerSec: r.Service.PerSec, SQLPerSec: r.SQL.PerSec, Ratio: r.Service.PerSec / r.SQL.PerSec,
+			Mean: bench.Millis(r.Service.Mean), P50: bench.Millis(r.Service.P50), P99: bench.Millis(r.Service.P99),
+			SQLP50: bench.Millis(r.SQL.P50), SQLP99: bench.Millis(r.SQL.P99),
+			Start: bench.Millis(r.Service.Start), Heap: r.Service.Heap, DeployP99: bench.Millis(r.Service.DeployP99),
+		})
 	}
 	if cmd.wantsJSON() {
-		return printObject(cmd, map[string]any{"way": way, "instances": o.Instances, "cases": rows})
+		return printObject(cmd, map[string]any{"way": flags.way, "instances": flags.instances, "round_trip_ms": bench.Millis(result.RoundTrip), "cases": rows})
 	}
 	w := newTable(cmd.stdout)
-	fmt.Fprintln(w, "CASE\tTX_PER_SEC\tSQL_TX_PER_SEC\tRATIO\tMEAN_MS\tP99_MS\tSQL_P99_MS")
+	fmt.Fprintln(w, "CASE\tTX_PER_SEC\tSQL_TX_PER_SEC\tRATIO\tMEAN_MS\tP99_MS\tSQL_P99_MS\tSTATE\tP50_MS\tSQL_P50_MS\tSTART_MS\tHEAP_MIB\tDEPLOY_P99_MS")
 	for _, r := range rows {
-		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%.2f\t%.1f\t%.1f\t%.1f\n", r.Case, r.PerSec, r.SQLPerSec, r.Ratio, r.Mean, r.P99, r.SQLP99)
+		deploy := "-"
+		if r.State == transferbench.Deploy {
+			deploy = fmt.Sprintf("%.1f", r.DeployP99)
+		}
+		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%.2f\t%.1f\t%.1f\t%.1f\t", r.Case, r.PerSec, r.SQLPerSec, r.Ratio, r.Mean, r.P99, r.SQLP99)
+		fmt.Fprintf(w, "%s:%d\t%.1f\t%.1f\t%.0f\t%.1f\t%s\n", r.State, r.Instances, r.P50, r.SQLP50, r.Start, float64(r.Heap)/(1<<20), deploy)
 	}
 	return w.Flush()
 }

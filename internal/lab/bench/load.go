@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/lab/bench/delay"
 )
 
 // ErrRefused is returned by a call that had no effect, but does not end the load.
@@ -28,8 +29,7 @@ type Tally struct {
 // PerSec returns the rate of calls from the beginning until now.
 func (t *Tally) PerSec() float64 { return float64(t.Done.Load()) / time.Since(t.Began).Seconds() }
 
-// Load is a closed loop: each worker makes its next call when the last one is answered. The first
-// error ends all workers.
+// Load makes calls, and counts them. The first error ends it.
 type Load struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
@@ -39,7 +39,8 @@ type Load struct {
 	tally    atomic.Pointer[Tally]
 }
 
-// Start starts a load. newCall is called once for each worker. End the load with Stop or Drain.
+// Start starts a closed loop: each worker makes its next call when the last one is answered.
+// newCall is called once for each worker. End the load with Stop or Drain.
 func Start(ctx context.Context, workers int, newCall func() Call) *Load {
 	l := &Load{workers: workers}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
@@ -51,19 +52,46 @@ func Start(ctx context.Context, workers int, newCall func() Call) *Load {
 	return l
 }
 
+// unansweredMax limits the calls in flight of an open loop. Further calls begin late.
+const unansweredMax = 10_000
+
+// StartAtRate starts an open loop: calls begin at a fixed rate, whether or not earlier ones are
+// answered. A latency begins when its call was due.
+func StartAtRate(ctx context.Context, perSec int, call Call) *Load {
+	l := Start(ctx, 0, nil)
+	l.running.Go(func() {
+		timer := delay.NewTimer()
+		defer timer.Close()
+		slots := make(chan struct{}, unansweredMax)
+		for due := time.Now(); l.ctx.Err() == nil && !l.draining.Load(); due = due.Add(time.Second / time.Duration(perSec)) {
+			timer.SleepUntil(due)
+			slots <- struct{}{}
+			l.running.Go(func() {
+				l.count(0, due, call)
+				<-slots
+			})
+		}
+	})
+	return l
+}
+
 func (l *Load) work(worker int, call Call) {
 	for l.ctx.Err() == nil && !l.draining.Load() {
-		began := time.Now()
-		err := call(l.ctx)
-		switch t := l.Tally(); {
-		case err == nil:
-			t.Done.Add(1)
-			t.Record(worker, time.Since(began))
-		case errors.Is(err, ErrRefused):
-			t.Refused.Add(1)
-		default:
-			l.cancel(err)
-		}
+		l.count(worker, time.Now(), call)
+	}
+}
+
+// count makes a call, and adds it to the tally.
+func (l *Load) count(worker int, began time.Time, call Call) {
+	err := call(l.ctx)
+	switch t := l.Tally(); {
+	case err == nil:
+		t.Done.Add(1)
+		t.Record(worker, time.Since(began))
+	case errors.Is(err, ErrRefused):
+		t.Refused.Add(1)
+	default:
+		l.cancel(err)
 	}
 }
 

@@ -3,6 +3,7 @@ package bench
 import (
 	"fmt"
 	"runtime"
+	"runtime/metrics"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/lab/bench/measure"
@@ -48,4 +49,12 @@ func (s *Speed) better(run Speed) {
 		*s = run
 	}
 	*s = Speed{max(s.PerSec, run.PerSec), min(s.CPU, run.CPU), min(s.Allocs, run.Allocs)}
+}
+
+// LiveHeap collects garbage, and returns the bytes that are left.
+func LiveHeap() int64 {
+	runtime.GC()
+	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64())
 }

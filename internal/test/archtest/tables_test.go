@@ -20,6 +20,7 @@ var tableOwners = []string{
 	"applier/sqlite", "applier/postgres", "applier/mysql", "applier/internal/tables", // the drivers
 	"migrations", "internal/sql/viewstate",
 	"applier/appliertest", "internal/test/...", "examples/...",
+	"internal/lab/bench/transferbench", // it makes up old keys in its scratch tables
 }
 
 func TestOnlyOwnersQueryTheFixedTables(t *testing.T) {

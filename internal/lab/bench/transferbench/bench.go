@@ -1,22 +1,16 @@
-// Package transferbench compares a service with well-written SQL on the same PostgreSQL. Both
+// Package transferbench compares a service with well-written SQL on the same database. Both
 // make transfers between accounts. A transfer has an idempotency key, must not overdraw the payer,
 // adds a row and changes two balances. It is synced to disk before it is answered.
 package transferbench
 
 import (
-	"cmp"
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
-	"math/rand/v2"
-	"strconv"
-	"sync/atomic"
+	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/lab/bench"
-	"github.com/waltz-log/waltz/internal/sqldb"
-	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -25,154 +19,201 @@ type Case struct {
 	Callers   int
 	Accounts  int  // at least 2
 	Busy      bool // account 0 pays every transfer
+	Few       bool // it has no more accounts in the state Outgrown
 	MemoryMax int  // of the service; 0: its default
 }
 
-// Cases are the loads that have names. In large, a quarter of the memory is for keys, and an account takes some 160 bytes.
+// Cases are the loads that have names. In large, an account takes some 160 bytes of memory.
 var Cases = map[string]Case{
 	"spread":  {Callers: 64, Accounts: 10_000},
-	"crowded": {Callers: 64, Accounts: 100},
+	"crowded": {Callers: 64, Accounts: 100, Few: true},
 	"hot":     {Callers: 64, Accounts: 10_000, Busy: true},
 	"large":   {Callers: 64, Accounts: 200_000, MemoryMax: 3 << 20},
 	"single":  {Callers: 1, Accounts: 10_000},
 }
 
-// accounts returns the statements that make the table of accounts.
-func (c Case) accounts() []string {
-	return []string{
-		`CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0))`,
-		fmt.Sprintf(`INSERT INTO accounts SELECT generate_series(0, %d), %d`, c.Accounts-1, int64(deposit)),
-	}
-}
+// State is a moment in the life of a bank.
+type State string
+
+// The states. All but Young are aged: they share tables with old keys, transfers and accounts.
+const (
+	Young     State = "young"     // each run has new tables
+	Restarted State = "restarted" // the first seconds of new instances
+	Outgrown  State = "outgrown"  // all old accounts are in use, and few fit into memory
+	Deploy    State = "deploy"    // after the run, the instances are replaced one by one under load
+)
+
+// Valid reports whether s is one of the states.
+func (s State) Valid() bool { return s == Young || s == Restarted || s == Outgrown || s == Deploy }
 
 // Way is an implementation of the bank.
 type Way string
 
 // The implementations. All but SQL are services.
 const (
-	SQL     Way = "sql"
-	Tables  Way = "tables"  // that Waltz keeps
-	Changes Way = "changes" // own SQL, with service.Changes
-	Updates Way = "updates" // own SQL, with service.Updates
+	SQL      Way = "sql"
+	Tables   Way = "tables"   // that Waltz keeps
+	Handle   Way = "handle"   // like Tables, called through service.Handle with a caller
+	Expiring Way = "expiring" // like Handle, with keys that expire
+	Changes  Way = "changes"  // own SQL, with service.Changes
+	Updates  Way = "updates"  // own SQL, with service.Updates
 )
 
-var programs = map[Way]func(Case, string) program{Tables: withTables, Changes: withChanges, Updates: withUpdates}
+var programs = map[Way]func(name string) program{
+	Tables: withTables, Handle: withTables, Expiring: withTables, Changes: withChanges, Updates: withUpdates,
+}
 
 // Valid reports whether w is a way to write a service.
 func (w Way) Valid() bool { return programs[w] != nil }
 
-// Options of a benchmark. All but the last three must be set.
+// Options of a benchmark. Those of the first group must be set.
 type Options struct {
-	Database string        // address of a PostgreSQL database; its tables are not touched
+	Database string        // address of PostgreSQL, MySQL or MariaDB; its tables are not touched
 	Dir      string        // folder for temporary logs
-	Duration time.Duration // of one run; a warm-up of a quarter of it comes first
+	Duration time.Duration // of one run, without its warm-up
 	Rounds   int
-	Progress func(string)
+	Cases    []string        // keys of Cases
+	States   map[State][]int // with the numbers of instances to measure in each
+	Ways     []Way           // of the services
+	Progress func(string)    // may be called concurrently
 
-	Log       string // default: a temporary one in this process
-	Schemes   []waltz.Scheme
-	Instances int // of a service; default 1
+	Log      string // default: a temporary one for each set of tables
+	Schemes  []waltz.Scheme
+	Storages int           // storage nodes of a temporary log; 0: the log is one node
+	Waltz    string        // the program waltz, for Storages and Delay
+	Delay    time.Duration // added to each round trip to the database, a temporary log and its storage nodes
+	Keys     int           // old keys and transfers in the aged states
+	Rate     int           // transfers to begin each second; 0: a caller begins one when its last is answered
+	Profiles string        // existing folder for a CPU profile of each run of a service
 }
 
-// Figures are the medians of one implementation's runs.
-type Figures struct {
-	PerSec    float64       // includes the time until the tables show every transfer
-	Mean, P99 time.Duration // until the answer
+// Setting is what a run measures.
+type Setting struct {
+	State     State
+	Case      string
+	Way       Way
+	Instances int // 0 for SQL
 }
 
-type transfer struct{ Payer, Payee, Amount int64 }
-
-// bank is an implementation that is open.
-type bank interface {
-	pay(ctx context.Context, key string, t transfer) error
-	// CatchUp waits until the tables show every transfer.
-	CatchUp(ctx context.Context) error
+// Row has the medians of a service, and of SQL in the same state and case.
+type Row struct {
+	Setting
+	Service, SQL Figures
 }
 
-// opener calls do with a bank in an empty database. It creates the tables accounts and transfers.
-type opener func(ctx context.Context, address string, do func(context.Context, bank) error) error
+// Result is what [Run] has measured.
+type Result struct {
+	Rows      []Row
+	RoundTrip time.Duration // of a trivial query, without load
+}
 
-// deposit is the first balance of each account. No run can use it up.
-const deposit = 1 << 50
+// session is one call of [Run].
+type session struct {
+	Options
+	Result
+	dialect dialect
+	relay   string // host:port of the delayed database, or ""
+}
 
-// Run measures a case with SQL and with some services. The implementations take turns, each run with new tables.
-func Run(ctx context.Context, o Options, c Case, ways ...Way) (map[Way]Figures, error) {
-	if dialect, _ := sqldb.DialectOf(o.Database); dialect != migrations.Postgres {
-		return nil, errors.New("the comparison needs PostgreSQL: want postgres://user:password@host:port/database")
+// Run measures each case in each state. SQL and the services take turns.
+func Run(ctx context.Context, o Options) (Result, error) {
+	d, err := dialectOf(o.Database)
+	if err != nil {
+		return Result{}, err
 	}
-	medians := map[Way]Figures{}
-	turn := func(way Way, open opener) func() error {
-		var rates []float64
-		var means, p99s []time.Duration
-		return func() error {
-			f, err := o.run(ctx, c, open)
-			rates, means, p99s = append(rates, f.PerSec), append(means, f.Mean), append(p99s, f.P99)
-			medians[way] = Figures{bench.Quantile(rates, 50), bench.Quantile(means, 50), bench.Quantile(p99s, 50)}
+	s := &session{Options: o, dialect: d}
+	err = s.withNetwork(ctx, func() error {
+		if err := s.compare(ctx, s.runYoung, Young); err != nil {
 			return err
 		}
-	}
-	turns := []func() error{turn(SQL, c.openSQL)}
-	for _, way := range ways {
-		turns = append(turns, turn(way, o.service(c, programs[way])))
-	}
-	return medians, bench.Turns(o.Rounds, o.Progress, turns...)
+		if len(o.States) == 1 && o.States[Young] != nil {
+			return nil
+		}
+		return s.compareAged(ctx, nil)
+	})
+	return s.Result, err
 }
 
-// run measures one implementation once, and checks its tables.
-func (o Options) run(ctx context.Context, c Case, open opener) (f Figures, err error) {
-	err = bench.WithTables(ctx, o.Database, nil, func(address string) error {
-		return open(ctx, address, func(ctx context.Context, b bank) error {
-			all := &callers{Case: c, bank: b, gained: make([]atomic.Int64, c.Accounts)}
-			for _, d := range []time.Duration{o.Duration / 4, o.Duration} {
-				load := bench.Start(ctx, c.Callers, func() bench.Call { return all.call })
-				load.Run(d)
-				if err := cmp.Or(load.Drain(), b.CatchUp(ctx)); err != nil {
-					return err
-				}
-				f = Figures{load.Tally().PerSec(), load.Tally().Mean(), load.Tally().Quantile(99)}
-			}
-			return sqldb.With(address, func(db *sql.DB) error { return all.check(ctx, db) })
-		})
+// runner makes one run. profile is the file for a CPU profile, or "".
+type runner func(ctx context.Context, at Setting, profile string) (Figures, error)
+
+func (s *session) runYoung(ctx context.Context, at Setting, profile string) (f Figures, err error) {
+	err = s.withSite(ctx, at.Way, Cases[at.Case].Accounts, func(t *site) error {
+		f, err = t.run(ctx, at, profile)
+		return err
 	})
 	return f, err
 }
 
-// callers make random transfers, and remember those that were answered.
-type callers struct {
-	Case
-	bank     bank
-	answered atomic.Int64
-	gained   []atomic.Int64 // by account
+// oldAccountsMax limits the accounts of the aged states. Below it, there are as many as keys.
+const oldAccountsMax = 1_000_000
+
+// compareAged makes the sites that are still missing, ages all, and measures the aged states.
+func (s *session) compareAged(ctx context.Context, sites []*site) error {
+	ways := append([]Way{SQL}, s.Ways...)
+	if len(sites) < len(ways) {
+		accounts := min(s.Keys, oldAccountsMax)
+		for _, name := range s.Cases {
+			accounts = max(accounts, Cases[name].Accounts)
+		}
+		return s.withSite(ctx, ways[len(sites)], accounts, func(t *site) error { return s.compareAged(ctx, append(sites, t)) })
+	}
+	err := parallel.Each(ctx, len(sites), len(sites), func(ctx context.Context, i int) error { return sites[i].age(ctx) })
+	if err != nil {
+		return fmt.Errorf("fill the tables: %w", err)
+	}
+	return s.compare(ctx, func(ctx context.Context, at Setting, profile string) (Figures, error) {
+		return sites[slices.Index(ways, at.Way)].run(ctx, at, profile)
+	}, Restarted, Outgrown, Deploy)
 }
 
-func (c *callers) call(ctx context.Context) error {
-	n := int64(c.Accounts)
-	t := transfer{Amount: 1 + rand.Int64N(1000)}
-	if !c.Busy {
-		t.Payer = rand.Int64N(n)
+// compare measures each case in those of the states that are wanted.
+func (s *session) compare(ctx context.Context, run runner, states ...State) error {
+	for _, state := range slices.DeleteFunc(states, func(state State) bool { return s.States[state] == nil }) {
+		for _, name := range s.Cases {
+			if err := s.takeTurns(ctx, run, state, name); err != nil {
+				return fmt.Errorf("measure %s, %s: %w", state, name, err)
+			}
+		}
 	}
-	if t.Payee = rand.Int64N(n - 1); t.Payee >= t.Payer {
-		t.Payee++
-	}
-	if err := c.bank.pay(ctx, strconv.FormatUint(rand.Uint64(), 16), t); err != nil {
-		return err
-	}
-	c.answered.Add(1)
-	c.gained[t.Payer].Add(-t.Amount)
-	c.gained[t.Payee].Add(t.Amount)
 	return nil
 }
 
-// check returns an error unless the tables show exactly the transfers that were answered.
-func (c *callers) check(ctx context.Context, db *sql.DB) error {
-	want := make([]int64, c.Accounts)
-	for i := range want {
-		want[i] = deposit + c.gained[i].Load()
+// takeTurns adds the rows of one case in one state to the result.
+func (s *session) takeTurns(ctx context.Context, run runner, state State, name string) error {
+	settings := []Setting{{state, name, SQL, 0}}
+	for _, way := range s.Ways {
+		for _, n := range s.States[state] {
+			settings = append(settings, Setting{state, name, way, n})
+		}
 	}
-	var rows, right int64
-	err := db.QueryRowContext(ctx, `SELECT (SELECT count(*) FROM transfers), count(*) FROM accounts WHERE balance = ($1::bigint[])[id + 1]`, want).Scan(&rows, &right)
-	if wrong := int64(c.Accounts) - right; err == nil && (wrong != 0 || rows != c.answered.Load()) {
-		err = fmt.Errorf("the tables have %d of %d transfers, and %d wrong balances", rows, c.answered.Load(), wrong)
+	runs := map[Setting][]Figures{}
+	var turns []func() error
+	for _, at := range settings {
+		turns = append(turns, func() error {
+			label := string(SQL)
+			profile := ""
+			if at.Way != SQL {
+				label = fmt.Sprintf("%s:%d", state, at.Instances)
+			}
+			if at.Way != SQL && s.Profiles != "" {
+				profile = fmt.Sprintf("%s/%s-%d-%s-%d.pprof", s.Profiles, state, at.Instances, name, len(runs[at])+1)
+			}
+			f, err := run(ctx, at, profile)
+			if err != nil {
+				return err
+			}
+			runs[at] = append(runs[at], f)
+			s.Progress(fmt.Sprintf("  %s: %.0f a second, p99 %.1f ms", label, f.PerSec, bench.Millis(f.P99)))
+			return nil
+		})
 	}
-	return err
+	announce := func(round string) { s.Progress(fmt.Sprintf("%s, %s: %s", state, name, round)) }
+	if err := bench.Turns(s.Rounds, announce, turns...); err != nil {
+		return err
+	}
+	for _, at := range settings[1:] {
+		s.Rows = append(s.Rows, Row{at, medians(runs[at]), medians(runs[settings[0]])})
+	}
+	return nil
 }

@@ -1,7 +1,7 @@
 package transferbench
 
 import (
-	"context"
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -10,39 +10,93 @@ import (
 
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 var servers dbtest.Servers
 
 func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
 
-func small(t *testing.T) Options {
-	return Options{Database: servers.PostgreSQL(t).NewDatabase(t), Dir: t.TempDir(), Duration: 100 * time.Millisecond, Rounds: 1, Progress: func(string) {}}
+func small(t *testing.T, server *dbtest.Server) *session {
+	o := Options{Database: server.NewDatabase(t), Dir: t.TempDir(), Duration: 40 * time.Millisecond, Rounds: 1, Keys: 600, Progress: func(string) {}}
+	d, err := dialectOf(o.Database)
+	require.NoError(t, err)
+	return &session{Options: o, dialect: d}
+}
+
+func onEachDatabase(t *testing.T, test func(*testing.T, *session)) {
+	t.Parallel()
+	for name, server := range map[string]func(testing.TB) *dbtest.Server{"postgres": servers.PostgreSQL, "mariadb": servers.MariaDB} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, small(t, server(t)))
+		})
+	}
 }
 
 // Run fails if a balance is wrong, or if transfers in both directions end in a deadlock.
 func TestAllImplementationsAreExact(t *testing.T) {
-	o := small(t)
-	o.Instances = 2
-	r, err := Run(t.Context(), o, Case{Callers: 8, Accounts: 3}, Tables, Changes, Updates)
-	require.NoError(t, err)
-	require.Len(t, r, 4)
-	left, err := os.ReadDir(o.Dir)
-	require.NoError(t, err)
-	require.Empty(t, left)
+	onEachDatabase(t, func(t *testing.T, s *session) {
+		s.Cases = []string{"crowded"}
+		s.States = map[State][]int{Restarted: {2}}
+		s.Ways = []Way{Tables, Changes, Updates}
+		r, err := Run(t.Context(), s.Options)
+		require.NoError(t, err)
+		require.Len(t, r.Rows, 3)
+		left, err := os.ReadDir(s.Dir)
+		require.NoError(t, err)
+		require.Empty(t, left)
+	})
+}
+
+func TestNewKeysLieAmongTheOldOnes(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, s *session) {
+		for _, way := range []Way{Tables, Expiring} {
+			require.NoError(t, s.withSite(t.Context(), way, 2, func(at *site) error {
+				require.NoError(t, at.age(t.Context()))
+				// The key of the one real transfer shares all but its end with an old one.
+				cut := map[Way]int{Tables: 14, Expiring: 23}[way]
+				query := fmt.Sprintf(`SELECT min(n), sum(n) FROM (SELECT count(*) AS n FROM waltz_keys
+					WHERE length(business_key) = 16 OR business_key LIKE '%%caller:%%'
+					GROUP BY number, substr(business_key, 1, length(business_key) - %d)) g`, cut)
+				var fewest, all int
+				require.NoError(t, at.db.QueryRow(query).Scan(&fewest, &all))
+				require.Greater(t, fewest, 1, way)
+				require.Equal(t, s.Keys+1, all, way)
+				return at.check(t.Context())
+			}))
+		}
+	})
+}
+
+func TestKeysOfEarlierRunsAreRemoved(t *testing.T) {
+	t.Parallel()
+	s := small(t, servers.PostgreSQL(t))
+	require.NoError(t, s.withLog(t.Context(), func(log string, schemes ...waltz.Scheme) error {
+		s.Log = log
+		s.Schemes = schemes
+		require.NoError(t, s.withSite(t.Context(), Tables, 2, func(at *site) error { return at.age(t.Context()) }))
+		return s.withSite(t.Context(), Tables, 2, func(at *site) error {
+			var keys int
+			err := at.db.QueryRow(`SELECT count(*) FROM waltz_keys`).Scan(&keys)
+			require.Zero(t, keys)
+			return err
+		})
+	}))
 }
 
 func TestWrongTablesFailTheRun(t *testing.T) {
-	o := small(t)
+	t.Parallel()
+	s := small(t, servers.PostgreSQL(t))
 	for statement, want := range map[string]string{
-		`UPDATE accounts SET balance = balance + id - 1`:  "and 2 wrong balances", // their sum is right
-		`INSERT INTO transfers VALUES ('stray', 0, 1, 0)`: "and 0 wrong balances",
+		`UPDATE accounts SET balance = balance + id - 1 WHERE id < 3`: "and 2 wrong balances", // their sum is right
+		`INSERT INTO transfers VALUES ('stray', 0, 1, 0)`:             "and 0 wrong balances",
 	} {
-		_, err := o.run(t.Context(), Case{Callers: 2, Accounts: 3, Busy: true}, func(ctx context.Context, address string, do func(context.Context, bank) error) error {
-			return Case{Accounts: 3}.openSQL(ctx, address, func(ctx context.Context, b bank) error {
-				require.NoError(t, sqldb.Exec(ctx, address, statement))
-				return do(ctx, b)
-			})
+		err := s.withSite(t.Context(), SQL, 100, func(at *site) error {
+			require.NoError(t, at.age(t.Context()))
+			require.NoError(t, sqldb.Exec(t.Context(), at.address, statement))
+			_, err := at.run(t.Context(), Setting{Restarted, "crowded", SQL, 0}, "")
+			return err
 		})
 		require.ErrorContains(t, err, want)
 	}

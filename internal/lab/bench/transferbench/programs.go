@@ -3,14 +3,26 @@ package transferbench
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/applier/service"
 )
 
+// program is one way to write the bank as a service.
+type program struct {
+	tables []string
+	events []service.Event
+	decide func(d *service.Decision, t transfer) error
+	// open opens the accounts from one to before another. It is nil if the tables have them.
+	open func(d *service.Decision, from, to int64) error
+}
+
+var errOverdrawn = errors.New("the account would be overdrawn")
+
 // withTables is the bank as the README teaches it.
-func withTables(_ Case, name string) program {
+func withTables(name string) program {
 	type account struct{ Balance int64 }
 	type opened struct{ From, To int64 }
 	type paid struct {
@@ -48,14 +60,14 @@ func withTables(_ Case, name string) program {
 func payer(t transfer) int64 { return t.Payer }
 func payee(t transfer) int64 { return t.Payee }
 
-func withChanges(c Case, name string) program {
-	return withSQL(c, name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
+func withChanges(name string) program {
+	return withSQL(name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
 		return []service.Change[transfer]{service.Changes(balances, payer), service.Changes(balances, payee)}
 	})
 }
 
-func withUpdates(c Case, name string) program {
-	return withSQL(c, name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
+func withUpdates(name string) program {
+	return withSQL(name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
 		return []service.Change[transfer]{
 			service.Updates(balances, payer, func(old int64, t transfer) int64 { return old - t.Amount }),
 			service.Updates(balances, payee, func(old int64, t transfer) int64 { return old + t.Amount }),
@@ -64,13 +76,13 @@ func withUpdates(c Case, name string) program {
 }
 
 // withSQL is the bank with its own SQL.
-func withSQL(c Case, name string, changes func(*service.Entity[int64, int64]) []service.Change[transfer]) program {
+func withSQL(name string, changes func(*service.Entity[int64, int64]) []service.Change[transfer]) program {
 	balances := service.NewEntity(name+" balance", func(ctx context.Context, view service.View, account int64) (balance int64, err error) {
 		err = view.QueryRow(ctx, `SELECT balance FROM accounts WHERE id = $1`, account).Scan(&balance)
 		return balance, err
 	}).Together()
 	return program{
-		tables: append(c.accounts(), `CREATE TABLE transfers (id bigint PRIMARY KEY, payer bigint NOT NULL, payee bigint NOT NULL, amount bigint NOT NULL)`),
+		tables: []string{accountsTable, `CREATE TABLE IF NOT EXISTS transfers (id bigint` + transferColumns},
 		events: []service.Event{service.On(name+" paid", book, changes(balances)...)},
 		decide: func(d *service.Decision, t transfer) error {
 			switch balance, err := balances.Read(d, t.Payer); {

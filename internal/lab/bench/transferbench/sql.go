@@ -2,23 +2,29 @@ package transferbench
 
 import (
 	"context"
-	"strings"
+	"database/sql"
+	"errors"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/sqldb"
 )
 
 // connections is the size of the pool. Further callers wait in the client, and not for a row.
 const connections = 16
 
-// sqlSchema has a function that makes a transfer in one round trip. It changes the higher account
+const (
+	accountsTable   = `CREATE TABLE IF NOT EXISTS accounts (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0))`
+	transferColumns = ` PRIMARY KEY, payer bigint NOT NULL, payee bigint NOT NULL, amount bigint NOT NULL)`
+)
+
+// payBody is the body of a routine that makes a transfer in one round trip. It changes the higher account
 // first. So there are no deadlocks, and the busy account is locked for the shortest time. The CHECK
 // of the table refuses an overdraft, and the primary key a repeated request.
-const sqlSchema = `
-CREATE TABLE transfers (request text COLLATE "C" PRIMARY KEY, payer bigint NOT NULL, payee bigint NOT NULL, amount bigint NOT NULL);
-CREATE FUNCTION pay(request text, payer bigint, payee bigint, amount bigint) RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
+const payBody = `
 	INSERT INTO transfers VALUES (request, payer, payee, amount);
 	IF payer > payee THEN
 		UPDATE accounts SET balance = balance - amount WHERE id = payer;
@@ -27,12 +33,66 @@ BEGIN
 		UPDATE accounts SET balance = balance + amount WHERE id = payee;
 		UPDATE accounts SET balance = balance - amount WHERE id = payer;
 	END IF;
-END $$`
+`
 
-// sqlBank has no log.
-type sqlBank struct{ pool *pgxpool.Pool }
+// dialect is what differs between the databases.
+type dialect struct {
+	at       func(address string) service.Database
+	schema   []string // of the implementation SQL
+	withPool func(ctx context.Context, address string, do func(bank) error) error
 
-func (c Case) openSQL(ctx context.Context, address string, do func(context.Context, bank) error) error {
+	series           string // the numbers i from one to another, at most filledAtOnce
+	hex, bytes       string // convert a number, and a string
+	uuid, base64     string // convert hexadecimal digits
+	analyze, compact string // begin a statement on tables
+}
+
+func dialectOf(address string) (dialect, error) {
+	switch {
+	case postgres.IsURL(address):
+		return dialect{
+			at: postgres.At, withPool: withPostgresPool,
+			schema: []string{
+				accountsTable,
+				`CREATE TABLE transfers (request text COLLATE "C"` + transferColumns,
+				`CREATE FUNCTION pay(request text, payer bigint, payee bigint, amount bigint) RETURNS void LANGUAGE plpgsql AS $$ BEGIN` + payBody + `END $$`,
+			},
+			series: `(SELECT generate_series(%d::bigint, %d) AS i) s`,
+			hex:    `to_hex(%s)`, bytes: `%s::bytea`,
+			uuid: `rpad(%s, 32, '0')::uuid`, base64: `encode(decode(%s, 'hex'), 'base64')`,
+			analyze: `VACUUM ANALYZE `, compact: `VACUUM FULL `,
+		}, nil
+	case mysql.IsURL(address):
+		return dialect{
+			at: mysql.At, withPool: withMySQLPool,
+			schema: []string{
+				accountsTable,
+				`CREATE TABLE transfers (request varbinary(255)` + transferColumns,
+				`CREATE PROCEDURE pay(request varbinary(255), payer bigint, payee bigint, amount bigint) BEGIN
+					DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
+					START TRANSACTION;` + payBody + `COMMIT; END`,
+			},
+			series: `(WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 499)
+				SELECT %d + a.i * 500 + b.i AS i FROM n a, n b) s WHERE i <= %d ORDER BY i`,
+			hex: `lower(hex(%s))`, bytes: `%s`,
+			uuid: `concat(insert(insert(%s, 13, 0, '-'), 9, 0, '-'), '-0000-000000000000')`, base64: `to_base64(unhex(%s))`,
+			analyze: `ANALYZE TABLE `, compact: `OPTIMIZE TABLE `,
+		}, nil
+	}
+	return dialect{}, errors.New("the comparison needs PostgreSQL, MySQL or MariaDB: want postgres://user:password@host:port/database or mysql://user:password@host:port/database")
+}
+
+// sqlBank calls the routine. It has no log.
+type sqlBank func(ctx context.Context, args ...any) error
+
+func (call sqlBank) pay(ctx context.Context, key string, t transfer) error {
+	return call(ctx, key, t.Payer, t.Payee, t.Amount)
+}
+
+// CatchUp implements bank.
+func (sqlBank) CatchUp(context.Context) error { return nil }
+
+func withPostgresPool(ctx context.Context, address string, do func(bank) error) error {
 	connString, err := postgres.ConnString(address)
 	if err != nil {
 		return err
@@ -47,16 +107,19 @@ func (c Case) openSQL(ctx context.Context, address string, do func(context.Conte
 		return err
 	}
 	defer pool.Close()
-	if _, err := pool.Exec(ctx, strings.Join(append(c.accounts(), sqlSchema), ";")); err != nil {
+	return do(sqlBank(func(ctx context.Context, args ...any) error {
+		_, err := pool.Exec(ctx, `SELECT pay($1, $2, $3, $4)`, args...)
 		return err
-	}
-	return do(ctx, sqlBank{pool})
+	}))
 }
 
-func (b sqlBank) pay(ctx context.Context, key string, t transfer) error {
-	_, err := b.pool.Exec(ctx, `SELECT pay($1, $2, $3, $4)`, key, t.Payer, t.Payee, t.Amount)
-	return err
+func withMySQLPool(_ context.Context, address string, do func(bank) error) error {
+	return sqldb.With(address, func(db *sql.DB) error {
+		db.SetMaxOpenConns(connections)
+		db.SetMaxIdleConns(connections)
+		return do(sqlBank(func(ctx context.Context, args ...any) error {
+			_, err := db.ExecContext(ctx, `CALL pay(?, ?, ?, ?)`, args...)
+			return err
+		}))
+	})
 }
-
-// CatchUp implements bank.
-func (sqlBank) CatchUp(context.Context) error { return nil }

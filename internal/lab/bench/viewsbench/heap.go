@@ -3,7 +3,6 @@ package viewsbench
 import (
 	"context"
 	"runtime"
-	"runtime/metrics"
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier/driver"
@@ -19,7 +18,7 @@ const sampledStatements = 16
 // was live before the sink was opened. That has all that the log and the shop keep, because nothing is appended meanwhile.
 func (p *place) measureHeap(ctx context.Context) error {
 	runtime.GC() // what is in a sync.Pool survives one collection
-	before := liveHeap()
+	before := bench.LiveHeap()
 	var peak, statements atomic.Int64
 	_, err := p.turn(ctx, 1, func(_ waltz.Partition, at driver.Stage) {
 		if at != driver.StageStatement {
@@ -27,16 +26,8 @@ func (p *place) measureHeap(ctx context.Context) error {
 		} else if n := statements.Add(1); n > sampledStatements && n&(n-1) != 0 {
 			return
 		}
-		bench.Raise(&peak, liveHeap()-before)
+		bench.Raise(&peak, bench.LiveHeap()-before)
 	})
 	p.heap = peak.Load()
 	return err
-}
-
-// liveHeap collects garbage, and returns the bytes that are left.
-func liveHeap() int64 {
-	runtime.GC()
-	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(sample)
-	return int64(sample[0].Value.Uint64())
 }

@@ -1,0 +1,134 @@
+package transferbench
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+
+	"github.com/waltz-log/waltz/internal/lab/bench"
+	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+type transfer struct{ Payer, Payee, Amount int64 }
+
+// bank is an implementation that is open.
+type bank interface {
+	pay(ctx context.Context, key string, t transfer) error
+	// CatchUp waits until the tables show every transfer.
+	CatchUp(ctx context.Context) error
+}
+
+// deposit is the first balance of each account. No run can use it up.
+const deposit = 1 << 50
+
+// site has the tables and the log of one implementation, and knows what the tables must show.
+type site struct {
+	*session
+	way      Way
+	address  string  // of the tables, without the delay
+	db       *sql.DB // likewise
+	accounts int
+
+	transfers atomic.Int64   // old ones, and those that were answered
+	gained    []atomic.Int64 // by account
+
+	// Only a service has these.
+	name    string // also in its kinds and locks, so that it can use a log with earlier runs
+	program program
+	log     string
+	schemes []waltz.Scheme
+}
+
+// withSite calls do with a new site whose tables are empty, and removes it.
+func (s *session) withSite(ctx context.Context, way Way, accounts int, do func(*site) error) error {
+	t := &site{session: s, way: way, accounts: accounts, gained: make([]atomic.Int64, accounts)}
+	var tables []string
+	if way == SQL {
+		tables = s.dialect.schema
+	}
+	return bench.WithTables(ctx, s.Database, tables, func(address string) (err error) {
+		t.address = address
+		if t.db, err = sqldb.Open(address); err != nil {
+			return err
+		}
+		defer t.db.Close()
+		if way == SQL {
+			return do(t)
+		}
+		t.name = fmt.Sprintf("bench-%08x", rand.Uint32())
+		t.program = programs[way](t.name)
+		return s.withLog(ctx, func(log string, schemes ...waltz.Scheme) error {
+			t.log = log
+			t.schemes = schemes
+			if err := t.install(ctx); err != nil {
+				return err
+			}
+			return do(t)
+		})
+	})
+}
+
+// install lets a service create its tables, and pass the log's earlier transactions. It removes the
+// keys of those, so that no run depends on earlier ones.
+func (t *site) install(ctx context.Context) error {
+	if err := t.withFleet(ctx, 1, 0, func(ctx context.Context, b *fleet) error { return b.CatchUp(ctx) }); err != nil || t.Log == "" {
+		return err
+	}
+	remove := `DELETE FROM waltz_keys WHERE business_key NOT LIKE '%` + t.name + `%'`
+	return sqldb.Exec(ctx, t.address, remove, t.dialect.compact+"waltz_keys")
+}
+
+// transfer makes a random transfer, and remembers it if it was answered.
+func (t *site) transfer(ctx context.Context, b bank, c Case) error {
+	n := int64(c.Accounts)
+	x := transfer{Amount: 1 + rand.Int64N(1000)}
+	if !c.Busy {
+		x.Payer = rand.Int64N(n)
+	}
+	if x.Payee = rand.Int64N(n - 1); x.Payee >= x.Payer {
+		x.Payee++
+	}
+	if err := b.pay(ctx, fmt.Sprintf("%016x", rand.Uint64()), x); err != nil {
+		return err
+	}
+	t.transfers.Add(1)
+	t.gained[x.Payer].Add(-x.Amount)
+	t.gained[x.Payee].Add(x.Amount)
+	return nil
+}
+
+// check returns an error unless the tables show exactly the transfers that were answered.
+func (t *site) check(ctx context.Context) error {
+	var transfers, accounts int64
+	const count = `SELECT (SELECT count(*) FROM transfers), count(*) FROM accounts`
+	if err := t.db.QueryRowContext(ctx, count).Scan(&transfers, &accounts); err != nil {
+		return err
+	}
+	rows, err := t.db.QueryContext(ctx, fmt.Sprintf(`SELECT id, balance FROM accounts WHERE balance <> %d`, int64(deposit)))
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	gained := map[int]int64{}
+	for rows.Next() {
+		var id int
+		var balance int64
+		if err := rows.Scan(&id, &balance); err != nil {
+			return err
+		}
+		gained[id] = balance - deposit
+	}
+	wrong := 0
+	for id := range t.gained {
+		if gained[id] != t.gained[id].Load() {
+			wrong++
+		}
+	}
+	if rows.Err() == nil && (wrong != 0 || transfers != t.transfers.Load() || accounts != int64(t.accounts)) {
+		return fmt.Errorf("the tables have %d of %d transfers, %d of %d accounts, and %d wrong balances", transfers, t.transfers.Load(), accounts, t.accounts, wrong)
+	}
+	return rows.Err()
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -39,6 +40,30 @@ func (a *Applier[Tx, S]) Snapshot(ctx context.Context, p waltz.Partition, key st
 		part.setMark(at.Mark, began)
 		return read(ctx, s, at)
 	})
+}
+
+// Lookups is for the packages memory and service. It returns a function that reads a snapshot in one round
+// trip, or nil if the database's driver has none.
+func (a *Applier[Tx, S]) Lookups() lookup.Func {
+	db, can := a.db.(lookup.Database)
+	if !can || a.o.NoKeys {
+		return nil
+	}
+	return func(ctx context.Context, p waltz.Partition, q *lookup.Request) (lookup.Result, error) {
+		part, err := a.partition(p)
+		if err == nil {
+			err = part.verify(ctx)
+		}
+		if err != nil {
+			return lookup.Result{}, err
+		}
+		began := part.now()
+		result, err := db.LookUp(ctx, part.ref, q)
+		if err == nil {
+			part.setMark(result.Mark, began)
+		}
+		return result, err
+	}
 }
 
 func (a *Applier[Tx, S]) errNoKeys() error {

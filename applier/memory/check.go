@@ -79,7 +79,10 @@ type difference struct {
 
 // difference returns nil if the value of an entity equals the tables, or can't be compared now.
 func (p *partition[S]) difference(ctx context.Context, e entity) *difference {
-	values, at, err := p.fromTables(ctx, []entity{e})
+	values, at, err := p.fromTables(ctx, nil, []entity{e})
+	if err == nil {
+		err = p.catchUp(ctx, at)
+	}
 	if err != nil {
 		return nil // the next check may have more luck
 	}

@@ -3,230 +3,190 @@ package memory
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
-	"time"
-
-	"github.com/bits-and-blooms/bloom/v3"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
-	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// keys tells of most business keys that were never used that they are new. It needs 10 to 100 bits for
-// each key. It never says that a used key is new. When it has reached its size, it takes more and more new keys
-// for used ones, and those are looked up in the tables.
-type keys struct {
-	filters  []*bloom.BloomFilter // each is four times as large as the one before
-	room     uint                 // number of keys that fit into the last one
-	added    int
-	bytes    int
-	bytesMax int
+// keyKind lets idempotency keys wait in the same queue as entities, so that both share a round trip.
+var keyKind = &kind{name: "idempotency key", bulk: true, kept: true, key: func(e entity) any { return e.text }}
+
+// answer is what the tables have said about a key. It stays true, whatever happens to them.
+type answer struct {
+	done waltz.ID // the transaction with the key, or waltz.None if there is none up to mark
+	mark waltz.ID
 }
 
-const (
-	firstFilter = 1 << 14 // keys
-	falseRate   = 0.01    // of each filter
-	keyBits     = 10      // for each key, at this rate
-	keysShare   = 4       // the filters get at most a quarter of the memory
-)
+// answers are the last lookups, for the further executions of their contexts.
+type answers struct{ newer, older map[string]answer }
 
-func (k *keys) add(key string) {
-	if k.room == 0 {
-		k.grow()
+// answersMax is how many a generation has. A key has at most 255 bytes.
+const answersMax = 2048
+
+func (a *answers) get(key string) (answer, bool) {
+	found, has := a.newer[key]
+	if !has {
+		found, has = a.older[key]
 	}
-	k.room--
-	k.added++
-	k.filters[len(k.filters)-1].AddString(key)
+	return found, has
 }
 
-// grow adds a filter. The last one gets all memory that is left, and all further keys.
-func (k *keys) grow() {
-	fitting := uint(max(1, (k.bytesMax-k.bytes)*8/keyBits))
-	k.room = firstFilter << (2 * len(k.filters))
-	size := k.room
-	if 2*size > fitting {
-		size, k.room = fitting, math.MaxUint
+func (a *answers) put(key string, found answer, limit int) {
+	if len(a.newer) >= limit {
+		a.newer, a.older = a.older, a.newer
+		clear(a.newer)
 	}
-	if 16*size < fitting { // each false answer costs a query, and a filter that is half full gives 50 times fewer
-		size *= 2
+	if a.newer == nil {
+		a.newer = map[string]answer{}
 	}
-	f := bloom.NewWithEstimates(size, falseRate)
-	k.filters, k.bytes = append(k.filters, f), k.bytes+int(f.Cap()/8)
+	a.newer[key] = found
 }
 
-// used reports whether a key may have been added.
-func (k *keys) used(key string) bool {
-	for i := len(k.filters) - 1; i >= 0; i-- {
-		if k.filters[i].TestString(key) {
-			return true
-		}
-	}
-	return false
-}
-
-// addKey adds the key of a committed transaction. p.mu must be locked.
-func (p *partition[S]) addKey(key string) {
-	for _, k := range []*keys{p.keys, p.collecting} {
-		if k != nil {
-			k.add(key)
-			p.values.reserve(k.bytes)
-		}
-	}
-}
-
-// The filter is built when that pays. A start reads at most firstKeys keys. Each key that is looked
-// up in the tables allows keysPerLookup more, which take about as long to read.
-const (
-	firstKeys     = 1000
-	keysPerLookup = 256
-)
-
-// errTooMany means that the tables have more keys than may be read now.
-var errTooMany = errors.New("too many business keys")
-
-// collectKeys builds the filter of the partition's business keys, until ctx ends. While there is
-// none, keys are looked up in the tables.
-func (p *partition[S]) collectKeys(ctx context.Context) {
-	if p.begin(ctx) != nil {
-		return
-	}
-	pauses := retry.Backoff{Min: 500 * time.Millisecond, Max: 20 * time.Second, Factor: 1.5} // no jitter, so that a simulation replays
-	job := retry.Job{Name: fmt.Sprint("read the idempotency keys of partition ", p.number), Logger: p.v.o.Logger, Pauses: pauses}
-	defer job.Reset()
-	for limit := int64(firstKeys); ctx.Err() == nil; {
-		err := p.collectOnce(ctx, limit)
-		if err != nil && !errors.Is(err, errTooMany) {
-			_ = job.Wait(ctx, err)
-			continue
-		}
-		job.Reset()
-		switch {
-		case errors.Is(err, errTooMany):
-			p.dropKeys()
-			limit *= 4
-			p.awaitKeys(ctx, func() bool { return p.lookups.Load()*keysPerLookup >= limit })
-		case p.keysExceed(1):
-			return
-		default: // when the filter is overfull, many of its keys may have expired
-			if p.awaitKeys(ctx, func() bool { return p.keysExceed(2) }) {
-				p.dropKeys()
-			}
-		}
-	}
-}
-
-// awaitKeys waits for a condition that lookups make true. It returns false if ctx has ended.
-func (p *partition[S]) awaitKeys(ctx context.Context, met func() bool) bool {
-	for !met() {
-		select {
-		case <-p.lookedUp:
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
-}
-
-// keysExceed reports whether the filter has more than some times the keys that fit into it.
-func (p *partition[S]) keysExceed(times int) bool {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
-	return p.keys.added > times*p.keys.bytesMax*8/keyBits
-}
-
-func (p *partition[S]) dropKeys() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.keys = nil
-	p.collecting = nil
-	p.values.reserve(0)
-}
-
-// collectOnce builds the filter, unless the tables have more keys than a limit.
-func (p *partition[S]) collectOnce(ctx context.Context, limit int64) error {
-	// From now on, the keys of new transactions are added, too. So only those up to the window's floor
-	// must come from the tables.
-	p.mu.Lock()
-	p.collecting = &keys{bytesMax: p.values.bytesMax / keysShare}
-	for key := range p.recent.used {
-		p.addKey(key)
-	}
-	floor := p.recent.floor
-	p.mu.Unlock()
-	for at := (txcontext.State{Mark: waltz.None}); at.Mark < floor; { // WaitFor may not know yet that the tables have stepped back
-		err := p.v.tables.WaitFor(ctx, p.number, floor)
-		if err == nil {
-			at, err = p.ofTables(ctx, "")
-		}
-		if err != nil {
-			return err
-		}
-	}
-	const most = 1000 // so that nobody waits long for the lock
-	batch := make([]string, 0, most)
-	flush := func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		for _, key := range batch {
-			p.addKey(key)
-		}
-		batch = batch[:0]
-	}
-	reading, stop := context.WithCancel(ctx)
-	defer stop()
-	err := p.v.tables.EachKey(reading, p.number, func(key string) {
-		if limit--; limit < 0 {
-			stop()
-			return
-		}
-		if batch = append(batch, key); len(batch) == most {
-			flush()
-		}
-	})
-	if limit < 0 {
-		return errTooMany
-	}
-	if err != nil {
-		return err
-	}
-	flush()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.keys, p.collecting = p.collecting, nil
-	return nil
-}
-
-// done returns the transaction with a business key, or waltz.None if there is none up to the present
-// position.
-func (p *partition[S]) done(ctx context.Context, key string) (waltz.ID, error) {
-	for {
-		id, floor, known := p.remembers(key)
-		if known {
-			return id, nil
-		}
-		p.lookups.Add(1)
-		parallel.Wake(p.lookedUp)
-		// The window does not have the key. So the tables must know everything below the window.
-		at, err := p.ofTables(ctx, key)
-		if err != nil || at.Done != waltz.None || at.Mark >= floor {
-			return at.Done, err
-		}
-		if err := p.v.tables.WaitFor(ctx, p.number, floor); err != nil {
-			return waltz.None, err
-		}
-	}
-}
-
-// remembers returns the transaction with a business key, if the memory can tell. It also returns the
-// floor of the window.
+// remembers returns the transaction with a key, if the memory can tell. It also returns the floor of the window.
 func (p *partition[S]) remembers(key string) (id, floor waltz.ID, known bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
+	floor = p.recent.floor
 	if id, used := p.recent.used[key]; used {
-		return id, p.recent.floor, true
+		return id, floor, true
 	}
-	return waltz.None, p.recent.floor, p.keys != nil && !p.keys.used(key)
+	if a, has := p.answers.get(key); has && a.settles(floor) {
+		return a.done, floor, true
+	}
+	return waltz.None, floor, p.filtering && !p.filter.used(key)
+}
+
+// settles reports whether the answer is enough for a key that the window does not have. The tables
+// must have known everything below the window.
+func (a answer) settles(floor waltz.ID) bool { return a.done != waltz.None || a.mark >= floor }
+
+// done returns a position, and the transaction with a key. That is waltz.None if there is none up to the position.
+func (p *partition[S]) done(ctx context.Context, key string) (at, id waltz.ID, _ error) {
+	for {
+		at = p.at() // it comes first, so the answer is complete up to it
+		id, floor, known := p.remembers(key)
+		if known {
+			return at, id, nil
+		}
+		a, err := p.lookUp(ctx, key)
+		if err != nil {
+			return at, waltz.None, err
+		}
+		now := p.at() // busy entities have changed meanwhile
+		if id, _, known := p.remembers(key); known {
+			return now, id, nil
+		}
+		if a.settles(floor) {
+			return at, a.done, nil
+		}
+		if err := p.v.tables.WaitFor(ctx, p.number, floor); err != nil {
+			return at, waltz.None, err
+		}
+	}
+}
+
+// lookUp asks the tables for a key.
+func (p *partition[S]) lookUp(ctx context.Context, key string) (answer, error) {
+	if p.v.batchesKeys() {
+		q := p.request(entity{kind: keyKind, text: key})
+		if err := p.await(ctx, q); err != nil {
+			return answer{}, err
+		}
+		return q.answer, nil
+	}
+	p.stats.queries.Add(1)
+	at, err := p.ofTables(ctx, key)
+	a := answer{at.Done, at.Mark}
+	if err == nil {
+		p.noteAnswers([]*request{{entity: entity{text: key}, answer: a}})
+	}
+	return a, err
+}
+
+// answerKeys answers requests for keys with what the tables had at a mark.
+func (p *partition[S]) answerKeys(all []*request, found map[string]waltz.ID, mark waltz.ID) {
+	if len(all) == 0 {
+		return
+	}
+	for _, q := range all {
+		q.answer = answer{waltz.None, mark}
+		if id, has := found[q.entity.text]; has {
+			q.answer.done = id
+		}
+	}
+	p.noteAnswers(all)
+	p.loads.close(all)
+	for _, q := range all {
+		close(q.done)
+	}
+}
+
+func (p *partition[S]) noteAnswers(all []*request) {
+	p.stats.lookups.Add(int64(len(all)))
+	parallel.Wake(p.lookedUp)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, q := range all {
+		p.answers.put(q.entity.text, q.answer, min(p.v.o.BehindMax, answersMax))
+	}
+}
+
+// askKeys asks for the keys that the memory does not know. used says that it knows one to be used.
+func (p *partition[S]) askKeys(keys []string) (asked []*request, used bool) {
+	for _, key := range keys {
+		id, _, known := p.remembers(key)
+		used = used || id != waltz.None
+		if !known && p.v.batchesKeys() {
+			asked = append(asked, p.request(entity{kind: keyKind, text: key}))
+		}
+	}
+	return asked, used
+}
+
+// ErrKeyUsed means that a transaction has one of the keys of [View.SnapshotUnused].
+var ErrKeyUsed = errors.New("the idempotency key was used")
+
+// SnapshotUnused is like [View.Snapshot], for a context that expects several idempotency keys to be new. It looks
+// them up together, and returns [ErrKeyUsed] if one is not. Snapshot then tells more, mostly without another lookup.
+//
+// With early, it may call read before it knows, so that the keys share a round trip with the first values. If one was used,
+// whatever read has done does not count, not even a panic.
+func (v *View[S]) SnapshotUnused(ctx context.Context, p waltz.Partition, keys []string, early bool, read func(context.Context, *Reads[S], txcontext.State) error) error {
+	return v.execute(ctx, p, func(r *Reads[S]) (err error) {
+		asked, used := r.p.askKeys(keys) // after the position, so the answers are complete up to it
+		switch {
+		case len(asked) > 0 && early && !used:
+			defer func() {
+				if _, failed := r.p.unused(ctx, keys, asked); failed != nil {
+					_ = recover()
+					r.moved = false
+					err = failed
+				}
+			}()
+		case len(asked) > 0 || used || !v.batchesKeys():
+			if r.at, err = r.p.unused(ctx, keys, asked); err != nil {
+				return err
+			}
+		}
+		return read(ctx, r, r.state(waltz.None))
+	})
+}
+
+// unused waits for some requests, and returns a position up to which no transaction has any of the keys.
+func (p *partition[S]) unused(ctx context.Context, keys []string, asked []*request) (waltz.ID, error) {
+	if err := p.await(ctx, asked...); err != nil {
+		return waltz.None, err
+	}
+	at := p.at()
+	for _, key := range keys {
+		_, id, err := p.done(ctx, key)
+		if err != nil {
+			return at, err
+		}
+		if id != waltz.None {
+			return at, ErrKeyUsed
+		}
+	}
+	return at, nil
 }

@@ -4,163 +4,28 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"sync"
-	"time"
 
 	"github.com/waltz-log/waltz/applier/internal/digest"
+	"github.com/waltz-log/waltz/applier/internal/lookup"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// request asks the tables for a value.
-type request struct {
-	entity  entity
-	done    chan struct{} // closed when the rest is set
-	value   any
-	changed waltz.ID // nothing has changed the value after this transaction
-	open    int      // number of dead letters that change the entity; if there are any, value is not set
-	err     error
-}
-
-// loads are the requests of a partition. While some are being read, others gather. So the more there is
-// to read, the larger are the batches.
-type loads struct {
-	mu      sync.Mutex
-	waiting []*request
-	shared  map[entity]*request // requests that others may join
-	readers int                 // number of goroutines that read
-	bulk    int                 // of those, how many were started for an entity that is read in bulk
-	wait    sync.WaitGroup      // for them
-	ended   bool
-
-	mark    waltz.ID              // the tables have had this one
-	reading map[*request]waltz.ID // for the first request of each batch that is being read, the mark when it began
-}
-
-// oldest records a mark of the tables, and returns the lowest one that a read under way may see.
-func (l *loads) oldest(mark waltz.ID) waltz.ID {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mark = mark
-	for _, began := range l.reading {
-		mark = min(mark, began)
-	}
-	return mark
-}
-
-// Limits of loads, for each partition.
-const (
-	readersMax = 8
-	readMax    = 256 // entities that are read at once
-	// readTimeout limits the time for reading a batch, which belongs to no single caller.
-	readTimeout = 10 * time.Second
-)
-
-// request asks for an entity that is not in memory. Contexts that want the same entity share a request.
-func (p *partition[S]) request(e entity) *request {
-	l := &p.loads
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if q := l.shared[e]; q != nil {
-		return q
-	}
-	q := &request{entity: e, done: make(chan struct{})}
-	if l.ended {
-		q.fail(ErrEnded)
-		return q
-	}
-	if e.of().kept {
-		if l.shared == nil {
-			l.shared = map[entity]*request{}
-		}
-		l.shared[e] = q
-	}
-	l.waiting = append(l.waiting, q)
-	if l.readers < readersMax && (!e.of().bulk || l.bulk == 0 || len(l.waiting) > readMax) {
-		l.readers++
-		if e.of().bulk {
-			l.bulk++
-		}
-		l.wait.Go(func() { p.readAll(e.of().bulk) })
-	}
-	return q
-}
-
-func (q *request) fail(err error) {
-	q.err = err
-	close(q.done)
-}
-
-// end fails all requests, also later ones.
-func (l *loads) end() {
-	l.mu.Lock()
-	l.ended = true
-	for _, q := range l.waiting {
-		q.fail(ErrEnded)
-	}
-	l.waiting = nil
-	l.mu.Unlock()
-	l.wait.Wait()
-}
-
-// together reports whether two entities may be read in one snapshot.
-func together(a, b entity) bool { return a.of() == b.of() || a.of().bulk && b.of().bulk }
-
-// next returns requests for different entities that are read together. If there are none, the
-// reader must end.
-func (l *loads) next(bulk bool, done []*request) (batch []*request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if done != nil {
-		delete(l.reading, done[0])
-	}
-	var kept []*request
-	taken := map[entity]bool{} // each of two contexts needs a value of its own, unless they share a request
-	for _, q := range l.waiting {
-		if len(batch) < readMax && !taken[q.entity] && (len(batch) == 0 || together(batch[0].entity, q.entity)) {
-			batch, taken[q.entity] = append(batch, q), true
-		} else {
-			kept = append(kept, q)
-		}
-	}
-	l.waiting = kept
-	if len(batch) == 0 {
-		l.readers--
-		if bulk {
-			l.bulk--
-		}
-		return nil
-	}
-	l.reading[batch[0]] = l.mark
-	return batch
-}
-
-// close ends the sharing of requests. Who joined before has a position that is not above the present
-// one, so the value that is right now is right for it, or it begins again.
-func (l *loads) close(batch []*request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, q := range batch {
-		if l.shared[q.entity] == q {
-			delete(l.shared, q.entity)
-		}
-	}
-}
-
-func (p *partition[S]) readAll(bulk bool) {
-	for batch := p.loads.next(bulk, nil); len(batch) > 0; batch = p.loads.next(bulk, batch) {
+func (p *partition[S]) readAll(l *loader) {
+	for batch := p.loads.next(l, nil); len(batch) > 0; batch = p.loads.next(l, batch) {
 		ctx, cancel := context.WithTimeout(p.v.life, readTimeout)
-		p.answer(ctx, batch)
+		p.answer(ctx, l, batch)
 		cancel()
 	}
 }
 
 // answer reads entities until it has answered all requests. If there is an error, it reads
 // each entity alone, so that one that can't be read does no harm to others.
-func (p *partition[S]) answer(ctx context.Context, left []*request) {
+func (p *partition[S]) answer(ctx context.Context, l *loader, left []*request) {
 	var err error
 	for len(left) > 0 && err == nil {
-		left, err = p.readOnce(ctx, left)
+		left, err = p.readOnce(ctx, l, left)
 	}
 	if len(left) == 1 {
 		if p.v.life.Err() != nil {
@@ -171,32 +36,52 @@ func (p *partition[S]) answer(ctx context.Context, left []*request) {
 		return
 	}
 	for i := range left {
-		p.answer(ctx, left[i:i+1])
+		p.answer(ctx, l, left[i:i+1])
 	}
 }
 
-// readOnce reads entities and brings their values up to the present position. It returns those that the
+// readOnce reads keys and entities, and brings their values up to the present position. It returns those that the
 // tables must be read for again.
-func (p *partition[S]) readOnce(ctx context.Context, batch []*request) ([]*request, error) {
-	all := make([]entity, len(batch))
-	for i, q := range batch {
-		all[i] = q.entity
+func (p *partition[S]) readOnce(ctx context.Context, l *loader, requests []*request) ([]*request, error) {
+	var keys, batch []*request
+	var all []entity
+	for _, q := range requests {
+		if q.entity.kind == keyKind {
+			keys = append(keys, q)
+		} else {
+			batch = append(batch, q)
+			all = append(all, q.entity)
+		}
 	}
-	values, at, err := p.fromTables(ctx, all)
+	p.stats.queries.Add(1)
+	values, at, err := p.fromTables(ctx, keys, all)
 	if _, own := errors.AsType[loadError](err); own {
 		if until := p.lastChange(all); until > at.Mark { // the error is one of an old state
-			return batch, p.v.tables.WaitFor(ctx, p.number, until)
+			return requests, p.awaitTables(ctx, l, until)
 		}
 	}
 	if err != nil {
+		return requests, err
+	}
+	if len(batch) == 0 {
+		return nil, nil
+	}
+	if err := p.catchUp(ctx, at); err != nil {
 		return batch, err
 	}
 	p.stats.loaded.Add(int64(len(batch)))
 	left, until := p.install(batch, values, at)
 	if len(left) > 0 {
-		err = p.v.tables.WaitFor(ctx, p.number, until)
+		err = p.awaitTables(ctx, l, until)
 	}
 	return left, err
+}
+
+// awaitTables waits until the tables have a transaction. Other requests need not wait for that.
+func (p *partition[S]) awaitTables(ctx context.Context, l *loader, id waltz.ID) error {
+	p.loads.stepAside(l)
+	p.startBulk()
+	return p.v.tables.WaitFor(ctx, p.number, id)
 }
 
 // loadError is an error of the application's function that reads values.
@@ -226,25 +111,45 @@ func (p *partition[S]) ofTables(ctx context.Context, key string) (at txcontext.S
 	return at, err
 }
 
-// fromTables reads values from the tables, and waits until the view has come to their mark. It can be
-// behind if another instance has written them.
-func (p *partition[S]) fromTables(ctx context.Context, all []entity) (values map[entity]any, at txcontext.State, err error) {
-	err = p.v.tables.Snapshot(digest.Want(ctx), p.number, "", func(ctx context.Context, s S, state txcontext.State) error {
+// fromTables reads values from the tables. If it succeeds, it has also answered some requests for keys.
+func (p *partition[S]) fromTables(ctx context.Context, asked []*request, all []entity) (values map[entity]any, at txcontext.State, err error) {
+	read := func(ctx context.Context, s S, state txcontext.State) (err error) {
 		at = state
 		ctx = context.WithValue(ctx, markKey{}, at.Mark)
 		if values, err = try(func() (map[entity]any, error) { return readKinds(ctx, s, all) }); err != nil {
 			return loadError{err}
 		}
 		return nil
-	})
+	}
+	if len(all) > 0 {
+		ctx = digest.Want(ctx)
+	}
+	keys := xslices.Map(asked, func(q *request) string { return q.entity.text })
+	var result lookup.Result
+	switch {
+	case p.v.gatherer != nil && (len(all) == 0 || all[0].kind.bulk):
+		result.Found, err = p.v.gatherer.Gather(ctx, p.number, keys, read)
+	case len(keys) > 0: // they come alone: see together
+		result, err = p.v.lookUp(ctx, p.number, &lookup.Request{Keys: keys})
+		at = result.State
+	default:
+		err = p.v.tables.Snapshot(ctx, p.number, "", read)
+	}
 	if err != nil {
 		return nil, at, err
 	}
 	p.shown(at.Mark)
+	p.answerKeys(asked, result.Found, at.Mark)
+	return values, at, nil
+}
+
+// catchUp waits until the view has come to a state of the tables. It can be behind if another instance has
+// written them.
+func (p *partition[S]) catchUp(ctx context.Context, at txcontext.State) error {
 	if err := p.readLetters(ctx, at); err != nil {
-		return nil, at, err
+		return err
 	}
-	return values, at, p.waitFor(ctx, at.Mark)
+	return p.waitFor(ctx, at.Mark)
 }
 
 // readKinds reads entities, one kind after the other.

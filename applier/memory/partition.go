@@ -29,23 +29,25 @@ type partition[S any] struct {
 	position atomic.Int64 // everything up to here has been counted; changes only under mu
 	tables   atomic.Int64 // the tables have had everything up to here
 
-	lookups  atomic.Int64  // of business keys in the tables
-	lookedUp chan struct{} // has a token after one
+	cold     atomic.Int32  // for how many more executions the partition counts as cold
+	lookedUp chan struct{} // has a token after a key was looked up in the tables
+	keysRead int64         // for filters; only their goroutine uses it
 
-	mu         sync.RWMutex
-	recent     window
-	values     values
-	keys       *keys // all business keys; nil until it is complete
-	collecting *keys // becomes keys
-	letters    letters
-	waiters    map[*waiter]struct{}
+	mu        sync.RWMutex
+	recent    window
+	values    values
+	filter    *filter // of idempotency keys, or nil
+	filtering bool    // it is complete
+	answers   answers
+	letters   letters
+	waiters   map[*waiter]struct{}
 
 	told        time.Time           // when a missing lock was logged last; only the feed's goroutine uses it
 	lettersTurn *semaphore.Weighted // held while letters are being read
 }
 
 // stats count what happened.
-type stats struct{ moved, loaded, paced, wrong, unlocked atomic.Int64 }
+type stats struct{ moved, loaded, paced, wrong, unlocked, missed, lookups, queries atomic.Int64 }
 
 type waiter struct {
 	id   waltz.ID
@@ -65,6 +67,7 @@ func newPartition[S any](v *View[S], n waltz.Partition) *partition[S] {
 	p.tables.Store(int64(waltz.None))
 	p.letters = letters{epoch: -1}
 	p.loads.reading = map[*request]waltz.ID{}
+	p.loads.gathers = v.gatherer != nil
 	return p
 }
 
@@ -135,6 +138,7 @@ func (p *partition[S]) forget() {
 	reserved := p.values.reserved
 	p.values = newValues(p.values.bytesMax)
 	p.values.reserve(reserved)
+	p.answers = answers{}
 	p.recent = newWindow(p.recent.size, p.recent.bytesMax, p.at())
 }
 

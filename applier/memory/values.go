@@ -65,6 +65,7 @@ func (v *values) makeRoom() {
 		v.hand %= v.slots.len()
 		if s := v.slots.at(v.hand); !s.read.Swap(false) {
 			v.remove(s)
+			v.hand++ // the newest value has taken its place, and must not be the next to go
 			return
 		}
 		v.hand++

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/txcontext"
@@ -42,8 +43,8 @@ type Options struct {
 	// Kinds has the names of kinds of transactions, for messages. Default: they show only the header.
 	Kinds map[waltz.Header]string
 	// BytesMax limits the memory for values and for the filter of business keys, in bytes. Default 256 MiB. All
-	// partitions have an equal share. The filter takes up to a quarter, which is enough for one key in 5 bytes of
-	// BytesMax. With more keys, more and more of them are looked up in the tables. The transactions that the
+	// partitions have an equal share. The filter takes up to an eighth, which is enough for one key in 4 bytes of
+	// BytesMax. With more keys, there is none, and keys are looked up in the tables. The transactions that the
 	// view remembers may need as much as BytesMax again.
 	BytesMax int
 	// Busy is how many partitions have values. They are the first ones, and share BytesMax and the default of
@@ -82,9 +83,11 @@ type View[S any] struct {
 	o          Options
 	log        applier.Log
 	tables     Tables[S]
-	set        []waltz.Partition // that the tables have
-	partitions []*partition[S]   // those of the set
-	byNumber   []*partition[S]   // nil outside of the set
+	gatherer   lookup.Gatherer[S] // the tables, if they can; otherwise nil
+	lookUp     lookup.Func        // for keys alone, or nil
+	set        []waltz.Partition  // that the tables have
+	partitions []*partition[S]    // those of the set
+	byNumber   []*partition[S]    // nil outside of the set
 
 	once    sync.Once
 	running atomic.Bool     // Run was called
@@ -107,6 +110,10 @@ func New[S any](log applier.Log, tables Tables[S], o Options) (*View[S], error) 
 		return nil, err
 	}
 	v := &View[S]{o: o, log: log, tables: tables, set: set, ended: make(chan struct{})}
+	v.gatherer, _ = tables.(lookup.Gatherer[S])
+	if t, has := tables.(interface{ Lookups() lookup.Func }); has {
+		v.lookUp = t.Lookups()
+	}
 	v.byNumber = make([]*partition[S], log.Partitions())
 	for _, n := range set {
 		v.byNumber[n] = newPartition(v, n)
@@ -114,6 +121,9 @@ func New[S any](log applier.Log, tables Tables[S], o Options) (*View[S], error) 
 	}
 	return v, nil
 }
+
+// batchesKeys reports whether the tables can look up many keys at once.
+func (v *View[S]) batchesKeys() bool { return v.gatherer != nil || v.lookUp != nil }
 
 // lettersEvery is how often the view looks whether dead letters have come or gone.
 const lettersEvery = 100 * time.Millisecond
@@ -172,6 +182,19 @@ var errMoved = errors.New("the value has changed in the meantime: return this er
 
 // Snapshot implements txcontext.View. It calls read again if something has changed that read needs.
 func (v *View[S]) Snapshot(ctx context.Context, p waltz.Partition, key string, read func(context.Context, *Reads[S], txcontext.State) error) error {
+	return v.execute(ctx, p, func(r *Reads[S]) (err error) {
+		done := waltz.None
+		if key != "" {
+			if r.at, done, err = r.p.done(ctx, key); err != nil {
+				return err
+			}
+		}
+		return read(ctx, r, r.state(done))
+	})
+}
+
+// execute calls read at the present position, until nothing has changed that it needs.
+func (v *View[S]) execute(ctx context.Context, p waltz.Partition, read func(*Reads[S]) error) error {
 	part, err := v.partition(p)
 	if err != nil {
 		return err
@@ -180,20 +203,38 @@ func (v *View[S]) Snapshot(ctx context.Context, p waltz.Partition, key string, r
 		return err
 	}
 	for {
-		// The position comes first. So the answer about the key is complete up to it.
 		r := &Reads[S]{p: part, at: part.at()}
-		at := txcontext.State{Mark: r.at, Done: waltz.None, Open: part.unreadable()}
-		if key != "" {
-			if at.Done, err = part.done(ctx, key); err != nil {
-				return err
-			}
-		}
-		err := read(ctx, r, at)
+		err := read(r)
+		r.end()
 		if !r.moved || ctx.Err() != nil {
 			return err
 		}
 		part.stats.moved.Add(1)
 	}
+}
+
+func (r *Reads[S]) state(done waltz.ID) txcontext.State {
+	return txcontext.State{Mark: r.at, Done: done, Open: r.p.unreadable()}
+}
+
+// coldFor is for how many executions after a miss a partition counts as cold.
+const coldFor = 64
+
+// end ends an execution. The next one may need what it has only asked for.
+func (r *Reads[S]) end() {
+	if r.asked != nil {
+		r.p.startBulk()
+		r.p.stats.missed.Add(1)
+		r.p.cold.Store(coldFor)
+	} else if r.p.cold.Load() > 0 {
+		r.p.cold.Add(-1)
+	}
+}
+
+// Cold reports whether contexts of a partition have lately needed values that were not in memory.
+func (v *View[S]) Cold(p waltz.Partition) bool {
+	part, err := v.partition(p)
+	return err == nil && part.cold.Load() > 0
 }
 
 // WaitFor implements txcontext.View. It returns when contexts see transaction id. The tables may not
@@ -215,13 +256,8 @@ func (r *Reads[S]) get(ctx context.Context, e entity) (any, error) {
 	value, changed, open, here := r.p.value(e)
 	if !here && open == 0 {
 		q := r.request(e)
-		select {
-		case <-q.done:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-		if q.err != nil {
-			return nil, fmt.Errorf("read %s: %w", e, q.err)
+		if err := r.p.await(ctx, q); err != nil {
+			return nil, fmt.Errorf("read %s: %w", e, err)
 		}
 		value, changed, open = q.value, q.changed, q.open
 		if e.kind.bytes != nil { // its reader may read more from the tables, and then asks whether it has changed
@@ -284,16 +320,19 @@ func (r *Reads[S]) request(e entity) *request {
 
 // Stats describes a partition in memory.
 type Stats struct {
-	Partition waltz.Partition
-	Position  waltz.ID // contexts that begin now see everything up to here
-	Values    int
-	Bytes     int   // for values
-	Read      int64 // values that were read from the tables
-	Repeated  int64 // executions that had to begin again, because something has changed
-	Waited    int64 // contexts that have waited for the tables
-	KeyBytes  int   // for the filter of business keys
-	Wrong     int64 // values that differed from the tables
-	Unlocked  int64 // changes whose transaction did not take the lock
+	Partition  waltz.Partition
+	Position   waltz.ID // contexts that begin now see everything up to here
+	Values     int
+	Bytes      int   // for values
+	Read       int64 // values that were read from the tables
+	Repeated   int64 // executions that had to begin again, because something has changed
+	Waited     int64 // contexts that have waited for the tables
+	KeyBytes   int   // for the filter of business keys
+	Wrong      int64 // values that differed from the tables
+	Unlocked   int64 // changes whose transaction did not take the lock
+	Misses     int64 // executions that have needed a value from the tables
+	KeyLookups int64 // idempotency keys that were looked up in the tables
+	Queries    int64 // snapshots that have read those values and keys
 }
 
 // Stats returns the state of all partitions, in order.
@@ -303,7 +342,7 @@ func (v *View[S]) Stats() []Stats {
 		p.mu.RLock()
 		all[i] = Stats{
 			p.number, p.at(), p.values.slots.len(), p.values.bytes, p.stats.loaded.Load(), p.stats.moved.Load(), p.stats.paced.Load(),
-			p.values.reserved, p.stats.wrong.Load(), p.stats.unlocked.Load(),
+			p.values.reserved, p.stats.wrong.Load(), p.stats.unlocked.Load(), p.stats.missed.Load(), p.stats.lookups.Load(), p.stats.queries.Load(),
 		}
 		p.mu.RUnlock()
 	}

@@ -42,6 +42,9 @@ var ofMemory = []struct {
 }{
 	{ofService("memory_bytes", "Memory for rows, entities and the filter of business keys."), prometheus.GaugeValue, func(s memory.Stats) int64 { return int64(s.Bytes + s.KeyBytes) }},
 	{ofService("loads_total", "Rows and entities that were read from the tables."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Read }},
+	{ofService("memory_misses_total", "Executions and reads that have needed something from the tables."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Misses }},
+	{ofService("key_lookups_total", "Idempotency keys that were looked up in the tables."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.KeyLookups }},
+	{ofService("load_batches_total", "Snapshots in which rows, entities and keys were read for the memory."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Queries }},
 	{ofService("wrong_values_total", "Values in memory that differed from the tables. It must be 0."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Wrong }},
 	{ofService("missing_locks_total", "Changes whose transaction did not take the lock."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Unlocked }},
 }

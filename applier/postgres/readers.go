@@ -62,6 +62,11 @@ func (r *readers) take(ctx context.Context, d *database) (*reader, error) {
 // give passes a connection on if somebody is waiting. Otherwise it ends the SQL
 // transaction in the background.
 func (r *readers) give(ctx context.Context, used *reader) {
+	if used.pipe == nil && used.session.conn.PgConn().TxStatus() == 'I' {
+		used.lease.Release()
+		<-r.places
+		return
+	}
 	if used.passable() {
 		select {
 		case r.passed <- used:

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/inflight"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
@@ -146,6 +147,11 @@ func (c *call) run(ctx context.Context) (_ txcontext.Result, err error) {
 	if c.expires {
 		return c.commitRequest(ctx)
 	}
+	if c.key != "" {
+		if res, err := c.commitNew(ctx, []string{c.key}); !errors.Is(err, memory.ErrKeyUsed) {
+			return res, err
+		}
+	}
 	return c.commit(ctx)
 }
 
@@ -154,6 +160,9 @@ func (c *call) commit(ctx context.Context) (txcontext.Result, error) {
 	if c.by.inFlight != nil {
 		c.ticket = c.by.inFlight[c.partition].Ticket()
 		defer c.ticket.End()
+		if c.by.memory.Cold(c.partition) {
+			c.ticket.ExpectLoads()
+		}
 	}
 	runner := cmp.Or(c.reacting, c.by.runner)
 	work := txcontext.Work[source]{Partition: c.partition, Key: c.loggedKey(c.key), Execute: c.attempt}

@@ -106,6 +106,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	if err != nil {
 		return nil, err
 	}
+	t.Loaded = projector.Cache.Offer
 	if err := checks.beforeDeploy(ctx); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
@@ -176,6 +177,7 @@ func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder
 		return err
 	}
 	t.empty = !applied
+	t.ForeseeCheck = t.indexes.ForeseeCheck
 	t.Check = func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error {
 		err := t.metadata.CheckSnapshot(ctx, v, p, at.Mark)
 		if err == nil {

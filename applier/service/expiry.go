@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -65,19 +66,27 @@ func (c *call) commitRequest(ctx context.Context) (txcontext.Result, error) {
 // commitUnder looks for the request in the generations that a horizon keeps, and commits it in the
 // newest. It returns errMoved if that has ended.
 func (c *call) commitUnder(ctx context.Context, h *horizon.Record) (res txcontext.Result, err error) {
-	res, c.generation, err = c.by.findKey(ctx, c.partition, c.key, h, h.Generation()-1)
-	if err != nil || res.AlreadyDone {
-		return res, err
-	}
 	c.generation = h.Generation()
-	if err := c.seedIDs(ctx); err != nil {
-		return res, &txcontext.ExpiredError{Partition: c.partition, Cause: err}
+	err = c.seedIDs(ctx)
+	if err == nil && h != nil { // the older generations end there
+		err = c.by.sources.WaitFor(ctx, c.partition, h.ID)
+	}
+	if err != nil {
+		return notDone(c.partition), &txcontext.ExpiredError{Partition: c.partition, Cause: err}
 	}
 	c.premise = func() error {
 		if c.by.horizon(c.partition) != h {
 			return errMoved
 		}
 		return nil
+	}
+	if res, err := c.commitNew(ctx, c.requestKeys(h)); !errors.Is(err, memory.ErrKeyUsed) {
+		return res, err
+	}
+	res, generation, err := c.by.findKey(ctx, c.partition, c.key, h, h.Generation()-1)
+	if err != nil || res.AlreadyDone {
+		c.generation = generation
+		return res, err
 	}
 	return c.commit(ctx)
 }

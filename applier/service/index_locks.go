@@ -54,6 +54,26 @@ func (d *Decision) moveEntries(p *model.Put) error {
 	return nil
 }
 
+// prefetchClaims asks for the unique values of the rows that are inserted, so that they are loaded with the rows.
+func (d *Decision) prefetchClaims(writes []model.Write) error {
+	for i := range writes {
+		w := &writes[i]
+		row, known := w.Result()
+		for _, ix := range w.Of.Table.Lookups {
+			if !known || !ix.Unique || w.Needs != model.NeedsMissing {
+				continue
+			}
+			if err := d.by.awaitIndexes(d.ctx); err != nil {
+				return err
+			}
+			if e, _ := ix.Entry(w.Key, row); e.Member() && e.Home == w.Home { // moveEntries reports mistakes
+				d.source.prefetchValue(d.by, &e.Use)
+			}
+		}
+	}
+	return nil
+}
+
 // claim declines the decision if another row has a unique value when the transaction is applied.
 func (d *Decision) claim(p *model.Put, m *model.Move) error {
 	q := index.Whole(&m.To.Use)

@@ -137,8 +137,8 @@ type indexBackend struct {
 	partition waltz.Partition
 }
 
-func (b indexBackend) SnapshotAt(ctx context.Context, id waltz.ID, read store.Reader) error {
-	return b.by.tables.SnapshotAt(ctx, b.partition, id, read)
+func (b indexBackend) GatherAt(ctx context.Context, id waltz.ID, read store.Reader) error {
+	return b.by.tables.GatherAt(ctx, b.partition, id, read)
 }
 
 func (b indexBackend) WaitFor(ctx context.Context, id waltz.ID) error {

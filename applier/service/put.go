@@ -97,6 +97,9 @@ func (d *Decision) changeRows(p *model.Put) (err error) {
 			return err
 		}
 	}
+	if err := d.prefetchClaims(writes); err != nil {
+		return err
+	}
 	unread := func(i int) bool { return d.readAt(&writes[i].Use) < 0 }
 	if first := slices.IndexFunc(needed, unread); first >= 0 && slices.ContainsFunc(needed[first+1:], unread) {
 		for _, i := range needed[first:] {

@@ -37,9 +37,13 @@ type source interface {
 type memorySources struct{ *memory.View[model.View] }
 
 func (m memorySources) Snapshot(ctx context.Context, p waltz.Partition, key string, read func(context.Context, source, txcontext.State) error) error {
-	return m.View.Snapshot(ctx, p, key, func(ctx context.Context, r *memory.Reads[model.View], at txcontext.State) error {
+	inner := func(ctx context.Context, r *memory.Reads[model.View], at txcontext.State) error {
 		return read(ctx, memorySource{r}, at)
-	})
+	}
+	if e := takeExpectation(ctx); e != nil {
+		return m.SnapshotUnused(ctx, p, e.keys, e.early, inner)
+	}
+	return m.View.Snapshot(ctx, p, key, inner)
 }
 
 type memorySource struct{ reads *memory.Reads[model.View] }

@@ -23,11 +23,28 @@ func (t *Table) anyOf(n int) string {
 	return "(" + one + strings.Repeat(" OR "+one, n-1) + ")"
 }
 
+// among returns a condition for some keys. If only their last column differs, it has a list, which the server
+// plans faster. In a list, decimals would be compared as floats.
+func (t *Table) among(keys [][]schema.Value) (condition string, args []any) {
+	last := t.Keys - 1
+	differs := func(key []schema.Value) bool { return !slices.Equal(key[:last], keys[0][:last]) }
+	if t.Columns[last].Type.Kind == schema.Decimal || slices.ContainsFunc(keys, differs) {
+		return t.anyOf(len(keys)), t.AppendKeys(nil, keys...)
+	}
+	args = t.appendCells(nil, first(last), keys[0])
+	for _, key := range keys {
+		args = t.appendCells(args, []int{last}, key)
+	}
+	names := t.Dialect.QuoteAll(t.names()[:t.Keys])
+	return strings.Join(names, " = ? AND ") + " IN " + places(len(keys)), args
+}
+
 // SelectMySQL selects something of the rows that have these keys. end follows the condition.
 func (t *Table) SelectMySQL(ctx context.Context, c Conn, selected, end string, keys [][]schema.Value, read func(Scanner) error) error {
 	for some := range slices.Chunk(keys, namedRowsMax) {
-		query := fmt.Sprintf("SELECT %s FROM %s WHERE %s%s", selected, t.Dialect.Quote(t.Name), t.anyOf(len(some)), end)
-		if err := c.Query(ctx, query, t.AppendKeys(nil, some...), read); err != nil {
+		condition, args := t.among(some)
+		query := fmt.Sprintf("SELECT %s FROM %s WHERE %s%s", selected, t.Dialect.Quote(t.Name), condition, end)
+		if err := c.Query(ctx, query, args, read); err != nil {
 			return err
 		}
 	}

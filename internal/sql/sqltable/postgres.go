@@ -45,15 +45,24 @@ func (t *Table) lookUp(selected string, keys [][]schema.Value) (clauses string, 
 
 func (t *Table) loadPostgreSQL(ctx context.Context, c Conn, keys [][]schema.Value, read func(Scanner) error) error {
 	for some := range chunks(keys, first(t.Keys), arrayRowsMax, arrayBytesMax) {
-		if err := c.Exec(ctx, byIndex); err != nil {
-			return err
-		}
 		clauses, args := t.lookUp(t.Dialect.List(t.names()...), some)
-		if err := c.Query(ctx, fmt.Sprintf("SELECT %s FROM (SELECT t.* %s) AS found WHERE %s", t.Texts(), clauses, asUsual), args, read); err != nil {
+		if err := t.selectByIndex(ctx, c, clauses, args, read); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// selectByIndex reads the rows t that the FROM and WHERE of a query find.
+func (t *Table) selectByIndex(ctx context.Context, c Conn, clauses string, args []any, read func(Scanner) error) error {
+	query := "SELECT " + t.Texts() + " FROM (SELECT t.* " + clauses + ") AS found"
+	if batched(c) {
+		return c.Query(ctx, query, args, read)
+	}
+	if err := c.Exec(ctx, byIndex); err != nil {
+		return err
+	}
+	return c.Query(ctx, query+" WHERE "+asUsual, args, read)
 }
 
 // deletePostgreSQL deletes rows by their places in the table, since a DELETE can't have a lateral join with

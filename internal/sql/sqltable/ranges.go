@@ -37,7 +37,7 @@ func (t *Table) LoadRanges(ctx context.Context, c Conn, ranges []Range, descendi
 		query := one
 		some := ranges[:1]
 		padding := 0
-		if t.Dialect == sqldialect.MySQL && len(ranges) > 1 { // padded, so that there are only two texts to prepare
+		if t.Dialect == sqldialect.MySQL && len(ranges) > 1 && !batched(c) { // padded, so that there are only two texts to prepare
 			query = strings.Join(slices.Repeat([]string{"(" + one + ")"}, unionMax), " UNION ALL ")
 			some = ranges[:min(len(ranges), unionMax)]
 			padding = unionMax - len(some)
@@ -67,9 +67,6 @@ func (t *Table) loadRangesPostgreSQL(ctx context.Context, c Conn, within string,
 		bounds[i] = []schema.Value{r.From, r.Before}
 	}
 	given := fmt.Sprintf("(SELECT low%s, high%[1]s FROM unnest($1::%[2]s[], $2::%[2]s[]) AS b (low, high)) AS u", cast, array)
-	query := fmt.Sprintf("SELECT %s FROM (SELECT t.* FROM %s, LATERAL (SELECT * %s) AS t) AS found WHERE %s", t.Texts(), given, within, asUsual)
-	if err := c.Exec(ctx, byIndex); err != nil {
-		return err
-	}
-	return c.Query(ctx, query, []any{Array(keyType, bounds, 0), Array(keyType, bounds, 1), limit}, read)
+	clauses := fmt.Sprintf("FROM %s, LATERAL (SELECT * %s) AS t", given, within)
+	return t.selectByIndex(ctx, c, clauses, []any{Array(keyType, bounds, 0), Array(keyType, bounds, 1), limit}, read)
 }

@@ -94,6 +94,18 @@ func (s Store) FindKeys(ctx context.Context, numbers []Number, keys []string) (m
 	return has, err
 }
 
+// FindKeysIn is like FindKeys, for one partition of a view.
+func (s Store) FindKeysIn(ctx context.Context, v View, p txn.Partition, keys []string) (map[string]txn.ID, error) {
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	number, _, err := s.number(ctx, v, p)
+	if err != nil {
+		return nil, err
+	}
+	return s.FindKeys(ctx, []Number{number}, keys)
+}
+
 // among returns the condition for some numbers. They are literals, because MySQL uses no range of an
 // index behind a column that comes from a join.
 func among(numbers []Number) string {

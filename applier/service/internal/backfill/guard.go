@@ -98,6 +98,13 @@ func (k *Keeper) CheckSnapshot(ctx context.Context, v model.View, p waltz.Partit
 	return nil
 }
 
+// ForeseeCheck records the query of [Keeper.CheckSnapshot] in the batch of a view.
+func (k *Keeper) ForeseeCheck(ctx context.Context, v model.View) {
+	if k.guard.Load() != nil {
+		_, _ = viewstate.On(v.Conn(), v.Dialect).Metadata(ctx, k.Service) // recording can't fail
+	}
+}
+
 func (k *Keeper) requireComplete(r *registry.Record) error {
 	for _, ix := range k.indexes {
 		if !r.Complete(ix.recorded) {

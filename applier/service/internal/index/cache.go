@@ -54,7 +54,7 @@ const (
 func NewCache() *Cache {
 	return &Cache{
 		heads:  memory.NewEntity("index", loadHeads).InBulk().Immutable(func(h *head) int { return h.bytes }),
-		floors: memory.NewEntity("indexes of", loadFloors).Immutable(func(waltz.ID) int { return 8 }),
+		floors: memory.NewEntity("indexes of", loadFloors).InBulk().Immutable(func(waltz.ID) int { return 8 }),
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 
 // Backend is what a decision has beside the memory's values, for one partition.
 type Backend interface {
-	// SnapshotAt calls read with a snapshot of the tables that has a transaction.
-	SnapshotAt(ctx context.Context, id waltz.ID, read func(context.Context, model.View, txcontext.State) error) error
+	// GatherAt calls read with a snapshot of the tables that has a transaction. See lookup.Gatherer.
+	GatherAt(ctx context.Context, id waltz.ID, read func(context.Context, model.View, txcontext.State) error) error
 	// WaitFor waits until the memory has a transaction.
 	WaitFor(ctx context.Context, id waltz.ID) error
 	// Rows returns rows as of the decision's position.
@@ -31,6 +31,7 @@ type cached struct {
 
 // Source returns the source of a value, as of the position of reads.
 func (c *Cache) Source(ctx context.Context, reads *memory.Reads[model.View], b Backend, value *model.Use) (Source, error) {
+	c.Prefetch(reads, value)
 	floor, err := c.floors.Get(ctx, reads, value.Of.Table.Name)
 	if err != nil {
 		return nil, err
@@ -41,7 +42,7 @@ func (c *Cache) Source(ctx context.Context, reads *memory.Reads[model.View], b B
 		h, err = c.heads.Reload(ctx, reads, hash)
 	}
 	for err == nil && h.mark < floor {
-		err = b.SnapshotAt(ctx, floor, func(context.Context, model.View, txcontext.State) error { return nil })
+		err = b.GatherAt(ctx, floor, func(context.Context, model.View, txcontext.State) error { return nil })
 		if err == nil {
 			h, err = c.heads.Reload(ctx, reads, hash)
 		}
@@ -94,7 +95,7 @@ func (c *cached) Entries(ctx context.Context, span Span, limit int) ([]Stored, b
 // fromTables reads entries beyond the head. The head's edits cover everything that the tables may lack.
 func (c *cached) fromTables(ctx context.Context, span Span, limit int) (entries []Stored, more bool, err error) {
 	var mark waltz.ID
-	err = c.SnapshotAt(ctx, c.head.mark, func(ctx context.Context, v model.View, at txcontext.State) error {
+	err = c.GatherAt(ctx, c.head.mark, func(ctx context.Context, v model.View, at txcontext.State) error {
 		mark = at.Mark
 		entries, more, err = Snapshot{View: v}.Entries(ctx, span, limit)
 		return err

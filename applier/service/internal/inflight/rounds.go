@@ -86,7 +86,7 @@ func (t *Ticket) mayReadLocked(lock lineID) bool {
 		return true
 	}
 	row.used = r.number
-	t.needsRound = !t.joinOpenLocked()
+	t.needsRound = t.loading || !t.joinOpenLocked()
 	return !t.needsRound
 }
 

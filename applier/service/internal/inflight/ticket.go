@@ -28,6 +28,7 @@ type Ticket struct {
 	doubted  []*flight // on which an execution rested that appended nothing
 	plain    bool      // executions read only what is committed
 	outdated bool      // see Outdated
+	loading  bool      // see ExpectLoads
 	reckless bool      // it has waited for too long, and leaves everything to the log
 
 	turns
@@ -49,6 +50,10 @@ func (p *Partition) Ticket() *Ticket {
 	t.reads = t.few[:0]
 	return t
 }
+
+// ExpectLoads says that the decision may have to wait for the database. Until it first waits or appends, it then joins no round.
+// At a contended row, it continues on committed values, and can't commit. So it loads its rows before it holds anybody up.
+func (t *Ticket) ExpectLoads() { t.loading = true }
 
 // Begin begins an execution on the values at a position. Its only error is ErrWait.
 func (t *Ticket) Begin(at waltz.ID) error {
@@ -102,6 +107,9 @@ func (t *Ticket) read(r *read, row Row, slow bool) (from *Change, err error) {
 
 func (t *Ticket) inFlightLocked(r *read, row Row, slow bool) (*Change, error) {
 	if !t.mayReadLocked(r.id) {
+		if t.loading && t.continuePlain() {
+			return nil, nil
+		}
 		return nil, ErrWait
 	}
 	if len(t.reads) == 0 { // the moment of an execution is that of its first read
@@ -128,11 +136,19 @@ func (t *Ticket) inFlightLocked(r *read, row Row, slow bool) (*Change, error) {
 	return c, nil
 }
 
+// continuePlain lets the execution continue on committed values, unless it has read others.
+func (t *Ticket) continuePlain() bool {
+	if slices.ContainsFunc(t.reads, func(r read) bool { return r.from != nil }) {
+		return false
+	}
+	t.plain = true
+	t.outdated = true
+	return true
+}
+
 // meetWriter handles a list that has a writer in flight.
 func (t *Ticket) meetWriter(list lineID) error {
-	if !slices.ContainsFunc(t.reads, func(r read) bool { return r.from != nil }) {
-		t.plain = true
-		t.outdated = true
+	if t.continuePlain() {
 		return nil
 	}
 	// It has read values in flight, which don't fit the committed list. If this is not its first such
@@ -142,8 +158,8 @@ func (t *Ticket) meetWriter(list lineID) error {
 	return t.lose(list, true)
 }
 
-// Outdated reports whether an execution has read a list while a transaction of this instance was
-// changing it. The list then lacks that change.
+// Outdated reports whether an execution has read a list or a contended row as it is committed, although a
+// transaction of this instance may be changing it.
 func (t *Ticket) Outdated() bool { return t.outdated }
 
 // Doubt is for an execution that appends nothing. It reports whether that has read values in flight. Then its
@@ -182,6 +198,7 @@ func (t *Ticket) Append(ctx context.Context, tx waltz.Transaction, changes []Cha
 	t.end(f, id, err, sent)
 	if err != nil {
 		t.lost.Add(1)
+		t.loading = false
 	}
 	return id, err
 }
@@ -189,6 +206,9 @@ func (t *Ticket) Append(ctx context.Context, tx waltz.Transaction, changes []Cha
 // start sends a transaction, unless another decision of this instance has come between.
 func (t *Ticket) start(f *flight, tx waltz.Transaction, now time.Time) (err error) {
 	t.plain = false
+	if t.needsRound && t.loading {
+		return ErrWait
+	}
 	t.p.mu.Lock()
 	defer t.p.mu.Unlock()
 	t.p.seen = max(t.p.seen, t.at)
@@ -245,6 +265,7 @@ const patience = time.Second
 
 // Wait waits until it makes sense to execute again.
 func (t *Ticket) Wait(ctx context.Context) error {
+	t.loading = false
 	if t.due {
 		if reserved, err := t.reserveOwn(ctx); reserved || err != nil {
 			return err

@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 
+	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -30,10 +31,27 @@ type SQL interface {
 type View struct {
 	SQL     SQL
 	Dialect sqldialect.Dialect
+	// Batch takes the place of SQL in a snapshot that is read in one round trip.
+	Batch *sqltable.Batch
+	// Loaded is told of the rows that are read by their keys. It may be nil.
+	Loaded func(t *Table, keys []string, rows map[string]rowtype.Row)
+}
+
+// Loaded has the rows of some keys, as the tables had them at a position.
+type Loaded struct {
+	At    Position
+	Table *Table
+	Keys  []string
+	Rows  map[string]rowtype.Row // without the missing ones
 }
 
 // Conn returns the handle that Waltz's own SQL uses.
-func (v View) Conn() sqltable.Conn { return conn{v.SQL} }
+func (v View) Conn() sqltable.Conn {
+	if v.Batch != nil {
+		return v.Batch
+	}
+	return conn{v.SQL}
+}
 
 type conn struct{ SQL }
 

@@ -27,7 +27,7 @@ func (d Declaration) withoutLocalZone() Declaration {
 	if d.Apply != nil {
 		var scanned ScanZones
 		d.Apply = func(ctx context.Context, tx View, c waltz.Committed, value any) error {
-			return declared.Apply(ctx, View{scanned.Over(tx), tx.Dialect}, c, value)
+			return declared.Apply(ctx, View{SQL: scanned.Over(tx), Dialect: tx.Dialect}, c, value)
 		}
 	}
 	return d

@@ -8,25 +8,27 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Cache has rows as the last batch of each partition has left them, so that the next one need not
-// read them. A batch takes the rows out while it uses them. The zero value caches nothing.
+// Cache has rows as the last batch of each partition has left them, and as decisions have loaded them, so that the
+// next batch need not read them. A batch takes the rows out while it uses them. The zero value caches nothing.
 //
 // Nobody tells it whether that batch was committed. The row of the high-water mark does: if the
 // next batch begins right after it, and the row has counted all its transactions as applied, the
 // tables have exactly these rows, whichever instance has written them.
 type Cache struct {
 	partitions []atomic.Pointer[cachedRows]
+	offers     []offers
 	bytesMax   int // for one generation of one partition
 }
 
 // NewCache returns a cache that takes up to some bytes for each partition.
 func NewCache(partitions, bytesEach int) Cache {
-	return Cache{make([]atomic.Pointer[cachedRows], partitions), bytesEach / 2}
+	return Cache{make([]atomic.Pointer[cachedRows], partitions), make([]offers, partitions), bytesEach / 2}
 }
 
 // cachedRows are the rows of one partition.
 type cachedRows struct {
-	after model.Position
+	before, after model.Position           // the last batch
+	written       map[model.RowID]struct{} // by that batch
 	// When newer is full, it replaces older. So the rows that are used often stay.
 	newer, older map[model.RowID]rowtype.Row
 	bytes        int // of newer
@@ -51,8 +53,13 @@ func (c *Cache) take(batch []*model.Transaction, now model.Position) *cachedRows
 		}
 	}
 	if rows == nil || rows.after != before {
-		rows = &cachedRows{newer: map[model.RowID]rowtype.Row{}}
+		rows = &cachedRows{before: before, after: before, newer: map[model.RowID]rowtype.Row{}, written: map[model.RowID]struct{}{}}
 	}
+	for _, l := range c.offers[first.Partition].take() {
+		c.accept(rows, l)
+	}
+	clear(rows.written)
+	rows.before = before
 	rows.after = now
 	return rows
 }
@@ -74,22 +81,31 @@ func (c *Cache) keep(p waltz.Partition, rows *cachedRows, changed []foldedRow) {
 	if rows == nil {
 		return
 	}
-	const overhead = 96 // of an entry of the map
 	for i := range changed {
 		r := &changed[i]
+		rows.written[r.RowID] = struct{}{}
 		if !r.read || r.shared && len(c.partitions) > 1 {
 			continue
 		}
-		if rows.bytes > c.bytesMax {
-			rows.older = rows.newer
-			rows.newer = map[model.RowID]rowtype.Row{}
-			rows.bytes = 0
-		}
-		if old, has := rows.newer[r.RowID]; has {
-			rows.bytes -= overhead + len(r.Key) + len(old)
-		}
-		rows.newer[r.RowID] = r.row
-		rows.bytes += overhead + len(r.Key) + len(r.row)
+		c.put(rows, r.RowID, r.row)
 	}
 	c.partitions[p].Store(rows)
+}
+
+func (c *Cache) put(rows *cachedRows, id model.RowID, row rowtype.Row) {
+	if rows.bytes > c.bytesMax {
+		rows.older = rows.newer
+		rows.newer = map[model.RowID]rowtype.Row{}
+		rows.bytes = 0
+	}
+	if old, has := rows.newer[id]; has {
+		rows.bytes -= sizeOf(id.Key, old)
+	}
+	rows.newer[id] = row
+	rows.bytes += sizeOf(id.Key, row)
+}
+
+func sizeOf(key string, row rowtype.Row) int {
+	const overhead = 96 // of an entry of a map
+	return overhead + len(key) + len(row)
 }

@@ -26,6 +26,9 @@ func LoadRows(ctx context.Context, v model.View, t *model.Table, keys []string) 
 	if err != nil {
 		return nil, fmt.Errorf("read the table %s: %w", t.Name, err)
 	}
+	if v.Loaded != nil {
+		v.Loaded(t, keys, rows)
+	}
 	return rows, nil
 }
 

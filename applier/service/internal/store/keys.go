@@ -9,12 +9,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// How many keys EachKey reads from its first snapshot, and from each later one. A start reads only the
-// first page.
-const (
-	firstKeysPage = 1024
-	keysPage      = 10_000
-)
+// keysPage is how many keys EachKey reads from one snapshot. A start reads only the first page.
+const keysPage = 2048
 
 // EachKey calls each with every idempotency key that was committed in a partition before the call, and
 // perhaps with later ones. Unlike the applier's, it skips none after a failover or on a replica.
@@ -24,10 +20,9 @@ func (s *Store) EachKey(ctx context.Context, p waltz.Partition, each func(key st
 		return err
 	}
 	var page []string
-	limit := firstKeysPage
 	for after := ""; ctx.Err() == nil; after = page[len(page)-1] {
 		err := s.SnapshotAt(ctx, p, end, func(ctx context.Context, v model.View, _ txcontext.State) (err error) {
-			page, err = viewstate.On(v.Conn(), v.Dialect).KeysAfter(ctx, viewstate.Service(s.name), p, after, limit)
+			page, err = viewstate.On(v.Conn(), v.Dialect).KeysAfter(ctx, viewstate.Service(s.name), p, after, keysPage)
 			return err
 		})
 		if err != nil {
@@ -36,10 +31,9 @@ func (s *Store) EachKey(ctx context.Context, p waltz.Partition, each func(key st
 		for _, key := range page {
 			each(key)
 		}
-		if len(page) < limit {
+		if len(page) < keysPage {
 			return nil
 		}
-		limit = keysPage
 	}
 	return context.Cause(ctx)
 }

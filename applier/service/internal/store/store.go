@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/txcontext"
@@ -46,7 +47,12 @@ type Store struct {
 	// Check returns an error if nobody may read a partition in a snapshot, which is not older
 	// than began. It may be nil. Set it before the store is shared.
 	Check func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error
+	// ForeseeCheck records the usual queries of Check in a batch. Loaded is told of rows that
+	// [Store.Gather] has read. They, too, may be nil.
+	ForeseeCheck func(ctx context.Context, v model.View)
+	Loaded       func(waltz.Partition, model.Loaded)
 
+	lookUp   lookup.Func // nil if the driver has none
 	name     string
 	log      Log
 	set      []waltz.Partition // that the database has
@@ -85,11 +91,9 @@ func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, 
 			}
 			return read(ctx, v, at)
 		})
-		if err != nil && s.closed.Load() { // database/sql does not export its error for a closed pool
-			return fmt.Errorf("%w: %w", txcontext.ErrClosed, err)
-		}
-		return err
+		return s.orClosed(err)
 	}
+	s.lookUp = a.Lookups()
 	if db, has := a.Database().(asider[W]); has {
 		s.aside = func(ctx context.Context, keep bool, work Work) error {
 			return db.Aside(ctx, keep, func(ctx context.Context, tx W) error {
@@ -104,6 +108,13 @@ func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, 
 func (s *Store) Close() error {
 	s.closed.Store(true)
 	return s.Applier.Close()
+}
+
+func (s *Store) orClosed(err error) error {
+	if err != nil && s.closed.Load() { // database/sql does not export its error for a closed pool
+		return fmt.Errorf("%w: %w", txcontext.ErrClosed, err)
+	}
+	return err
 }
 
 func (s *Store) check(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error {

@@ -1,0 +1,195 @@
+package memory
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// request asks the tables for a value, or for an idempotency key.
+type request struct {
+	entity  entity
+	done    chan struct{} // closed when the rest is set
+	value   any
+	changed waltz.ID // nothing has changed the value after this transaction
+	open    int      // number of dead letters that change the entity; if there are any, value is not set
+	answer  answer   // for a key
+	err     error
+}
+
+// loads are the requests of a partition. While some are being read, others gather. So the more there is
+// to read, the larger are the batches.
+type loads struct {
+	mu      sync.Mutex
+	waiting []*request
+	shared  map[entity]*request // requests that others may join
+	bulk    int                 // number of loaders that read entities in bulk, and keys
+	readers int                 // number of other loaders
+	gathers bool                // keys and entities can share a snapshot
+	wait    sync.WaitGroup      // for them
+	ended   bool
+
+	mark    waltz.ID              // the tables have had this one
+	reading map[*request]waltz.ID // for the first request of each batch that is being read, the mark when it began
+}
+
+// oldest records a mark of the tables, and returns the lowest one that a read under way may see.
+func (l *loads) oldest(mark waltz.ID) waltz.ID {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mark = mark
+	for _, began := range l.reading {
+		mark = min(mark, began)
+	}
+	return mark
+}
+
+// Limits of loads, for each partition.
+const (
+	readersMax = 8
+	readMax    = 256 // entities that are read at once
+	// readTimeout limits the time for reading a batch, which belongs to no single caller.
+	readTimeout = 10 * time.Second
+)
+
+// request asks for an entity that is not in memory. Contexts that want the same entity share a request.
+// One for a bulk read stays in the queue until somebody waits, so that the context can add others.
+func (p *partition[S]) request(e entity) *request {
+	l := &p.loads
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if q := l.shared[e]; q != nil {
+		return q
+	}
+	q := &request{entity: e, done: make(chan struct{})}
+	if l.ended {
+		q.fail(ErrEnded)
+		return q
+	}
+	if e.of().kept {
+		if l.shared == nil {
+			l.shared = map[entity]*request{}
+		}
+		l.shared[e] = q
+	}
+	l.waiting = append(l.waiting, q)
+	if !e.of().bulk && l.readers < readersMax {
+		l.readers++
+		l.wait.Go(func() { p.readAll(&loader{}) })
+	}
+	return q
+}
+
+// loader is a goroutine that reads one batch after the other.
+type loader struct{ bulk bool }
+
+func inBulk(q *request) bool { return q.entity.of().bulk }
+
+// startBulk starts a loader for bulk reads, unless those that run will take all that wait.
+func (p *partition[S]) startBulk() {
+	l := &p.loads
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.bulk < readersMax && len(l.waiting) > l.bulk*readMax && slices.ContainsFunc(l.waiting, inBulk) {
+		l.bulk++
+		l.wait.Go(func() { p.readAll(&loader{bulk: true}) })
+	}
+}
+
+// stepAside lets another loader take the place of one that is about to wait.
+func (l *loads) stepAside(who *loader) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if who.bulk && l.readers < readersMax {
+		who.bulk = false
+		l.bulk--
+		l.readers++
+	}
+}
+
+// await waits for the answers to some requests.
+func (p *partition[S]) await(ctx context.Context, all ...*request) error {
+	for _, q := range all {
+		if !parallel.Closed(q.done) {
+			p.startBulk()
+		}
+		select {
+		case <-q.done:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if q.err != nil {
+			return q.err
+		}
+	}
+	return nil
+}
+
+func (q *request) fail(err error) {
+	q.err = err
+	close(q.done)
+}
+
+// end fails all requests, also later ones.
+func (l *loads) end() {
+	l.mu.Lock()
+	l.ended = true
+	for _, q := range l.waiting {
+		q.fail(ErrEnded)
+	}
+	l.waiting = nil
+	l.mu.Unlock()
+	l.wait.Wait()
+}
+
+// together reports whether two kinds may be read in one snapshot.
+func (l *loads) together(a, b *kind) bool {
+	return a == b || a.bulk && b.bulk && (l.gathers || a != keyKind && b != keyKind)
+}
+
+// next returns requests for different entities that are read together. If there are none, the
+// loader must end.
+func (l *loads) next(who *loader, done []*request) (batch []*request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if done != nil {
+		delete(l.reading, done[0])
+	}
+	var kept []*request
+	taken := map[entity]bool{} // each of two contexts needs a value of its own, unless they share a request
+	for _, q := range l.waiting {
+		fits := len(batch) == 0 || len(batch) < readMax && l.together(batch[0].entity.kind, q.entity.kind)
+		if fits && inBulk(q) == who.bulk && !taken[q.entity] {
+			batch, taken[q.entity] = append(batch, q), true
+		} else {
+			kept = append(kept, q)
+		}
+	}
+	l.waiting = kept
+	if len(batch) == 0 {
+		if who.bulk {
+			l.bulk--
+		} else {
+			l.readers--
+		}
+		return nil
+	}
+	l.reading[batch[0]] = l.mark
+	return batch
+}
+
+// close ends the sharing of requests. Who joined before has a position that is not above the present
+// one, so the value that is right now is right for it, or it begins again.
+func (l *loads) close(batch []*request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, q := range batch {
+		if l.shared[q.entity] == q {
+			delete(l.shared, q.entity)
+		}
+	}
+}

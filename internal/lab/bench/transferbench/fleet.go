@@ -38,11 +38,11 @@ type instance struct {
 	stop    context.CancelFunc
 }
 
-// withFleet calls do while n new instances run. They have default options, except for memoryMax.
+// withFleet calls do while n new instances run. They have the default options of edition 2, except for memoryMax.
 func (t *site) withFleet(ctx context.Context, n, memoryMax int, do func(context.Context, *fleet) error) error {
 	b := &fleet{program: t.program, way: t.way, instances: make([]*instance, n), options: service.Options{
 		Name: t.name, Log: t.log, Schemes: t.schemes, Database: t.dialect.at(t.delayed(t.address)), Tables: t.program.tables,
-		MemoryMax: memoryMax, Logger: slog.New(slog.DiscardHandler),
+		Edition: 2, MemoryMax: memoryMax, Logger: slog.New(slog.DiscardHandler),
 	}}
 	if t.way == Expiring {
 		b.options.RequestKeysFor = 24 * time.Hour

@@ -65,3 +65,18 @@ func TestFailureEndsTheWait(t *testing.T) {
 	require.ErrorIs(t, l.Drain(), boom)
 	require.Equal(t, boom, While(t.Context(), fail, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }))
 }
+
+func TestAnOpenLoopDoesNotWaitForAnswers(t *testing.T) {
+	begun := make(chan struct{}, unansweredMax)
+	before := time.Now()
+	l := StartAtRate(t.Context(), 1000, func(ctx context.Context) error {
+		begun <- struct{}{}
+		<-ctx.Done()
+		return nil
+	})
+	defer l.Stop()
+	for range 11 {
+		<-begun
+	}
+	require.GreaterOrEqual(t, time.Since(before), 10*time.Millisecond)
+}

@@ -59,7 +59,7 @@ const (
 	Updates  Way = "updates"  // own SQL, with service.Updates
 )
 
-var programs = map[Way]func(name string) program{
+var programs = map[Way]func(d dialect, name string) program{
 	Tables: withTables, Handle: withTables, Expiring: withTables, Changes: withChanges, Updates: withUpdates,
 }
 

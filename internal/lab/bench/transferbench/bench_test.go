@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -28,6 +29,9 @@ func onEachDatabase(t *testing.T, test func(*testing.T, *session)) {
 	t.Parallel()
 	for name, server := range map[string]func(testing.TB) *dbtest.Server{"postgres": servers.PostgreSQL, "mariadb": servers.MariaDB} {
 		t.Run(name, func(t *testing.T) {
+			if name == "mariadb" {
+				testrun.Long(t)
+			}
 			t.Parallel()
 			test(t, small(t, server(t)))
 		})

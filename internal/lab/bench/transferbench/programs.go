@@ -22,7 +22,7 @@ type program struct {
 var errOverdrawn = errors.New("the account would be overdrawn")
 
 // withTables is the bank as the README teaches it.
-func withTables(name string) program {
+func withTables(_ dialect, name string) program {
 	type account struct{ Balance int64 }
 	type opened struct{ From, To int64 }
 	type paid struct {
@@ -60,14 +60,14 @@ func withTables(name string) program {
 func payer(t transfer) int64 { return t.Payer }
 func payee(t transfer) int64 { return t.Payee }
 
-func withChanges(name string) program {
-	return withSQL(name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
+func withChanges(d dialect, name string) program {
+	return withSQL(d, name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
 		return []service.Change[transfer]{service.Changes(balances, payer), service.Changes(balances, payee)}
 	})
 }
 
-func withUpdates(name string) program {
-	return withSQL(name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
+func withUpdates(d dialect, name string) program {
+	return withSQL(d, name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
 		return []service.Change[transfer]{
 			service.Updates(balances, payer, func(old int64, t transfer) int64 { return old - t.Amount }),
 			service.Updates(balances, payee, func(old int64, t transfer) int64 { return old + t.Amount }),
@@ -76,9 +76,19 @@ func withUpdates(name string) program {
 }
 
 // withSQL is the bank with its own SQL.
-func withSQL(name string, changes func(*service.Entity[int64, int64]) []service.Change[transfer]) program {
+func withSQL(d dialect, name string, changes func(*service.Entity[int64, int64]) []service.Change[transfer]) program {
+	read := d.bind(`SELECT balance FROM accounts WHERE id = $1`)
+	add := d.bind(`UPDATE accounts SET balance = balance + $1 WHERE id = $2`)
+	insert := d.bind(`INSERT INTO transfers VALUES ($1, $2, $3, $4)`)
+	book := func(ctx context.Context, tx service.Tx, t transfer) error {
+		return cmp.Or(
+			tx.Exec(ctx, add, -t.Amount, t.Payer),
+			tx.Exec(ctx, add, t.Amount, t.Payee),
+			tx.Exec(ctx, insert, int64(tx.ID), t.Payer, t.Payee, t.Amount),
+		)
+	}
 	balances := service.NewEntity(name+" balance", func(ctx context.Context, view service.View, account int64) (balance int64, err error) {
-		err = view.QueryRow(ctx, `SELECT balance FROM accounts WHERE id = $1`, account).Scan(&balance)
+		err = view.QueryRow(ctx, read, account).Scan(&balance)
 		return balance, err
 	}).Together()
 	return program{
@@ -94,13 +104,4 @@ func withSQL(name string, changes func(*service.Entity[int64, int64]) []service.
 			return d.Put(t)
 		},
 	}
-}
-
-func book(ctx context.Context, tx service.Tx, t transfer) error {
-	const add = `UPDATE accounts SET balance = balance + $1 WHERE id = $2`
-	return cmp.Or(
-		tx.Exec(ctx, add, -t.Amount, t.Payer),
-		tx.Exec(ctx, add, t.Amount, t.Payee),
-		tx.Exec(ctx, `INSERT INTO transfers VALUES ($1, $2, $3, $4)`, int64(tx.ID), t.Payer, t.Payee, t.Amount),
-	)
 }

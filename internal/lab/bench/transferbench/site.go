@@ -1,13 +1,17 @@
 package transferbench
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
+	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/bench"
+	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -59,7 +63,7 @@ func (s *session) withSite(ctx context.Context, way Way, accounts int, do func(*
 			return do(t)
 		}
 		t.name = fmt.Sprintf("bench-%08x", rand.Uint32())
-		t.program = programs[way](t.name)
+		t.program = programs[way](s.dialect, t.name)
 		return s.withLog(ctx, func(log string, schemes ...waltz.Scheme) error {
 			t.log = log
 			t.schemes = schemes
@@ -74,11 +78,23 @@ func (s *session) withSite(ctx context.Context, way Way, accounts int, do func(*
 // install lets a service create its tables, and pass the log's earlier transactions. It removes the
 // keys of those, so that no run depends on earlier ones.
 func (t *site) install(ctx context.Context) error {
-	if err := t.withFleet(ctx, 1, 0, func(ctx context.Context, b *fleet) error { return b.CatchUp(ctx) }); err != nil || t.Log == "" {
+	err := t.withFleet(ctx, 1, 0, func(ctx context.Context, b *fleet) error {
+		return cmp.Or(b.CatchUp(ctx), t.awaitHorizon(ctx))
+	})
+	if err != nil || t.Log == "" {
 		return err
 	}
 	remove := `DELETE FROM waltz_keys WHERE business_key NOT LIKE '%` + t.name + `%'`
 	return sqldb.Exec(ctx, t.address, remove, t.dialect.compact+"waltz_keys")
+}
+
+// awaitHorizon waits until expiring keys have their first generation, which changes their form.
+func (t *site) awaitHorizon(ctx context.Context) (err error) {
+	query := `SELECT count(*) FROM waltz_keys WHERE business_key = '` + horizon.Key(t.name, 1) + `'`
+	for found := 0; t.way == Expiring && found == 0 && err == nil; {
+		err = cmp.Or(retry.Sleep(ctx, 5*time.Millisecond), t.db.QueryRowContext(ctx, query).Scan(&found))
+	}
+	return err
 }
 
 // transfer makes a random transfer, and remembers it if it was answered.

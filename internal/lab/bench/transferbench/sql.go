@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -38,7 +39,8 @@ const payBody = `
 // dialect is what differs between the databases.
 type dialect struct {
 	at       func(address string) service.Database
-	schema   []string // of the implementation SQL
+	bind     func(query string) string // converts placeholders such as $1
+	schema   []string                  // of the implementation SQL
 	withPool func(ctx context.Context, address string, do func(bank) error) error
 
 	series           string // the numbers i from one to another, at most filledAtOnce
@@ -52,6 +54,7 @@ func dialectOf(address string) (dialect, error) {
 	case postgres.IsURL(address):
 		return dialect{
 			at: postgres.At, withPool: withPostgresPool,
+			bind: func(query string) string { return query },
 			schema: []string{
 				accountsTable,
 				`CREATE TABLE transfers (request text COLLATE "C"` + transferColumns,
@@ -65,6 +68,7 @@ func dialectOf(address string) (dialect, error) {
 	case mysql.IsURL(address):
 		return dialect{
 			at: mysql.At, withPool: withMySQLPool,
+			bind: strings.NewReplacer("$1", "?", "$2", "?", "$3", "?", "$4", "?").Replace,
 			schema: []string{
 				accountsTable,
 				`CREATE TABLE transfers (request varbinary(255)` + transferColumns,

@@ -49,8 +49,8 @@ The states:
               in each --duration. DEPLOY_P99_MS is the p99 of that time
 
 Aged tables are filled once, by SQL, with --keys old keys and transfers, and as many
-accounts, up to a million. START_MS is the time until an instance is ready. HEAP_MIB is the
-growth of the live heap for each instance, which includes a log in this process.
+accounts, up to a million. START_MS is the time until an instance is ready. HEAP_MIB is
+the growth of the live heap for each instance, which includes a log in this process.
 
 The cases, with 64 callers:
 
@@ -68,7 +68,7 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 		Example: `  waltz bench service --db postgres://app@localhost/app
   waltz bench service --db postgres://app@localhost/app --cases hot --instances 2 --output json
   waltz bench service --db postgres://app@localhost:5432/app --storages 3 --delay 1ms --states young:2,restarted:1,restarted:2,outgrown:2
-  waltz bench service --db mysql://app@localhost:3306/app --states deploy:2 --rate 500`,
+  waltz bench service --db mysql://app@localhost:3306/app --states deploy:2 --rate 500 --duration 15s`,
 		Args: cobra.NoArgs,
 	})
 	f := cmd.Flags()

@@ -36,6 +36,23 @@ func TestOnlyTheShortFormSkipsSystems(t *testing.T) {
 	require.Equal(t, []string{"sqlite", "postgresql", "mariadb"}, dbtest.AnySystem(t))
 }
 
+func TestMySQLTakesThePlaceOfMariaDBInTheShortestRun(t *testing.T) {
+	for _, name := range []string{"WALTZ_CHECK", "WALTZ_SOAK", "WALTZ_TEST_MYSQLD", "WALTZ_TEST_POSTGRES_BIN"} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("WALTZ_SKIP_LONG", "1")
+	for range 12 {
+		t.Run("", func(t *testing.T) {
+			want := []string{}
+			if usual := dbtest.AnySystem(t); usual[0] == "mariadb" {
+				want = usual
+			}
+			t.Setenv("WALTZ_TEST_MYSQLD", "mysqld")
+			require.Equal(t, want, dbtest.AnySystem(t))
+		})
+	}
+}
+
 func TestPostgreSQLIsDurable(t *testing.T) {
 	address := servers.PostgreSQL(t).NewDatabase(t)
 	for _, name := range []string{"fsync", "synchronous_commit", "full_page_writes"} {

@@ -54,24 +54,36 @@ func installMariaDB(options ...string) (*Server, error) {
 	}
 	return newInnoDB("MariaDB", mariadbd, options, func(h *home) error {
 		return h.run(install, "--no-defaults", "--datadir="+h.path("data"), "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve",
-			"--extra-file="+h.path("account.sql"), "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=32M")
+			"--extra-file="+h.path("account.sql"), "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=32M", "--innodb-log-file-size=16M")
 	})
 }
 
 func newMySQL(mysqld string) (*Server, error) {
-	return newInnoDB("MySQL", mysqld, []string{"--innodb-redo-log-capacity=256M", "--secure-file-priv=", "--mysqlx=OFF"}, func(h *home) error {
-		return h.run(mysqld, "--no-defaults", "--datadir="+h.path("data"), "--initialize-insecure", "--init-file="+h.path("account.sql"))
+	options := []string{
+		"--innodb-redo-log-capacity=128M", "--secure-file-priv=", "--mysqlx=OFF",
+		// These threads and statistics only cost time here. Metadata locks stay visible.
+		"--innodb-log-writer-threads=OFF", "--performance-schema-digests-size=0",
+		"--performance-schema-instrument=memory/%=OFF", "--performance-schema-instrument=statement/%=OFF",
+		"--performance-schema-instrument=wait/io/%=OFF",
+	}
+	return newInnoDB("MySQL", mysqld, options, func(h *home) error {
+		err := h.run(mysqld, "--no-defaults", "--datadir="+h.path("data"), "--initialize-insecure", "--init-file="+h.path("account.sql"),
+			"--innodb-redo-log-capacity=32M")
+		if err != nil {
+			return err
+		}
+		return os.Remove(h.path("data/auto.cnf")) // so that each copy gets its own server UUID
 	})
 }
 
-// newInnoDB calls install, which creates the data folder and the account, and then starts
-// the server.
+// newInnoDB starts a new server. install creates the data folder and the account. It is called for the
+// first server of a run, and the others get a copy.
 func newInnoDB(name, program string, options []string, install func(*home) error) (*Server, error) {
 	h, err := newHome(strings.ToLower(name), "mysql")
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(h.write("account.sql", account), install(h)); err != nil {
+	if err := errors.Join(h.write("account.sql", account), initialize(h, originalOf(name), install)); err != nil {
 		return nil, errors.Join(err, h.close())
 	}
 	return launch(kind{

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 const orphanEnv = "WALTZ_DBTEST_ORPHAN"
@@ -30,12 +31,13 @@ func TestOrphan(t *testing.T) {
 // When a test process is killed, its servers end and their folders are removed, even if a
 // server is paused.
 func TestServersEndWithAKilledProcess(t *testing.T) {
+	testrun.Long(t)
 	dir, err := os.MkdirTemp("", "waltz-orphan-") //nolint:usetesting // other users can't enter the parent folder of t.TempDir
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(dir, 0o777)) // the servers may run as another user
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	c := exec.Command(os.Args[0], "-test.run=^TestOrphan$")
-	c.Env = append(os.Environ(), orphanEnv+"=1", "TMPDIR="+dir, "WALTZ_TEST_SERVERS_DIR="+dir)
+	c.Env = append(os.Environ(), orphanEnv+"=1", "TMPDIR="+dir, "WALTZ_TEST_SERVERS_DIR="+dir, "WALTZ_TEST_RUN_DIR=")
 	out, err := c.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, c.Start())

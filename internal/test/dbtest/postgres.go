@@ -43,38 +43,9 @@ func Pgbench(t testing.TB) string {
 
 func newPostgreSQL() (*Server, error) { return postgreSQLFrom("") }
 
-// runVariable is an environment variable. It names a folder that all packages of one run share,
-// on the same file system as the servers. scripts/test.sh sets it.
-const runVariable = "WALTZ_TEST_RUN_DIR"
-
-// sharedPostgreSQL runs initdb only in the first packages of a run. The others copy its result. Copies
+// sharedPostgreSQL runs initdb only in the first package of a run. The others copy its result. Copies
 // have the same system identifier, so a package may have only one such server.
-func sharedPostgreSQL() (*Server, error) {
-	dir := os.Getenv(runVariable)
-	if dir == "" {
-		return newPostgreSQL()
-	}
-	return postgreSQLFrom(filepath.Join(dir, "postgres"))
-}
-
-// initialize creates the data folder, as a copy of original if that exists. Otherwise it runs initdb,
-// and saves the result as original, unless that is "".
-func initialize(h *home, initdb, original string) error {
-	if _, err := os.Stat(original); err == nil {
-		return h.run("cp", "-Rp", original, h.path("data"))
-	}
-	err := h.run(initdb, "-D", h.path("data"), "-U", User, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync", "--no-instructions")
-	if err != nil || original == "" {
-		return err
-	}
-	if err := h.run("cp", "-Rp", h.path("data"), h.path("copy")); err != nil {
-		return err
-	}
-	if err := os.Rename(h.path("copy"), original); !errors.Is(err, os.ErrExist) {
-		return err
-	}
-	return nil // another package was first
-}
+func sharedPostgreSQL() (*Server, error) { return postgreSQLFrom(originalOf("postgres")) }
 
 func postgreSQLFrom(original string) (*Server, error) {
 	initdb, err := postgresProgram("initdb")
@@ -89,7 +60,10 @@ func postgreSQLFrom(original string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := initialize(h, initdb, original); err != nil {
+	err = initialize(h, original, func(h *home) error {
+		return h.run(initdb, "-D", h.path("data"), "-U", User, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync", "--no-instructions")
+	})
+	if err != nil {
 		return nil, errors.Join(err, h.close())
 	}
 	// These are not on the command line, so that a test can change them with ALTER SYSTEM.

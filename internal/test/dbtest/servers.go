@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
+	"slices"
 	"sync"
 	"testing"
 
@@ -91,21 +92,26 @@ func Systems() []string {
 		named = append(named, "mariadb")
 	}
 	if named == nil {
-		return []string{"sqlite", "postgresql", "mariadb"}
+		return allSystems()
 	}
 	return named
 }
 
+func allSystems() []string { return []string{"sqlite", "postgresql", "mariadb"} }
+
 // AnySystem is like Systems, for a test whose subject is the same on every database. In the short
 // form it returns one kind. The test's name selects it, so that such tests are spread over all kinds.
+// A server that the environment names gets every test. If long tests are skipped, it gets only those
+// that select its kind, and the result is empty for the others.
 func AnySystem(t testing.TB) []string {
 	systems := Systems()
 	named := IsMySQL() || os.Getenv(postgresVariable) != ""
-	if named || !testrun.Short() {
+	if !testrun.Short() || named && !testrun.SkipsLong() {
 		return systems
 	}
-	i := crc32.ChecksumIEEE([]byte(t.Name())) % uint32(len(systems))
-	return systems[i : i+1]
+	all := allSystems()
+	selected := all[crc32.ChecksumIEEE([]byte(t.Name()))%uint32(len(all))]
+	return slices.DeleteFunc(systems, func(system string) bool { return system != selected })
 }
 
 // own starts a server that ends with the test.

@@ -12,7 +12,7 @@ import (
 func BankDir(t testing.TB) string {
 	t.Helper()
 	dir := os.Getenv("WALTZ_TEST_BANK_DIR")
-	if dir == "" || skipLong() {
+	if dir == "" || SkipsLong() {
 		return ""
 	}
 	if !filepath.IsAbs(dir) {

@@ -9,14 +9,14 @@ import (
 // make check run it, and so does a plain go test.
 func Long(t testing.TB) {
 	t.Helper()
-	if skipLong() {
+	if SkipsLong() {
 		t.Skip("it is long: make test LONG=1 runs it")
 	}
 }
 
-// skipLong reports whether long tests are skipped. make test uses the variable and not -short, with
+// SkipsLong reports whether long tests are skipped. make test uses the variable and not -short, with
 // which the library for property tests would also try fewer cases.
-func skipLong() bool { return testing.Short() || os.Getenv("WALTZ_SKIP_LONG") != "" }
+func SkipsLong() bool { return testing.Short() || os.Getenv("WALTZ_SKIP_LONG") != "" }
 
 // Step is a step of make check or make nightly.
 type Step int
@@ -26,7 +26,7 @@ const (
 	InCheck      Step = iota // with WALTZ_CHECK=1; a test that uses Long, Size or Short need not say it
 	OnMySQL                  // with MySQL servers instead of MariaDB
 	OnPostgreSQL             // with a newer PostgreSQL than the installed one
-	WithRace                 // with the race detector, in a package that scripts/check.sh does not give it as a whole
+	WithRace                 // with the race detector, in a package that scripts/race-packages.sh does not list
 )
 
 // Also says in which steps a test runs again. In TestMain, it speaks for all tests of

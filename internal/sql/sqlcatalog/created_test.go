@@ -1,4 +1,4 @@
-package sqlcatalog
+package sqlcatalog_test
 
 import (
 	"strings"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -34,7 +35,7 @@ func TestCreatedFollowsTheStatements(t *testing.T) {
 		{sqldialect.MySQL, `CREATE TABLE /*!32312 IF NOT EXISTS*/ app.2fa (x int); CREATE TABLE "a" (x int)`, "2fa,a"},
 	} {
 		var names []string
-		for _, d := range Definitions(c.dialect, "app", strings.Split(c.statements, ";")) {
+		for _, d := range sqlcatalog.Definitions(c.dialect, "app", strings.Split(c.statements, ";")) {
 			names = append(names, strings.TrimPrefix(d.Schema+"."+d.Name, "app."))
 		}
 		assert.Equal(t, c.all, strings.Join(names, ","), c.statements)

@@ -4,8 +4,9 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 # Unlike go tool, go run obeys the build flags in GOFLAGS, so the tools share compiled packages with the tests.
 TOOL := go run -modfile=tools/go.mod
-BUF := $(TOOL) github.com/bufbuild/buf/cmd/buf
-LINTER := github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+# The tools take longer to compile than to run, so buf is not optimized, and the linters are not inlined.
+BUF := $(TOOL) $(foreach host,github.com buf.build,'-gcflags=$(host)/...=-dwarf=false -N -l') github.com/bufbuild/buf/cmd/buf
+LINTER := '-gcflags=github.com/...=-dwarf=false -l' github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 PKGS ?= ./...
 BIN ?= bin
 TEST_TIMEOUT ?= 40m
@@ -50,7 +51,7 @@ install-deps: ## install what the tests need, or tell what to install
 	@scripts/install-deps.sh
 
 # These take longest, so they start first.
-LONGEST := ./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./applier/mysql ./applier/postgres
+LONGEST := ./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./docs ./applier/mysql ./applier/postgres
 
 .PHONY: test
 test: install-deps ## test every package, or PKGS; LONG=1 adds the long tests, RACE=1 the race detector
@@ -58,11 +59,14 @@ test: install-deps ## test every package, or PKGS; LONG=1 adds the long tests, R
 
 GO_TEST = WALTZ_SKIP_LONG=$(if $(filter 1,$(LONG)),,1) "$(CURDIR)/scripts/test.sh" -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
 
+# .ci/run names packages in EXCEPT that it tests with the race detector instead.
+ALL = $(if $(EXCEPT),$(filter-out $(shell go list -find $(EXCEPT)),$(shell go list -e -find ./...)),./...)
+
 # All packages start the same waltz and ledger.
 .PHONY: test-all
 test-all:
 	@go build -buildvcs=false -ldflags=-w -o bin/test/ $(MAINS)
-	@WALTZ_TEST_BIN="$${WALTZ_TEST_BIN:-$(CURDIR)/bin/test}" $(GO_TEST) $(LONGEST) ./...
+	@WALTZ_TEST_BIN="$${WALTZ_TEST_BIN:-$(CURDIR)/bin/test}" $(GO_TEST) $(LONGEST) $(or $(ALL),./...)
 	@cd applier/sqltools && $(GO_TEST) .
 
 .PHONY: test-some

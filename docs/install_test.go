@@ -36,7 +36,8 @@ func TestInstall(t *testing.T) {
 // The module cache is a temporary one, so that this version of the module does not stay on the
 // machine. The user's cache is its proxy for all other modules, so it needs no network. With
 // -trimpath, compiled packages don't depend on where that cache is. So the build cache has them
-// from the last run, or from make dist, which compiles with the same flags.
+// from the last run, or from make dist, which compiles with the same flags. Only this module is
+// compiled again, which is a third faster without inlining.
 func (r *reader) useRepository() {
 	r.inCheckout("go", "mod", "download")
 	downloads := filepath.Join(r.inCheckout("go", "env", "GOMODCACHE"), "cache", "download")
@@ -48,7 +49,7 @@ func (r *reader) useRepository() {
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
 		"GIT_AUTHOR_DATE=" + date, "GIT_COMMITTER_DATE=" + date,
 		"GOPRIVATE=" + module, "GONOPROXY=" + module, "GOPROXY=file://" + downloads, "GOMODCACHE=" + r.TempDir(),
-		"GOFLAGS=-trimpath -gcflags=all=-dwarf=false -modcacherw -ldflags=-w", "CGO_ENABLED=0",
+		"GOFLAGS=-trimpath -gcflags=all=-dwarf=false '-gcflags=" + module + "/...=-dwarf=false -l' -modcacherw -ldflags=-w", "CGO_ENABLED=0",
 	}
 	r.inCheckout("git", "init", "--bare", "--initial-branch=main", repository)
 	git := []string{"--git-dir=" + repository, "--work-tree=.", "-c", "user.name=test", "-c", "user.email=test@example.com"}

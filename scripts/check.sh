@@ -16,11 +16,16 @@
 # make nightly runs these:
 #   versions    PostgreSQL 18, and the MySQL of scripts/get-mysql.sh
 #   newest      the README's service, with the newest versions of all dependencies
+# .ci/run prepares later parts with these:
+#   fetch         downloads the programs for alerts, s3, browser and mysql
+#   compile-race  compiles the tests of race
 set -euo pipefail
 cd "$(dirname "$0")/.."
 unset WALTZ_SKIP_LONG
 step() { echo "== $1 ($SECONDS s)"; }
 untested=
+mysql_server=mysql-server=8.4
+seaweedfs=seaweedfs=4.18
 
 # tests runs the tests of these steps.
 tests() {
@@ -36,23 +41,27 @@ share_programs() {
 	export WALTZ_TEST_BIN=$PWD/bin/test
 }
 
-# concurrent prints the product's packages that start goroutines. It skips those whose tests are
-# mostly about SQL or run other processes. There, single tests ask for testrun.WithRace.
-concurrent() {
-	git grep --untracked -lE '^[[:space:]]+go [[:alpha:]]|\.Go\(|AfterFunc\(' -- '*.go' ':!*_test.go' ':!*/testdata/*' \
-		':!examples' ':!scripts' ':!internal/lab/bench' ':!internal/test' ':!internal/lab/torture' |
-		sed 's|/[^/]*$||; s|^|./|' | sort -u |
-		grep -vxE './(cmd/waltz|sinks|applier/(service|mysql|postgres)|migrations|internal/(servicestate/fixednames|ops/viewread))'
-}
-
 # race keeps its files on the disk, so that CI also tests direct writes on a real file system.
 race() (
 	step "the race detector"
 	share_programs
 	export RACE=1 WALTZ_SKIP_LONG=1
-	concurrent | TMPDIR=${TMPDIR:-/tmp} xargs scripts/test.sh -timeout 30m ./internal/test/e2e/cluster ./applier/sqlite ./internal/base/vfs
+	scripts/race-packages.sh | TMPDIR=${TMPDIR:-/tmp} xargs scripts/test.sh -timeout 30m
 	tests WithRace
 )
+
+compile-race() {
+	{ scripts/race-packages.sh && go run ./scripts/findtests WithRace; } | grep '^\./' | RACE=1 xargs scripts/test.sh -compile
+}
+
+# fetch ignores failures: the part that needs a program tries again, and reports it.
+fetch() {
+	scripts/install-deps.sh browser || true
+	scripts/get-axe.sh || true
+	scripts/get-promtool.sh || true
+	scripts/get-conda.sh "$seaweedfs" || true
+	scripts/get-conda.sh "$mysql_server" || true
+}
 
 long() {
 	step "long tests and longer forms"
@@ -74,7 +83,7 @@ on() (
 
 mysql() {
 	local mysqld
-	mysqld=$(scripts/get-conda.sh mysql-server=8.4)/mysqld || mysqld='' untested+=", MySQL 8.4"
+	mysqld=$(scripts/get-conda.sh "$mysql_server")/mysqld || mysqld='' untested+=", MySQL 8.4"
 	on "$mysqld" ""
 }
 
@@ -107,9 +116,10 @@ alerts() {
 }
 
 s3() {
-	local bin
+	local bin WALTZ_TEST_BIN=${WALTZ_TEST_BIN:-}
 	step "backups on S3"
-	if bin=$(scripts/get-conda.sh seaweedfs=4.18); then
+	if bin=$(scripts/get-conda.sh "$seaweedfs"); then
+		[ "${RACE:-0}" = 1 ] || share_programs
 		PATH=$bin:$PATH TMPDIR=${TMPDIR:-/tmp} scripts/test.sh -tags s3 -run SeaweedFS ./internal/archive/objectstore/s3 ./embedded/s3archive ./internal/test/e2e
 	else
 		untested+=", backups on S3"
@@ -140,7 +150,7 @@ pages() (
 	TMPDIR=${TMPDIR:-/tmp} RACE=0 scripts/test.sh -tags browser -count 1 -run Browser ./internal/gateway/console ./internal/test/e2e
 )
 
-parts='alerts|s3|browser|race|long|mysql|mysql-short|versions|newest'
+parts='alerts|s3|browser|race|long|mysql|mysql-short|versions|newest|fetch|compile-race'
 for part in "${@:-}"; do
 	[[ $part =~ ^($parts)$ ]] || { echo "usage: $0 $parts..." >&2; exit 2; }
 done

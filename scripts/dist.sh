@@ -36,7 +36,7 @@ for platform in "$@"; do
 	git archive --prefix="$name/" "${files[@]/#/--add-file=}" -o "dist/$name.$format" HEAD LICENSE README.md CHANGELOG.md
 	if [ "${platform%/*}" = linux ]; then
 		SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) ARCH=${platform#*/} VERSION=$version \
-			go run -modfile=tools/nfpm/go.mod github.com/goreleaser/nfpm/v2/cmd/nfpm \
+			go run -modfile=tools/nfpm/go.mod '-gcflags=github.com/...=-dwarf=false -l' github.com/goreleaser/nfpm/v2/cmd/nfpm \
 			package --config packaging/nfpm.yaml --packager deb --target "dist/$name.deb" >/dev/null
 	fi
 done

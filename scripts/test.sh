@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs go test with any further arguments. RACE=1 turns on the race detector. Without it, the tests
-# share the build cache of make build.
+# share the build cache of make build. If the first argument is -compile, it only fills that cache.
 set -euo pipefail
 
 # No test may use this machine's credentials for S3, or ask its sources for some.
@@ -27,12 +27,12 @@ fi
 # for servers and processes, so more packages and tests run at once than there are cores. The race
 # detector makes them several times slower, which leaves less room.
 cores=$(getconf _NPROCESSORS_ONLN)
-flags=(-vet=off)
+flags=()
 
 case ${RACE:-0} in
-0) flags+=(-p $((cores + 3)) -parallel $((cores + 1))) ;;
+0) at_once=(-p $((cores + 3)) -parallel $((cores + 1))) ;;
 1)
-	flags+=(-p $((cores + 2)))
+	at_once=(-p $((cores + 2)))
 	export CGO_ENABLED=1
 
 	# With the race detector, each process sleeps for a second before it ends, to see races of
@@ -43,10 +43,12 @@ case ${RACE:-0} in
 	# accesses, which more than doubles the time of all tests that use it, and finds nothing in
 	# it. So SQLite is built without, and so are Go's parser and type checker, with which
 	# internal/test/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
-	flags+=(-race -gcflags=go/{types,parser,scanner}'=-race=false' '-gcflags=modernc.org/...=-race=false')
+	flags=(-race -gcflags=go/{types,parser,scanner}'=-race=false' '-gcflags=modernc.org/...=-race=false')
 	;;
 *) echo "RACE is $RACE: want 1 or 0" >&2; exit 2 ;;
 esac
+
+[ "${1:-}" != -compile ] || exec go list -export -test "${flags[@]}" "${@:2}" >/dev/null
 
 # What the packages of this run share. Database servers read it as other users.
 WALTZ_TEST_RUN_DIR=$(mktemp -d "${WALTZ_TEST_SERVERS_DIR:-${TMPDIR:-/tmp}}/waltz-run-XXXXXX")
@@ -54,4 +56,4 @@ export WALTZ_TEST_RUN_DIR
 trap 'rm -rf "$WALTZ_TEST_RUN_DIR"' EXIT
 chmod 755 "$WALTZ_TEST_RUN_DIR"
 
-go test "${flags[@]}" "$@"
+go test -vet=off "${at_once[@]}" ${flags[@]+"${flags[@]}"} "$@"

@@ -142,6 +142,9 @@ func (g *graph) addUses(user symbol, declaration ast.Node, imports map[string][]
 	use := func(name string, pkgs ...string) {
 		for _, pkg := range pkgs {
 			s := symbol{pkg, name}
+			if pkg == testrun && name == "Long" {
+				g.users[s] = append(g.users[s], user)
+			}
 			if pkg == testrun && (name == "Long" || name == "Short" || name == "Size") {
 				s.name = "InCheck"
 			}

@@ -3,6 +3,7 @@
 // directly or through other functions. So there is no list in which a new test could be missing.
 //
 //	go run ./scripts/findtests InCheck                 long tests, and those with a longer form
+//	go run ./scripts/findtests Long                    only the long tests
 //	go run ./scripts/findtests OnMySQL OnPostgreSQL    those for either of these servers
 //	go run ./scripts/findtests -list InCheck           the names of the tests instead
 package main

@@ -35,6 +35,7 @@ func TestFindsTestsByWhatTheyUse(t *testing.T) {
 	}
 	for steps, want := range map[string]string{
 		"InCheck":         "-run=^(TestLong|TestMethod|TestSlices|TestSuite|TestOne)$\n./a\n./b\n",
+		"Long":            "-run=^(TestLong)$\n./a\n",
 		"OnMySQL":         "-run=^(FuzzTwo|TestOne)$\n./b\n",
 		"InCheck OnMySQL": "-run=^(TestLong|TestMethod|TestSlices|TestSuite|FuzzTwo|TestOne)$\n./a\n./b\n",
 	} {

@@ -38,7 +38,7 @@ func publicAPI(t *testing.T, r *release) *apidiff.Module {
 	listed := run(t, "go", "-C", r.source, "list", "-find", "-f", libraries, "./...")
 	public := slices.DeleteFunc(strings.Fields(listed), private.MatchString)
 	require.NotEmpty(t, public)
-	config := &packages.Config{Context: t.Context(), Dir: r.source, Mode: packages.NeedName | packages.NeedTypes}
+	config := &packages.Config{Context: t.Context(), Dir: r.source, BuildFlags: r.compileFlags(), Mode: packages.NeedName | packages.NeedTypes}
 	loaded, err := packages.Load(config, public...)
 	require.NoError(t, err)
 	m := &apidiff.Module{Path: module}

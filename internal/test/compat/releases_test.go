@@ -91,13 +91,22 @@ func (r *release) application(t *testing.T, folder string) string {
 	return r.build(t, folder, files...)
 }
 
-// build builds a program once. It passes no flag to the compiler, so all releases share the
-// compiled dependencies of a plain go build.
+// compileFlags returns the flags with which the go command compiles the release. All releases share
+// the compiled dependencies of a plain go build. The own packages of an earlier release serve only
+// these tests, and compile a third faster without inlining.
+func (r *release) compileFlags() []string {
+	if r.name == checkout {
+		return nil
+	}
+	return []string{"-gcflags=" + module + "/...=-dwarf=false -l"}
+}
+
+// build builds a program once.
 func (r *release) build(t *testing.T, name string, sources ...string) string {
 	t.Helper()
 	path := filepath.Join(r.bin, name)
 	args := []string{"-C", r.source, "build", "-buildvcs=false", "-ldflags=-s -w", "-o", path}
-	cmd := exec.Command("go", append(args, sources...)...)
+	cmd := exec.Command("go", slices.Concat(args, r.compileFlags(), sources)...)
 	once, _ := r.built.LoadOrStore(name, sync.OnceValues(cmd.CombinedOutput))
 	out, err := once.(func() ([]byte, error))()
 	require.NoError(t, err, "build %s of %s: %s", name, r.name, out)

@@ -143,6 +143,7 @@ var sequels = map[string]string{
 
 // Every command of the README does what it says.
 func TestCommands(t *testing.T) {
+	testrun.Long(t)
 	testCommands(t, []string{readme})
 }
 

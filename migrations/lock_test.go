@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -76,6 +77,7 @@ func TestRunEndsWithItsLease(t *testing.T) {
 // A lease is extended as long as its owner lives. The clock is that of the database,
 // whatever the session's time zone is.
 func TestOneAtATime(t *testing.T) {
+	testrun.Long(t)
 	zones := map[migrations.Dialect][2]string{
 		migrations.Postgres: {"timezone=America/Anchorage", "timezone=Asia/Tokyo"},
 		migrations.MySQL:    {"time_zone=%27-09:00%27", "time_zone=%27%2B09:00%27"},

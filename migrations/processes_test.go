@@ -42,6 +42,7 @@ func TestProcessesAtOnce(t *testing.T) {
 // row, or a version table without its first row. So there, it is killed before more of the
 // statements. The short form of the test leaves out some.
 func TestKilledAnywhere(t *testing.T) {
+	testrun.Long(t)
 	for _, d := range dialects {
 		t.Run(string(d), func(t *testing.T) {
 			t.Parallel()

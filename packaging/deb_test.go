@@ -75,6 +75,7 @@ func installs(t *testing.T, deb string) {
 }
 
 func TestPackageInstallsAndUpgrades(t *testing.T) {
+	testrun.Long(t)
 	if _, err := exec.LookPath("dpkg"); err != nil || os.Geteuid() != 0 {
 		testrun.Long(t) // it needs dpkg, and root or subordinate user IDs
 	}

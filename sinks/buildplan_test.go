@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -45,6 +46,7 @@ func (r report) refusedByBoth(log *waltztest.Log, s *Sink, o BuildOptions, want 
 }
 
 func TestAPlanSaysWhatTheBuildDoes(t *testing.T) {
+	testrun.Long(t)
 	onReports(t, func(r report) {
 		log := waltztest.New(r.T, 1)
 		sell(log, `{"shop":"north","n":5}`)

@@ -213,6 +213,7 @@ func TestALongFillRunsInTheBackground(t *testing.T) {
 
 // The database goes back to the moment before a view was added, as when a standby takes over.
 func TestALostViewIsPublishedAgain(t *testing.T) {
+	testrun.Long(t)
 	onStock(t, func(s stockLog) {
 		old := s.caughtUp(s.file("", byGroup))
 		then := s.ask("SELECT shown_at FROM waltz_sinks")

@@ -156,6 +156,7 @@ func TestMaterializedViewsAreEdited(t *testing.T) {
 
 // A view that can't be filled changes nothing.
 func TestMaterializedViewThatFails(t *testing.T) {
+	testrun.Long(t)
 	onStock(t, func(s stockLog) {
 		good := s.caughtUp(s.file("", byGroup))
 		failing := "by_group: SELECT name AS name, abs(g - g - 9223372036854775807 - 1) AS total FROM tags"
@@ -183,6 +184,7 @@ func TestMaterializedViewMakesADeadLetter(t *testing.T) {
 
 // A version that nobody reads has no steps until it has caught up.
 func TestMaterializedViewsOfANewVersion(t *testing.T) {
+	testrun.Long(t)
 	onStock(t, func(s stockLog) {
 		version := func(n int) *Sink {
 			return s.file(fmt.Sprintf("target: sqlite:///nowhere.db\nversion: %d", n), strings.Replace(byGroup, "sum(i.n)", fmt.Sprint(n, " * sum(i.n)"), 1))
@@ -228,6 +230,7 @@ func TestMaterializedViewsOfANewVersion(t *testing.T) {
 }
 
 func TestMaterializedViewsInTablesOfYourOwn(t *testing.T) {
+	testrun.Long(t)
 	onStock(t, func(s stockLog) {
 		const external = `target: { db: "sqlite:///nowhere.db", tables: external }`
 		first, second := s.file(external, byGroup), s.file(external, byGroup, highest)

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -34,6 +35,7 @@ func (r report) onStage(sink *Sink, stage string, do func()) {
 
 // The last view that keeps a shared step breaks, while another view over that step is being repaired.
 func TestASharedStepIsSkippedDuringARepair(t *testing.T) {
+	testrun.Long(t)
 	onAnyStock(t, func(s stockLog) {
 		const highs = "(SELECT g, max(n) AS high FROM items GROUP BY g) s"
 		wait := s.running(s.file(markBroken, byGroup)) // its file lacks the views, so it repairs none
@@ -86,6 +88,7 @@ func TestAnEarlierReleaseFillsTheStepsOfAJob(t *testing.T) {
 
 // A running instance repairs a view although others have edited the file, and undoes no edit.
 func TestARepairAfterEditsOfOthers(t *testing.T) {
+	testrun.Long(t)
 	onStock(t, func(s stockLog) {
 		wait := s.running(s.file(markBroken, sizes))
 		s.add(stockChange{"tags": {{"name": "c", "g": lowest}}})

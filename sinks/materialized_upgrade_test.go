@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // recompiled is byGroup with other steps, as a later release may compile it.
@@ -61,6 +62,7 @@ func TestAnUpgradeWithTablesOfYourOwn(t *testing.T) {
 }
 
 func TestAnUpgradeThatIsRefused(t *testing.T) {
+	testrun.Long(t)
 	onServers(t, func(r report) {
 		s := newStockLog(r)
 		s.caughtUp(s.file("", byGroup))

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/propose"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -80,6 +81,7 @@ func (p proposal) passesItsTest() {
 }
 
 func TestWhatIsProposed(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ log, rows, has []string }{
 		"kinds with the same fields are kept apart": {

@@ -238,6 +238,7 @@ func TestDerivedSQLOnEveryType(t *testing.T) {
 
 // SQL that the database refuses changes nothing, at the first start, in an edit and in a new version.
 func TestWrongSQLChangesNothing(t *testing.T) {
+	testrun.Long(t)
 	onReports(t, func(r report) {
 		refused := func(s *Sink, view string) {
 			r.Helper()

@@ -236,6 +236,7 @@ func TestLostRecordsAreReplaced(t *testing.T) {
 }
 
 func TestTheRecordsOfAStartAreCopied(t *testing.T) {
+	testrun.Long(t)
 	onEachSystem(t, 1, func(t *testing.T, s site) {
 		s.Fence = 1
 		s.after(withLibrary(), lent{"a"})

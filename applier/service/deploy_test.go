@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -195,6 +196,7 @@ func (s site) forget() {
 }
 
 func TestTablesThatAreOlderThanTheRecord(t *testing.T) {
+	testrun.Long(t)
 	onEachSystem(t, 4, func(t *testing.T, s site) {
 		s = s.tables(createItems)
 		items := service.NewEntity("item", func(context.Context, service.View, string) (int, error) { return 0, nil })

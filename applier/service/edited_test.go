@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -52,6 +53,7 @@ func sendingWithFee(charged func(amount int32) bool) service.Event {
 }
 
 func TestAnEditedFunctionIsRefusedAfterTheFirstTransaction(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	onEachSystem(t, 1, func(t *testing.T, s site) {
 		s = inEdition2(s)

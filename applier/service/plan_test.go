@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func (s site) inEdition(n int) site { return s.with(func(o *service.Options) { o.Edition = n }) }
@@ -87,6 +88,7 @@ func (s site) asReader() site {
 }
 
 func TestAPlanWritesNothing(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	onEachSystem(t, 2, func(t *testing.T, s site) {
 		s = s.inEdition(2)

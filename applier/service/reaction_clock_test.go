@@ -25,6 +25,7 @@ type hostClock struct{ ahead atomic.Int64 }
 func (c *hostClock) now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())).Round(0) }
 
 func TestOneWrongClockFiresNoTimerEarly(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	for _, host := range []string{"log", "owner", "standby"} {
 		for _, by := range []time.Duration{24 * time.Hour, -24 * time.Hour} {

@@ -64,6 +64,7 @@ func idleOn[T any](name string) service.Event {
 }
 
 func TestAChangedReactionIsRefusedBeforeTheFence(t *testing.T) {
+	testrun.Long(t)
 	onEachSystem(t, 2, func(t *testing.T, s site) {
 		old := s.start(withAlarms(ring)...)
 		old.put(s.alarmIn(week, "a", 1))
@@ -127,6 +128,7 @@ func TestAReleaseThatNeverServedRecordsNothing(t *testing.T) {
 }
 
 func TestANewReactionMissesNoCauseOfItsRelease(t *testing.T) {
+	testrun.Long(t)
 	for name, deploy := range map[string]func(site) site{
 		"without a fence": func(s site) site { return s },
 		"held":            site.held,

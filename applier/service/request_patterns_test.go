@@ -37,6 +37,7 @@ func (r *running) parcelRoute(wildcard, caller string) func(key string) string {
 func (r *running) parcelCount() string { return r.rows(1, `SELECT count(*) FROM parcels`)[0] }
 
 func TestARenamedWildcardKeepsItsKeys(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	onEachSystem(t, 2, func(t *testing.T, s site) {
 		first := s.start(onParcelSent)

@@ -45,6 +45,7 @@ func (s site) refusesMove(want string, m servicedb.Move) {
 
 // The command's verdict is compared with what the old release then does.
 func TestARollbackIsRefusedIfTheOldReleaseCannotRun(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	type fundedWithNote struct {
 		Wallet string

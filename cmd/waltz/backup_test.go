@@ -47,6 +47,7 @@ func TestDestinationsThatAreFolders(t *testing.T) {
 
 // A service appends to its embedded log. Two backups follow it, and are killed again and again.
 func TestBackupOfARunningServiceSurvivesKills(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

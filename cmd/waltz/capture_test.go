@@ -149,6 +149,7 @@ func TestTheLifeOfASinkThatCapturesItsSource(t *testing.T) {
 }
 
 func TestSinksShareACapture(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s := newShop(t)
 	shared := "capture: shop, log: " + logBehindProxy(t).URL()

@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -132,6 +133,7 @@ func (n *notebook) deadJSON(args ...string) (object map[string]any) {
 }
 
 func TestDeadLettersAreOperated(t *testing.T) {
+	testrun.Long(t)
 	for name, db := range map[string]struct {
 		url  func(*testing.T) string
 		open opener

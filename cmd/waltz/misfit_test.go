@@ -11,11 +11,13 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/test/trimmedlog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 func TestEveryStatusCommandSeesEveryMisfit(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	// A service refuses a log that discards. So the views are made on another log, and get the marks of this one.
 	address, log := trimmedlog.New(t)

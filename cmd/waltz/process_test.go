@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -191,6 +192,7 @@ func (c *members) same(t *testing.T, last txn.ID) {
 // starts it again. Nothing acknowledged is lost, and the replicas end up with the same
 // bytes.
 func TestProcessesOfAClusterAreKilled(t *testing.T) {
+	testrun.Long(t)
 	c := startMembers(t, 3)
 	client, err := waltz.Dial(t.Context(), "waltz://"+c.server.addr, waltz.Options{})
 	require.NoError(t, err)

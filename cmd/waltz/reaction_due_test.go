@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/ops/tasks"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -78,6 +79,7 @@ func (p *payouts) startRaffles(log payoutLog, db string, held bool) (s *service.
 
 // The restore loses all records of due tasks, and the provider gets the same keys again.
 func TestTimersAndFanOutsAfterARestore(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	p := &payouts{t: t, done: map[string]string{}}
 	log := p.serveLog(t.TempDir())

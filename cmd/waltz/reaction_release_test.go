@@ -49,6 +49,7 @@ func restoredWithOpenTask(t *testing.T) (*payouts, payoutLog) {
 }
 
 func TestReactionsWaitInARestoredLogUntilTheirRelease(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	for _, system := range []string{"sqlite", "postgresql", "mariadb"} {
 		t.Run(system, func(t *testing.T) {

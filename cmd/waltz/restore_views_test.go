@@ -30,6 +30,7 @@ func restoredTwice(t *testing.T, dir string, grow func()) {
 }
 
 func TestRestoreAndAService(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	type Sold struct{ Item string }
 	type Item struct{ Pieces int64 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/statustest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
@@ -31,6 +32,7 @@ derived:
 
 // Metrics and commands show a broken view until its data is corrected, and the process stays healthy.
 func TestABrokenViewIsReported(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	log := logBehindProxy(t).URL()
 	file := filepath.Join(t.TempDir(), "sizes.yaml")

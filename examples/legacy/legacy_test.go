@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -74,6 +75,7 @@ func run(t *testing.T, open opener, o service.Options) (_ *service.Service, stop
 }
 
 func TestAnImportIsKilledAndRepeated(t *testing.T) {
+	testrun.Long(t)
 	if dir := os.Getenv("IMPORT_DIR"); dir != "" { // this is the process that is killed
 		s, _ := run(t, ways[os.Getenv("IMPORT_WAY")], onDisk(dir, "new.db"))
 		require.NoError(t, Import(t.Context(), s, openDB(t, dir, "old.db"), func(rows int) {

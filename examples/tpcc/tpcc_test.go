@@ -68,6 +68,7 @@ func transcript(t *testing.T, o *options) (all []string) {
 
 // The comparison is fair only if both sides do the same work, and both stay consistent.
 func TestTheServiceAndItsRivalAgree(t *testing.T) {
+	testrun.Long(t)
 	service := small(t, false)
 	rival := small(t, true)
 	require.Equal(t, transcript(t, rival), transcript(t, service))

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/examples/ledger/view"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -130,6 +131,7 @@ func TestFind(t *testing.T) {
 // A replay may apply the partitions in another order than they were written in, and several
 // steps in one batch.
 func TestCrossingWhicheverPartitionComesFirst(t *testing.T) {
+	testrun.Long(t)
 	type step struct {
 		kind ledger.Kind
 		want ledger.Status
@@ -215,6 +217,7 @@ func TestStanding(t *testing.T) {
 // The tables are the same in every database. They don't depend on where batches end, or on
 // the order of the partitions.
 func TestTablesDoNotDependOnBatches(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	one := open(t, sqliteAddress(t))
 	others := []*shown{open(t, sqliteAddress(t)), open(t, servers.PostgreSQL(t).NewDatabase(t)), open(t, servers.MariaDB(t).NewDatabase(t))}

@@ -212,6 +212,7 @@ func TestLedgerWithoutItsLog(t *testing.T) {
 // When an instance knows that the log is away, one write waits for the log. All others
 // are refused at once.
 func TestLedgerFailsFastWithoutItsLog(t *testing.T) {
+	testrun.Long(t)
 	log := newServer(t, 1)
 	l := newLedger(t, log, "sqlite://"+filepath.Join(t.TempDir(), "view.db"))
 	l.argv = append(l.argv, "--request-max", "1m")
@@ -243,6 +244,7 @@ func TestLedgerFailsFastWithoutItsLog(t *testing.T) {
 // If the instance may set it aside, it goes on, and the operator finds the transaction
 // among the dead letters.
 func TestLedgerSetsPoisonAside(t *testing.T) {
+	testrun.Long(t)
 	log := newServer(t, 1)
 	db := "sqlite://" + filepath.Join(t.TempDir(), "view.db")
 	waltz := command(t, "./cmd/waltz")
@@ -323,6 +325,7 @@ func TestLedgerDrains(t *testing.T) {
 // decided in memory. When the database is back, everything goes on by itself. A client learns an unknown
 // outcome by sending its request again.
 func TestLedgerWithoutItsDatabase(t *testing.T) {
+	testrun.Long(t)
 	log := newServer(t, 2)
 	server := dbtest.PostgreSQL(t)
 	db := server.NewDatabase(t)

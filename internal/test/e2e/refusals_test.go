@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -103,6 +104,7 @@ func TestTooLargeThroughTheClient(t *testing.T) {
 // TestForeignAndNewerFolders starts the server on data of another cluster and of a newer
 // version. The server must refuse to start, say why, and leave the data unchanged.
 func TestForeignAndNewerFolders(t *testing.T) {
+	testrun.Long(t)
 	dirs := [2]string{}
 	for i := range dirs {
 		s := newServer(t, 1)

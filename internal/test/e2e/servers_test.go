@@ -231,6 +231,7 @@ func TestRegionDiesAndComesBack(t *testing.T) {
 // The bank's rows are imported through zk:// while a server and a storage are killed. All
 // balances must be exactly right.
 func TestImportThroughZooKeeper(t *testing.T) {
+	testrun.Long(t)
 	s := startServers(t, 3)
 	ledger := command(t, "./examples/ledger")
 	trans, expected := bankRows(t, ledger)

@@ -132,6 +132,7 @@ func requireSame(t *testing.T, report, path string) {
 }
 
 func TestSinkOnSQLiteWithKills(t *testing.T) {
+	testrun.Long(t)
 	testSinkWithKills(t, "sqlite://"+t.TempDir()+"/reports.db", nil, sqlite.OpenDB)
 }
 

@@ -31,6 +31,7 @@ func sqliteFile(t *testing.T) string { return "sqlite://" + filepath.Join(t.Temp
 
 // Run fails if a table lacks rows, or if a view differs from its SELECT.
 func TestEachModeIsRightOrLeftOut(t *testing.T) {
+	testrun.Long(t)
 	for name, database := range map[string]func(*testing.T) string{
 		"sqlite":   sqliteFile,
 		"postgres": func(t *testing.T) string { return servers.PostgreSQL(t).NewDatabase(t) },

@@ -8,10 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -40,16 +43,17 @@ var errLockLost = errors.New("another instance has taken the lock " + LockTable 
 //   - A migration goes on after another process has taken its lock.
 //   - There is none for SQLite.
 type rowLock struct {
-	db    *sql.DB
-	sql   lockSQL
-	owner string
-	lease time.Duration
-	ready bool // the table and the row exist
+	db      *sql.DB
+	dialect sqldialect.Dialect
+	sql     lockSQL
+	owner   string
+	lease   time.Duration
+	ready   bool // the table and the row exist
 }
 
 func newRowLock(db *sql.DB, d Dialect, lease time.Duration) *rowLock {
 	host, _ := os.Hostname() // only for people, so an error does not matter
-	return &rowLock{db: db, sql: locks[d], owner: fmt.Sprintf("%.100s/%d/%s", host, os.Getpid(), rand.Text()), lease: lease}
+	return &rowLock{db: db, dialect: sqldialect.Of(d), sql: locks[d], owner: fmt.Sprintf("%.100s/%d/%s", host, os.Getpid(), rand.Text()), lease: lease}
 }
 
 // while takes the lock, calls do and releases the lock. If the lock is lost, do's
@@ -112,10 +116,14 @@ func (l *rowLock) try(ctx context.Context) (bool, error) {
 	return l.swap(ctx, l.sql.take, l.owner, l.lease.Microseconds(), l.owner)
 }
 
-// prepare creates the table and its row, if they are missing. CREATE TABLE IF NOT EXISTS needs the
-// privilege to create tables even if the table exists, so its error counts only if the row can't be inserted.
+// prepare creates the table and its row, if they are missing. It looks first, because CREATE TABLE
+// IF NOT EXISTS needs the privilege to create tables even if the table exists.
 func (l *rowLock) prepare(ctx context.Context) error {
-	_, create := l.db.ExecContext(ctx, l.sql.create)
+	catalog := sqlcatalog.On(sqltable.Standard(l.db), l.dialect)
+	existing, create := catalog.Relations(ctx)
+	if !slices.Contains(existing, sqlcatalog.Relation{Name: LockTable}) {
+		create = catalog.Create(ctx, l.sql.create)
+	}
 	if _, err := l.db.ExecContext(ctx, l.sql.seed); err != nil {
 		return cmp.Or(create, err)
 	}

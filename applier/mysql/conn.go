@@ -11,6 +11,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/sql/grace"
 )
 
 // conn is a connection that was taken from its pool. It goes back without an open SQL
@@ -18,7 +19,7 @@ import (
 type conn struct {
 	*sql.Conn
 	facts   facts
-	ctx     context.Context // context of the step or snapshot; when it ends, the connection is cut
+	ctx     context.Context // context of the step or snapshot; soon after its end, the connection is cut
 	endless context.Context // the same context without an end, for the driver
 	stop    func() bool     // stops watching ctx; false if the connection was cut already
 	open    bool            // an SQL transaction may be open
@@ -33,7 +34,7 @@ func connect(ctx context.Context, pool *sql.DB) (*conn, error) {
 	err = c.Raw(func(dc any) error {
 		l := dc.(*link)
 		taken.facts = l.facts
-		taken.stop = context.AfterFunc(ctx, l.interrupt)
+		taken.stop = grace.AfterFunc(ctx, l.interrupt)
 		return nil
 	})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 )
 
@@ -62,6 +63,8 @@ func (c *connector) Driver() driver.Driver { return &mysql.MySQLDriver{} }
 // then say nothing. For example, PostgreSQL waits for the client to speak first. So
 // Connect gives up after the timeout.
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
+	ctx, release := grace.Context(ctx)
+	defer release()
 	defer tables.Connecting(c.log, c.address, "MariaDB or MySQL")()
 	limited, cancel := context.WithTimeout(ctx, c.config.Timeout)
 	defer cancel()

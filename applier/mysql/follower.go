@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 )
 
@@ -14,6 +15,8 @@ func (a *address) watch(writing bool) *primary.Watcher {
 
 // probe implements [primary.Options.Probe].
 func (a *address) probe(ctx context.Context) (primary.Server, error) {
+	ctx, release := grace.Context(ctx)
+	defer release()
 	ctx, cancel := context.WithTimeout(ctx, a.config.Timeout)
 	defer cancel()
 	conn, err := dial(ctx, a.config)

@@ -9,6 +9,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 )
 
@@ -37,11 +38,12 @@ type link struct {
 	tracked *primary.Conn // nil if no watcher tracks it
 	closed  chan struct{}
 	closing sync.Once
+	release func() // of the last call's context
 }
 
 // dial opens a connection, and reads the facts about its server.
 func dial(ctx context.Context, config *mysql.Config) (*link, error) {
-	l := &link{closed: make(chan struct{})}
+	l := &link{closed: make(chan struct{}), release: func() {}}
 	config = config.Clone()
 	config.DialFunc = func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
 		var dialer net.Dialer
@@ -68,6 +70,7 @@ func dial(ctx context.Context, config *mysql.Config) (*link, error) {
 // as after the server's wait_timeout, and that says nothing about the work that was done.
 func (l *link) Close() error {
 	l.closing.Do(func() { close(l.closed) })
+	l.release()
 	_ = l.driverConn.Close()
 	return nil
 }
@@ -83,18 +86,30 @@ func (l *link) ResetSession(ctx context.Context) error {
 	return l.driverConn.ResetSession(ctx)
 }
 
+// late returns the context that the driver gets for a call. Rows use it until the next call.
+func (l *link) late(ctx context.Context) context.Context {
+	l.release()
+	ctx, l.release = grace.Context(ctx)
+	return ctx
+}
+
+// BeginTx implements driver.ConnBeginTx.
+func (l *link) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+	return l.driverConn.BeginTx(l.late(ctx), o)
+}
+
 // ExecContext implements driver.ExecerContext.
 func (l *link) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	r, err := guard.Exec(ctx, l.driverConn, query, args)
+	r, err := guard.Exec(l.late(ctx), l.driverConn, query, args)
 	return r, withSetting(err)
 }
 
 // QueryContext implements driver.QueryerContext.
 func (l *link) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return guard.Query(ctx, l.driverConn, query, args)
+	return guard.Query(l.late(ctx), l.driverConn, query, args)
 }
 
 // PrepareContext implements driver.ConnPrepareContext.
 func (l *link) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	return guard.Prepare(ctx, l.driverConn, query)
+	return guard.Prepare(l.late(ctx), l.driverConn, query)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 	"github.com/waltz-log/waltz/internal/sql/primary/pgfollow"
 )
@@ -133,6 +134,8 @@ func (h hooks) after(ctx context.Context, conn *pgx.Conn) error {
 
 // connectOnce makes a connection that belongs to no pool.
 func connectOnce(ctx context.Context, c *pgxpool.Config) (*pgx.Conn, error) {
+	ctx, release := grace.Context(ctx)
+	defer release()
 	own := c.ConnConfig.Copy()
 	if err := (hooks{c}).before(ctx, own); err != nil {
 		return nil, err
@@ -186,6 +189,8 @@ func (c connector) Close() error {
 
 // Connect implements driver.Connector.
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
+	ctx, release := grace.Context(ctx)
+	defer release()
 	defer tables.Connecting(c.log, c.address, "PostgreSQL")()
 	conn, err := c.Connector.Connect(ctx)
 	return conn, plainly(err)

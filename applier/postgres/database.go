@@ -41,7 +41,7 @@ var phrases = tables.Phrases{
 
 // Close closes all connections.
 func (d *database) Close() error {
-	d.writers.Close()
+	closePool(d.writers)
 	d.readers.close()
 	return d.Tables.Close() // last, because it closes the follower of all pools
 }

@@ -36,6 +36,9 @@
 // change these limits, put the server's settings into the URL: statement_timeout,
 // lock_timeout, idle_in_transaction_session_timeout, transaction_timeout.
 //
+// A statement whose context is canceled gets half a second to finish, because the server logs an
+// error for one that is interrupted. A deadline ends it at once.
+//
 // # Failovers
 //
 // Every 4 seconds, a new connection checks which server the address leads to. If that is another

@@ -18,6 +18,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -179,6 +180,7 @@ func adopt(config *pgxpool.Config) (*pgxpool.Config, error) {
 	}
 	own := c.ConnConfig
 	own.DefaultQueryExecMode = unprepared
+	pgaddress.CancelLate(&own.Config)
 	own.ConnectTimeout = cmp.Or(own.ConnectTimeout, connectTimeoutOf(&own.Config))
 	own.DialFunc = watched(own.DialFunc, keepAlive())
 	// Without these caches, the driver refuses the queries of handlers.
@@ -256,6 +258,14 @@ func pool(ctx context.Context, c *pgxpool.Config, most int32) (*pgxpool.Pool, er
 	c = c.Copy()
 	c.MaxConns = cmp.Or(c.MaxConns, most)
 	return pgxpool.NewWithConfig(context.WithoutCancel(ctx), c)
+}
+
+// closePool closes a pool. It first lets new connections finish their start, which Close would break.
+func closePool(p *pgxpool.Pool) {
+	for began := time.Now(); p.Stat().ConstructingConns() > 0 && time.Since(began) < grace.Period; {
+		time.Sleep(time.Millisecond)
+	}
+	p.Close()
 }
 
 // server describes the server at an address.

@@ -37,7 +37,7 @@ func newReaders(pool *pgxpool.Pool) *readers {
 
 // close waits until all snapshots have ended.
 func (r *readers) close() {
-	r.pool.Close()
+	closePool(r.pool)
 	r.ending.Wait()
 }
 

@@ -13,7 +13,9 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 )
@@ -84,8 +86,9 @@ func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suff
 	err = db.QueryRowContext(ctx, look, name).Scan(&found)
 	path := pgx.Identifier{name}.Sanitize()
 	if err == nil && !found {
-		if _, err = db.ExecContext(ctx, "CREATE SCHEMA "+path); err != nil && db.QueryRowContext(ctx, look, name).Scan(&found) == nil && found {
-			err = nil // another instance was faster
+		err = sqlcatalog.On(sqltable.Standard(db), sqldialect.PostgreSQL).Create(ctx, "CREATE SCHEMA IF NOT EXISTS "+path)
+		if err != nil && db.QueryRowContext(ctx, look, name).Scan(&found) == nil && found {
+			err = nil // an earlier release, which takes no turns, was faster
 		}
 	}
 	if err != nil {

@@ -312,6 +312,9 @@ func (s *session) checkOpen() error {
 // commit commits the SQL transaction. It does not wait for missing answers first: if one of
 // those statements fails, the server takes COMMIT for a ROLLBACK.
 func (s *session) commit(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return &lostError{err}
+	}
 	if err := s.advance(); err != nil { // the answer to its Sync has the state for checkOpen
 		return err
 	}

@@ -120,6 +120,44 @@ func TestStaleStepStopsAtItsFirstStatement(t *testing.T) {
 	require.False(t, called)
 }
 
+// The test reads the log of a shared server, so it is not parallel.
+func TestLostAndCanceledStepsLeaveNoErrorsOnTheServer(t *testing.T) {
+	b := newBench(t, migrated(t)+"&lock_timeout=20")
+	complaints := servers.PostgreSQL(t).Complaints(t)
+	require.NoError(t, b.step(waltz.None, func(ctx context.Context, tx *Tx) error {
+		require.ErrorIs(t, b.step(waltz.None, insert(1)), driver.ErrLost, "the winner takes longer than lock_timeout")
+		return insert(1)(ctx, tx)
+	}))
+	require.ErrorIs(t, b.step(waltz.None, insert(1)), driver.ErrLost)
+	require.ErrorIs(t, b.Apply(t.Context(), &driver.Step[*Tx]{Ref: b.row.Ref, Epoch: 7, Retried: []waltz.ID{0}}), driver.ErrLost)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	err := b.Apply(ctx, &driver.Step[*Tx]{Ref: b.row.Ref, Old: 0, New: 1, Work: func(ctx context.Context, tx *Tx) error {
+		require.NoError(t, tx.Queue(ctx, "SELECT pg_sleep(0.01)"))
+		cancel()
+		require.NoError(t, tx.h.s.sync(), "a short statement may finish")
+		return nil
+	}})
+	require.ErrorIs(t, err, context.Canceled)
+	require.NoError(t, b.step(0, insert(2)))
+	require.Empty(t, complaints())
+}
+
+// A fill locks the row without moving the mark.
+func TestStepContinuesWhenTheRowIsFree(t *testing.T) {
+	b := newBench(t, migrated(t))
+	b.exec("BEGIN; SELECT FROM waltz_high_water_marks FOR UPDATE")
+	done := make(chan error, 1)
+	go func() { done <- b.step(waltz.None, insert(1)) }()
+	require.NoError(t, waitFor(t.Context(), b.address, "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()"))
+	b.exec("COMMIT")
+	require.NoError(t, <-done)
+
+	b.exec("DROP EXTENSION plpgsql")
+	require.ErrorIs(t, b.step(waltz.None, insert(1)), driver.ErrLost, "a step that can't wait is tried again")
+}
+
 // The second instance waits for the first one, and then finds out that it is too
 // late.
 func TestStepsOfOnePartitionWait(t *testing.T) {

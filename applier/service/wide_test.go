@@ -143,13 +143,21 @@ func TestInstancesAlternateOnAContendedRow(t *testing.T) {
 	})
 }
 
-// The tables are busy, so the instance that has lost a race stands back. It takes over when the
-// other one stops, and at once for a reader.
+// The instance that has lost a race stands back. It takes over when the other one stops, and at
+// once for a reader.
 func TestOneInstanceAppliesABusyLog(t *testing.T) {
+	testStandingBack(t, 10, roundTrip, 250*time.Millisecond)
+}
+
+// At a modest rate, it takes over as soon as Options.Linger has passed.
+func TestOneInstanceAppliesAQuietLog(t *testing.T) {
+	testStandingBack(t, 1, 26*time.Millisecond, 0)
+}
+
+func testStandingBack(t *testing.T, burst int, pause, takeover time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		instances := []*running{s.start(bank...), s.start(bank...)}
-		const burst = 10
 		commit := func(bursts int) {
 			for range bursts {
 				s.log.SuspendFeed()
@@ -157,7 +165,7 @@ func TestOneInstanceAppliesABusyLog(t *testing.T) {
 					s.raw(0, "funded", `{"Wallet":"a","Amount":1}`, waltz.LockName("wallets").Text("a"))
 				}
 				s.log.ResumeFeed()
-				<-time.After(roundTrip)
+				<-time.After(pause)
 			}
 		}
 		lost := func() uint64 { return instances[0].Status()[0].Lost + instances[1].Status()[0].Lost }
@@ -183,7 +191,7 @@ func TestOneInstanceAppliesABusyLog(t *testing.T) {
 		idle, applying := byBatches()
 		require.NoError(t, applying.stop())
 		commit(3)
-		<-time.After(250 * time.Millisecond)
+		<-time.After(takeover)
 		require.EqualValues(t, len(s.log.All(0))-1, idle.Status()[0].HighWaterMark)
 	})
 }

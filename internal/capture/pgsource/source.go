@@ -109,6 +109,7 @@ type Conn struct {
 // Connect opens an ordinary connection. It refuses a pooler, a standby and a server that is too old.
 func (s *Source) Connect(ctx context.Context) (*Conn, error) {
 	config := s.sessionConfig()
+	pgaddress.CancelLate(&config.Config)
 	s.follower.Track(&config.Config)
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {

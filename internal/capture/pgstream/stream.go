@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/grace"
 )
 
 const (
@@ -102,13 +104,19 @@ func Start(ctx context.Context, conn *pgconn.PgConn, o Options) (*Stream, error)
 
 // Run receives blocks and keeps the connection alive, until that breaks or ctx ends.
 func (s *Stream) Run(ctx context.Context) error {
-	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return s.receive(ctx) })
-	group.Go(func() error { return s.report(ctx) })
-	<-ctx.Done()
-	_ = s.conn.Close() // this ends reads and writes
-	_ = group.Wait()   // the cause is the first error
-	return context.Cause(ctx)
+	group, running := errgroup.WithContext(ctx)
+	group.Go(func() error { return s.receive(running) })
+	group.Go(func() error { return s.report(running) })
+	<-running.Done()
+	defer s.conn.Close()
+	cut := time.AfterFunc(grace.After(ctx), func() { _ = s.conn.Close() }) // this ends reads and writes
+	defer cut.Stop()
+	// The server logs a broken connection unless it gets Terminate, and can send what it has begun.
+	_, _ = s.conn.Write([]byte{'X', 0, 0, 0, 4})
+	_ = group.Wait() // the cause is the first error
+	_ = s.conn.SetReadDeadline(time.Time{})
+	_, _ = io.Copy(io.Discard, s.conn)
+	return context.Cause(running)
 }
 
 // Blocks delivers what has arrived.

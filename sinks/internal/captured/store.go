@@ -243,10 +243,13 @@ func (s *Store) add(ctx context.Context, v *version, ended []position) error {
 			}
 		}
 		c := sqltable.Standard(tx)
-		_, err := s.exec(ctx, c, "INSERT INTO "+s.versions+" (version, definition, manifest) VALUES (?, ?, ?)",
-			v.Version, encode(v.definition), encode(v.catalog))
+		insert := "INSERT INTO " + s.versions + " (version, definition, manifest) VALUES (?, ?, ?)" + s.registry.UnlessDuplicate()
+		added, err := s.exec(ctx, c, insert, v.Version, encode(v.definition), encode(v.catalog))
 		if err != nil {
 			return err
+		}
+		if !added {
+			return errChanged
 		}
 		_, err = s.exec(ctx, c, "INSERT INTO "+s.positions+" (version, id, rebuilds, record_id, lsn, committed_at, pending) VALUES (?, ?, ?, ?, ?, ?, ?)",
 			v.Version, v.ID, v.Rebuilds, int64(v.Record), int64(v.LSN), microseconds(v.Time), encode(v.Pending))

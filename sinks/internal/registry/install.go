@@ -85,10 +85,20 @@ func (in Installer) register(ctx context.Context, all []Version, start func(cont
 	}
 	// The migration of version 1 has its SQL views.
 	v.Shown = v.Version == 1 && !slices.ContainsFunc(all, func(other Version) bool { return other.Sink == v.Sink })
-	if err = sqlviews.Execute(ctx, in.Registry.DB, []string{in.insertion(v)}); tables.IsDuplicate(err) { // another process was faster
+	err = sqlviews.Execute(ctx, in.Registry.DB, []string{in.insertion(v) + in.Registry.UnlessDuplicate()})
+	if err == nil || tables.IsDuplicate(err) { // another process may have been faster
 		_, _, err = in.installed(ctx)
 	}
 	return err
+}
+
+// UnlessDuplicate returns the end of an INSERT for which instances race. On PostgreSQL, which logs
+// every error, the loser then inserts no row. Other databases return a duplicate key.
+func (r *Registry) UnlessDuplicate() string {
+	if r.Dialect == sqldialect.PostgreSQL {
+		return " ON CONFLICT DO NOTHING"
+	}
+	return ""
 }
 
 // create creates the tables, after it has made sure that their SQL views can be created, too.

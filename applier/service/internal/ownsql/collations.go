@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/spelling"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
@@ -45,12 +46,14 @@ func (c *Checker) inspectCollations(ctx context.Context, conn sqltable.Conn) err
 }
 
 func (c *Checker) openJudge(ctx context.Context, conn sqltable.Conn, name waltz.LockName, sp *collation, j *spelling.Judge) error {
+	catalog := sqlcatalog.On(conn, c.Dialect)
+	exists, created := catalog.Exists(ctx, j.Table)
+	if !exists {
+		created = catalog.Create(ctx, j.Create())
+	}
 	err := j.Try(ctx, conn)
 	if err != nil {
-		created := conn.Exec(ctx, j.Create()) // another instance may be faster
-		if err = j.Try(ctx, conn); err != nil {
-			err = errors.Join(created, err)
-		}
+		err = errors.Join(created, err)
 	}
 	const problem = "the database takes several spellings of a key for one, and locks don't"
 	about := []any{"entity", name, "comparison", j.Column().String(), "remedy", c.exactRemedy(ctx, conn), "table", j.Table}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 )
 
@@ -112,6 +113,8 @@ func (d *dialer) abandon(s *socket) {
 
 // probe implements [primary.Options.Probe].
 func (f *Follower) probe(ctx context.Context) (primary.Server, error) {
+	ctx, release := grace.Context(ctx)
+	defer release()
 	config, err := f.configure(ctx)
 	if err != nil {
 		return primary.Server{}, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
+	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -46,6 +47,9 @@ func (d *database) Fault(err error) (driver.Fault, bool) {
 	return driver.Fault{}, false
 }
 
+// yield blocks until the scheduler chooses the caller.
+func (d *database) yield(ctx context.Context) error { return d.pause(ctx, d.instance, nil) }
+
 // travel is the way of a message to or from a server. A silent server keeps it until the pool leaves.
 func (d *database) travel(ctx context.Context, pool int, s *server) error {
 	if err := d.pause(ctx, d.instance, func() bool { return s.condition != silent || d.pools[pool] != s }); err != nil {
@@ -80,7 +84,7 @@ func (d *database) query(ctx context.Context, pool int, what string) (*state, er
 	}
 	now := s.now()
 	d.note("instance %d reads %s on server %d: mark %d, epoch %d", d.instance, what, s.number, now.mark, now.epoch)
-	return now, d.pause(ctx, d.instance, nil)
+	return now, d.yield(ctx)
 }
 
 // transaction commits a change, unless that returns an error.
@@ -166,6 +170,23 @@ func (d *database) Snapshot(ctx context.Context, _ driver.Ref, key string, read 
 		at.Done = idOf(key)
 	}
 	return read(ctx, s, at)
+}
+
+func (d *database) LookUp(ctx context.Context, r driver.Ref, q *lookup.Request) (lookup.Result, error) {
+	result := lookup.Result{Found: map[string]waltz.ID{}}
+	err := d.Snapshot(ctx, r, "", func(_ context.Context, s *state, at txcontext.State) error {
+		result.State = at
+		for _, key := range q.Keys {
+			if s.keys.has(idOf(key)) {
+				result.Found[key] = idOf(key)
+			}
+		}
+		if rows, wanted := ctx.Value(rowsKey{}).(*state); wanted {
+			*rows = *s
+		}
+		return nil
+	})
+	return result, err
 }
 
 func (d *database) Apply(ctx context.Context, step *driver.Step[*state]) error {

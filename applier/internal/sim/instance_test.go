@@ -5,21 +5,20 @@ import (
 	"errors"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/memory"
-	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// instance is one process: an applier, a memory, and a caller that decides.
+// instance is one process: an applier, a memory, and callers that decide.
 type instance struct {
 	*database
 	account memory.Entity[*state, byte, set] // its value is the set of its transactions
 	memory  *memory.View[*state]
 	decided [accounts]bool // on the whole log, after the faults have ended
+	callers []*caller
 	kill    func()
 }
 
@@ -38,12 +37,18 @@ func (w *world) start(number int) *instance {
 		panic(err)
 	}
 	in.account = memory.NewEntity("account", w.load).InBulk()
-	in.memory, err = memory.New(log, scheduledTables{a, in.database}, memory.Options{Changes: in.changes, BytesMax: w.memoryBytes, BehindMax: w.behindMax, CheckEvery: 370_000_003})
+	in.memory, err = memory.New(log, in.tablesOf(a), memory.Options{Changes: in.changes, BytesMax: w.memoryBytes, BehindMax: w.behindMax, CheckEvery: 370_000_003})
 	if err != nil {
 		panic(err)
 	}
+	parts := []func(context.Context) error{a.Run, in.memory.Run}
+	for n := range w.callersEach {
+		c := &caller{instance: in, number: n}
+		in.callers = append(in.callers, c)
+		parts = append(parts, c.run)
+	}
 	var running sync.WaitGroup
-	for _, run := range []func(context.Context) error{a.Run, in.memory.Run, in.decideAll} {
+	for _, run := range parts {
 		running.Go(func() {
 			if err := run(ctx); ctx.Err() == nil {
 				w.fail("instance %d has stopped: %v", number, err)
@@ -98,48 +103,6 @@ func (in *instance) changes(c waltz.Committed) ([]memory.Change, error) {
 	return []memory.Change{in.account.Becomes(c.Data[0], func(s set) set { return s ^ only(c.ID) })}, nil
 }
 
-// decideAll makes one decision after the other. One may fail, but none may see a wrong value.
-func (in *instance) decideAll(ctx context.Context) error {
-	for {
-		if err := in.pause(ctx, in.instance, nil); err != nil {
-			return err
-		}
-		account := byte(in.random.IntN(accounts))
-		repeated := waltz.ID(in.random.IntN(int(in.end) + 2))
-		_ = in.memory.Snapshot(ctx, 0, keyOf(repeated), func(ctx context.Context, r *memory.Reads[*state], at txcontext.State) error {
-			if repeated <= at.Mark && in.keyed.has(repeated) && at.Done != repeated {
-				in.fail("instance %d would commit the key of transaction %d again", in.instance, repeated)
-			}
-			value, err := in.account.Get(ctx, r, account)
-			if err != nil {
-				return err
-			}
-			if want := in.postings[account] & upTo(at.Mark); (value^want)&^in.everDiscarded != 0 {
-				in.fail("instance %d decides at %d on an account with %v instead of %v", in.instance, at.Mark, value, want)
-			}
-			in.decided[account] = in.calm && at.Mark == in.end
-			return nil
-		})
-		select {
-		case <-ctx.Done():
-		case <-time.After(11_000_027):
-		}
-	}
-}
-
-// scheduledTables lets one wait begin at a time. Otherwise their timers would be due together.
-type scheduledTables struct {
-	*applier.Applier[*state, *state]
-	d *database
-}
-
-func (t scheduledTables) WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error {
-	if err := t.d.pause(ctx, t.d.instance, nil); err != nil {
-		return err
-	}
-	return t.Applier.WaitFor(ctx, p, id)
-}
-
 // scheduledLog makes the calls of a log wait for the scheduler.
 type scheduledLog struct {
 	applier.Log
@@ -147,7 +110,7 @@ type scheduledLog struct {
 }
 
 func (l scheduledLog) HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
-	if err := l.d.pause(ctx, l.d.instance, nil); err != nil {
+	if err := l.d.yield(ctx); err != nil {
 		return waltz.None, err
 	}
 	return l.Log.HighWaterMark(ctx, p)

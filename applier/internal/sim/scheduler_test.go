@@ -36,9 +36,13 @@ type event struct {
 	args   []any
 }
 
+// callerKey is the key of a number in a context, which tells goroutines with the same stack apart.
+type callerKey struct{}
+
 // pause blocks until the scheduler chooses the caller, which it does only while ready is nil or true.
 func (s *scheduler) pause(ctx context.Context, instance int, ready func() bool) error {
-	c := &call{instance: instance, stack: stackHash(), ready: ready, released: make(chan struct{})}
+	number, _ := ctx.Value(callerKey{}).(uint64)
+	c := &call{instance: instance, stack: stackHash() + number, ready: ready, released: make(chan struct{})}
 	s.mu.Lock()
 	s.blocked = append(s.blocked, c)
 	s.mu.Unlock()

@@ -55,6 +55,9 @@ type settings struct {
 	linger                 time.Duration
 	memoryBytes, behindMax int
 	lagMax                 int // commits that a standby may lack
+	callersEach            uint64
+	keyPath                keyPath
+	filter                 bool // the filter of keys can become complete
 
 	// Each happens once in so many chances.
 	appends, failover, failoverInCommit, follow, operator, restart, refusal int
@@ -71,6 +74,7 @@ func newWorld(seed uint64) *world {
 		linger: pick(r, 0, time.Duration(5_000_011)), memoryBytes: pick(r, 200, 2000), behindMax: pick(r, 2, 64), lagMax: pick(r, 2, 5, 12),
 		appends: pick(r, 12, 50), failover: pick(r, 40, 200), failoverInCommit: pick(r, 6, 40), follow: pick(r, 2, 15),
 		operator: pick(r, 15, 100), restart: pick(r, 100, 1000), refusal: pick(r, 3, 8, 1000),
+		callersEach: pick[uint64](r, 1, 1, 3), keyPath: pick(r, oneByOne, inBatches, withRows, withRows), filter: pick(r, true, false),
 	}
 	w.note("%+v", w.settings)
 	w.primary = &server{condition: writable, history: []*state{{mark: waltz.None, refused: w.constraint()}}}
@@ -220,7 +224,7 @@ func (w *world) commit(on *server, s *state) {
 }
 
 // settle ends the faults. Without a restart, the view must then become complete, and each instance
-// must decide on every account.
+// must decide on every account. No caller may be left waiting.
 func (w *world) settle() {
 	w.note("the faults end")
 	w.calm = true
@@ -257,7 +261,10 @@ func (w *world) repair() {
 }
 
 func (w *world) complete() bool {
-	undecided := func(in *instance) bool { return slices.Contains(in.decided[:], false) }
+	waits := func(c *caller) bool { return !c.served }
+	undecided := func(in *instance) bool {
+		return slices.Contains(in.decided[:], false) || slices.ContainsFunc(in.callers, waits)
+	}
 	s := w.primary.now()
 	return s.mark == w.end && len(s.letters) == 0 && !slices.ContainsFunc(w.instances[:], undecided)
 }

@@ -2,6 +2,7 @@ package sqltable_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -30,7 +31,7 @@ var odd = map[string][]string{
 	"date":           {"0001-01-01", "1582-10-10", "1969-12-31", "9999-12-31"},
 	"timestamp":      {"0001-01-01T00:00:00Z", "1969-12-31T23:59:59.999999Z", "2026-03-29T02:30:00Z", "9999-12-31T23:59:59.999999Z"},
 	"uuid":           {"00000000-0000-0000-0000-000000000000", "FFFFFFFF-ffff-ffff-ffff-ffffffffffff", "123e4567-e89b-12d3-a456-426614174000"},
-	"float64":        {"0", "5e-324", "1e308", "-1.7976931348623157e308", "0.30000000000000004", "0.3", "123456789012345680000", "1.2345678901234567e-5"},
+	"float64":        {"0", "5e-324", "1e308", "-1.7976931348623157e308", "0.30000000000000004", "0.3", "123456789012345680000", "1.2345678901234567e-5", "-1.2345678901234567e-15", "-2.2250738585072014e-308"},
 	"json":           {`{"a": [1, "😀\\"]}`, "null", `""`},
 }
 
@@ -93,7 +94,41 @@ func play(t *testing.T, db *database, table *sqltable.Table) {
 			found[key] = row
 		}
 		require.Equal(t, model, found, "round %d", round)
+		if db.dialect != sqldialect.SQLite && round%4 == 0 {
+			require.Equal(t, model, loadInBatch(t, db, table, slices.Collect(maps.Values(tried))), "round %d, in a batch", round)
+		}
 	}
+}
+
+// loadInBatch reads rows by their keys, beside a query of another width and collation.
+func loadInBatch(t *testing.T, db *database, table *sqltable.Table, keys rows) map[string][]schema.Value {
+	found := map[string][]schema.Value{}
+	var b sqltable.Batch
+	var name string
+	read := func() {
+		require.NoError(t, sqltable.Each(t.Context(), &b, "SELECT name FROM waltz_high_water_marks", nil, []any{&name}, nil))
+		require.NoError(t, table.Load(t.Context(), &b, keys, func(cells []schema.Value) error {
+			found[fmt.Sprintf("%#v", cells[:table.Keys])] = slices.Clone(cells)
+			return nil
+		}))
+	}
+	read()
+	require.Empty(t, found)
+	require.NoError(t, b.Send(func(all []*sqltable.Query) error {
+		return db.read(func(c sqltable.Conn) (err error) {
+			if db.dialect == sqldialect.MySQL {
+				return sqltable.SendUnion(t.Context(), c, all)
+			}
+			for _, q := range all {
+				err = errors.Join(err, c.Query(t.Context(), q.SQL, q.Args, q.Read))
+			}
+			return err
+		})
+	}))
+	read()
+	require.Equal(t, "test", name)
+	require.ErrorIs(t, b.Query(t.Context(), "SELECT 'other'", nil, nil), sqltable.ErrNotInBatch)
+	return found
 }
 
 func draw(t *testing.T, random *rand.Rand, table *sqltable.Table) []schema.Value {

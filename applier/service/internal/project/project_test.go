@@ -121,10 +121,42 @@ func (g *gate) Admit(context.Context, model.View, []*registry.Seen) (model.Admis
 	return model.Admission{Position: g.Position}, nil
 }
 
-// Two instances with small caches take turns, and some of their batches are rolled back.
+// loader loads rows as decisions do.
+type loader struct {
+	t      *testing.T
+	random *rand.Rand
+	db     model.View
+	table  *model.Table
+	loaded []model.Loaded
+}
+
+func (l *loader) load(at model.Position) {
+	keys := []string{fmt.Sprint(l.random.IntN(5))}
+	rows, err := project.LoadRows(l.t.Context(), l.db, l.table, keys)
+	require.NoError(l.t, err)
+	switch l.random.IntN(8) { // a database with other dead letters has other rows
+	case 0:
+		at.Epoch++
+		clear(rows)
+	case 1:
+		at.Applied--
+		clear(rows)
+	}
+	l.loaded = append(l.loaded, model.Loaded{At: at, Table: l.table, Keys: keys, Rows: rows})
+}
+
+// offer offers some of the last loads.
+func (l *loader) offer(to *project.Cache) {
+	for range l.random.IntN(3) {
+		to.Offer(0, l.loaded[max(0, len(l.loaded)-1-l.random.IntN(6))])
+	}
+}
+
+// Two instances with small caches take turns, and some of their batches are rolled back. Rows are
+// offered to them at once or late, also from states that were lost, and from those of another history.
 func TestTablesAreTheSameWhereverBatchesEnd(t *testing.T) {
 	program := newProgram(t)
-	for seed := range uint64(10) {
+	for seed := range uint64(20) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		want := map[string]int64{}
 		var sum int64
@@ -154,11 +186,16 @@ func TestTablesAreTheSameWhereverBatchesEnd(t *testing.T) {
 			instances[i] = project.Projector{Partitions: 1, Gate: &g, Cache: project.NewCache(1, 500)}
 			instances[i].Context = func(ctx context.Context, _ *waltz.Committed) context.Context { return ctx }
 		}
+		loads := &loader{t: t, random: random, db: db, table: program.Tables[0]}
 		for done := 0; done < len(log); {
+			loads.load(model.Position{Mark: waltz.ID(done - 1), Applied: int64(done)})
+			loads.offer(&instances[0].Cache)
+			loads.offer(&instances[1].Cache)
 			end := min(len(log), done+1+random.IntN(6))
 			g.Position = model.Position{Mark: waltz.ID(end - 1), Applied: int64(end)}
 			require.NoError(t, db.SQL.Exec(t.Context(), "BEGIN"))
 			require.NoError(t, instances[random.IntN(4)/3].Apply(t.Context(), db, log[done:end]), "seed %d", seed)
+			loads.load(g.Position)
 			outcome := "ROLLBACK"
 			if random.IntN(4) > 0 {
 				outcome = "COMMIT"

@@ -90,7 +90,7 @@ func (p *partition[S]) collectKeys(ctx context.Context) {
 	job := retry.Job{Name: fmt.Sprint("read the idempotency keys of partition ", p.number), Logger: p.v.o.Logger, Pauses: pauses}
 	defer job.Reset()
 	for ctx.Err() == nil {
-		err := p.collectOnce(ctx)
+		err := p.collectOnce(ctx, job.Reset)
 		if err == nil {
 			job.Reset()
 			p.awaitLookups(ctx, p.filterFull) // by then, many of its keys may have expired
@@ -100,7 +100,6 @@ func (p *partition[S]) collectKeys(ctx context.Context) {
 		case errors.Is(err, errFilterFull):
 			return
 		case errors.Is(err, errTooEarly):
-			job.Reset()
 			p.awaitLookups(ctx, func() bool { return p.mayRead(3 * p.keysRead) })
 		case err != nil:
 			_ = job.Wait(ctx, err)
@@ -138,8 +137,8 @@ func (p *partition[S]) dropFilter() {
 	p.values.reserve(0)
 }
 
-// collectOnce builds the filter.
-func (p *partition[S]) collectOnce(ctx context.Context) error {
+// collectOnce builds the filter. That may take days, so it reports its progress.
+func (p *partition[S]) collectOnce(ctx context.Context, progress func()) error {
 	// From now on, the keys of new transactions are added, too. So only those up to the window's floor
 	// must come from the tables.
 	p.mu.Lock()
@@ -158,7 +157,7 @@ func (p *partition[S]) collectOnce(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := p.readKeys(ctx); err != nil {
+	if err := p.readKeys(ctx, progress); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -171,7 +170,7 @@ func (p *partition[S]) collectOnce(ctx context.Context) error {
 const keysAtOnce = 250
 
 // readKeys adds the keys of the tables to the filter.
-func (p *partition[S]) readKeys(ctx context.Context) error {
+func (p *partition[S]) readKeys(ctx context.Context, progress func()) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	batch := make([]string, 0, keysAtOnce)
@@ -179,6 +178,7 @@ func (p *partition[S]) readKeys(ctx context.Context) error {
 		if batch = append(batch, key); len(batch) < keysAtOnce {
 			return
 		}
+		progress()
 		if err := p.addPaced(ctx, batch); err != nil {
 			stop(err)
 		}

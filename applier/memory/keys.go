@@ -132,16 +132,22 @@ func (p *partition[S]) noteAnswers(all []*request) {
 	}
 }
 
-// askKeys asks for the keys that the memory does not know. used says that it knows one to be used.
+// askKeys asks for the keys that the memory does not know, unless it knows one to be used.
 func (p *partition[S]) askKeys(keys []string) (asked []*request, used bool) {
+	var unknown []string
 	for _, key := range keys {
 		id, _, known := p.remembers(key)
-		used = used || id != waltz.None
+		if id != waltz.None {
+			return nil, true
+		}
 		if !known && p.v.batchesKeys() {
-			asked = append(asked, p.request(entity{kind: keyKind, text: key}))
+			unknown = append(unknown, key)
 		}
 	}
-	return asked, used
+	for _, key := range unknown {
+		asked = append(asked, p.request(entity{kind: keyKind, text: key}))
+	}
+	return asked, false
 }
 
 // ErrKeyUsed means that a transaction has one of the keys of [View.SnapshotUnused].
@@ -156,7 +162,9 @@ func (v *View[S]) SnapshotUnused(ctx context.Context, p waltz.Partition, keys []
 	return v.execute(ctx, p, func(r *Reads[S]) (err error) {
 		asked, used := r.p.askKeys(keys) // after the position, so the answers are complete up to it
 		switch {
-		case len(asked) > 0 && early && !used:
+		case used:
+			return ErrKeyUsed
+		case len(asked) > 0 && early:
 			defer func() {
 				if _, failed := r.p.unused(ctx, keys, asked); failed != nil {
 					_ = recover()
@@ -164,7 +172,7 @@ func (v *View[S]) SnapshotUnused(ctx context.Context, p waltz.Partition, keys []
 					err = failed
 				}
 			}()
-		case len(asked) > 0 || used || !v.batchesKeys():
+		case len(asked) > 0 || !v.batchesKeys():
 			if r.at, err = r.p.unused(ctx, keys, asked); err != nil {
 				return err
 			}

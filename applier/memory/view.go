@@ -260,9 +260,9 @@ func (r *Reads[S]) get(ctx context.Context, e entity) (any, error) {
 			return nil, fmt.Errorf("read %s: %w", e, err)
 		}
 		value, changed, open = q.value, q.changed, q.open
-		if e.kind.bytes != nil { // its reader may read more from the tables, and then asks whether it has changed
-			delete(r.asked, e)
-		}
+	}
+	if e.kind.bytes != nil { // its reader may read more from the tables, and then asks whether it has changed
+		delete(r.asked, e)
 	}
 	if open > 0 {
 		return nil, r.incomplete(e, open)

@@ -58,6 +58,7 @@ func (c *Cache) Source(ctx context.Context, reads *memory.Reads[model.View], b B
 
 // Prefetch says that a value will be read, so that several are loaded together.
 func (c *Cache) Prefetch(reads *memory.Reads[model.View], value *model.Use) {
+	c.floors.Ask(reads, value.Of.Table.Name)
 	c.heads.Ask(reads, int64(value.Lock.Hash()))
 }
 

@@ -2,14 +2,19 @@ package memory_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -17,11 +22,19 @@ import (
 // manyKeys are tables that count what is read of their keys.
 type manyKeys struct {
 	*history
-	keys          int
-	read, lookups atomic.Int64
+	keys int
+	read atomic.Int64
+	down atomic.Bool
 }
 
+var errDown = errors.New("the database is down")
+
+func newManyKeys(keys int) *manyKeys { return &manyKeys{history: newHistory(0, 1), keys: keys} }
+
 func (m *manyKeys) EachKey(ctx context.Context, _ waltz.Partition, each func(string)) error {
+	if m.down.Load() {
+		return errDown
+	}
 	for n := 0; n < m.keys && ctx.Err() == nil; n++ {
 		m.read.Add(1)
 		each(fmt.Sprint("old-", n))
@@ -29,28 +42,115 @@ func (m *manyKeys) EachKey(ctx context.Context, _ waltz.Partition, each func(str
 	return ctx.Err()
 }
 
-func (m *manyKeys) Snapshot(ctx context.Context, _ waltz.Partition, key string, read func(context.Context, tables, txcontext.State) error) error {
-	if key != "" {
-		m.lookups.Add(1)
-	}
+func (m *manyKeys) Snapshot(ctx context.Context, _ waltz.Partition, _ string, read func(context.Context, tables, txcontext.State) error) error {
 	return read(ctx, tables{}, txcontext.State{Mark: waltz.ID(m.fed.Load()), Done: waltz.None})
 }
 
-func TestKeysAreReadWhenLookupsHaveCostAsMuch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := &manyKeys{history: newHistory(0, 1), keys: 20_000}
-		v, err := memory.New(m.history, m, memory.Options{Changes: changes})
-		require.NoError(t, err)
-		run(t, v)
-		synctest.Wait()
-		require.Less(t, m.read.Load(), int64(2000), "at the start")
+// gathering looks up keys in batches, each in a millisecond.
+type gathering struct{ *manyKeys }
 
-		for n := range 1000 {
-			err := v.Snapshot(t.Context(), 0, fmt.Sprint("new-", n), func(context.Context, *memory.Reads[tables], txcontext.State) error { return nil })
-			require.NoError(t, err)
-			synctest.Wait()
+func (g gathering) Gather(ctx context.Context, p waltz.Partition, keys []string, read func(context.Context, tables, txcontext.State) error) (map[string]waltz.ID, error) {
+	<-time.After(time.Millisecond)
+	if g.down.Load() {
+		return nil, errDown
+	}
+	found := map[string]waltz.ID{}
+	for _, key := range keys {
+		if strings.HasPrefix(key, "old-") {
+			found[key] = 0
 		}
-		require.Less(t, m.lookups.Load(), int64(300), "the filter answers the others")
-		require.Less(t, m.read.Load(), int64(3*m.keys))
+	}
+	return found, g.Snapshot(ctx, p, "", read)
+}
+
+func (m *manyKeys) start(t *testing.T, as memory.Tables[tables], bytesMax int) *memory.View[tables] {
+	v, err := memory.New(m.history, as, memory.Options{Changes: changes, BytesMax: bytesMax})
+	require.NoError(t, err)
+	run(t, v)
+	synctest.Wait()
+	return v
+}
+
+func readNothing(context.Context, *memory.Reads[tables], txcontext.State) error { return nil }
+
+func TestKeysAreReadAtThePaceOfLookups(t *testing.T) {
+	const keys = 5000
+	for name, c := range map[string]struct {
+		gathers, filters bool
+		bytesMax         int
+		readMax          int64
+	}{
+		"in one pass":       {true, true, 1 << 20, keys},
+		"in growing passes": {false, true, 1 << 20, 3 * keys},
+		"too many":          {true, false, 8 << 10, keys / 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newManyKeys(keys)
+				var as memory.Tables[tables] = m
+				if c.gathers {
+					as = gathering{m}
+				}
+				v := m.start(t, as, c.bytesMax)
+				const requests = 1200
+				for n := range requests {
+					require.LessOrEqual(t, m.read.Load(), 2000+16*v.Stats()[0].KeyLookups)
+					require.NoError(t, v.Snapshot(t.Context(), 0, fmt.Sprint("new-", n), readNothing))
+					synctest.Wait()
+				}
+				require.LessOrEqual(t, m.read.Load(), c.readMax)
+				require.Equal(t, c.filters, v.Stats()[0].KeyLookups < requests)
+				require.Equal(t, c.filters, v.Stats()[0].KeyBytes > 0)
+			})
+		})
+	}
+}
+
+func TestAPassThatWaitsForLookupsIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManyKeys(5000)
+		m.down.Store(true)
+		v, err := memory.New(m.history, gathering{m}, memory.Options{Changes: changes})
+		require.NoError(t, err)
+		var board retry.Board
+		var running errgroup.Group
+		running.Go(func() error { return v.Run(retry.WithBoard(t.Context(), &board)) })
+		t.Cleanup(func() { require.NoError(t, running.Wait()) })
+		<-time.After(15 * time.Second)
+		require.Len(t, board.Failures(), 1)
+		m.down.Store(false)
+		<-time.After(20 * time.Second)
+		require.Empty(t, board.Failures())
+	})
+}
+
+func TestContextsShareTheirLookups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManyKeys(5000)
+		v := m.start(t, gathering{m}, 0)
+		for range 2 { // the second time, the answers are cached
+			var callers errgroup.Group
+			for n := range 50 {
+				callers.Go(func() error { return v.Snapshot(t.Context(), 0, fmt.Sprint("new-", n), readNothing) })
+			}
+			require.NoError(t, callers.Wait())
+			require.EqualValues(t, 50, v.Stats()[0].KeyLookups)
+			require.Less(t, v.Stats()[0].Queries, int64(10))
+		}
+	})
+}
+
+func TestAnEarlyExecutionCountsOnlyWithNewKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManyKeys(5000)
+		v := m.start(t, gathering{m}, 0)
+		panics := func(keys ...string) error {
+			return v.SnapshotUnused(t.Context(), 0, keys, true, func(context.Context, *memory.Reads[tables], txcontext.State) error { panic("early") })
+		}
+		require.ErrorIs(t, panics("new-1", "old-1"), memory.ErrKeyUsed)
+		require.PanicsWithValue(t, "early", func() { _ = panics("new-2") })
+		m.down.Store(true)
+		require.ErrorIs(t, panics("new-3"), errDown)
+		require.ErrorIs(t, panics("new-4", "old-1"), memory.ErrKeyUsed, "a known repeat needs no database")
 	})
 }

@@ -1,0 +1,21 @@
+package capturer_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAStopEndsTheStreamCleanly(t *testing.T) {
+	r := newRig(t, oneTable, map[string][]string{"t": {"v"}})
+	r.start()
+	r.agree()
+	var pid string
+	const sender = "SELECT active_pid::text FROM pg_replication_slots WHERE database = current_database()"
+	require.NoError(t, r.conn.QueryRow(r.ctx(), sender).Scan(&pid))
+	complaints := servers.PostgreSQL(t).Complaints(t)
+	r.halt()
+	r.until("the sender has ended", func() bool { return r.is("NOT EXISTS (SELECT FROM pg_stat_activity WHERE pid = " + pid + ")") })
+	require.NotContains(t, strings.Join(complaints(), "\n"), "["+pid+"]")
+}

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -154,6 +155,9 @@ func (l *loads) together(a, b *kind) bool {
 // next returns requests for different entities that are read together. If there are none, the
 // loader must end.
 func (l *loads) next(who *loader, done []*request) (batch []*request) {
+	if who.bulk {
+		runtime.Gosched() // one answer wakes many contexts, and those that come too late wait for two round trips
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if done != nil {

@@ -63,6 +63,7 @@ The cases, with 64 callers:
 The service keeps its tables as the README teaches. With --way changes or updates, it has
 its own SQL, and service.Changes or service.Updates. With handle, it is called through
 service.Handle with a caller. With expiring, the keys of these calls also expire.
+With serial, the decision does not call Prefetch.
 
 Your tables are not touched. A log that --log names keeps the transfers.`,
 		Example: `  waltz bench service --db postgres://app@localhost/app
@@ -77,7 +78,7 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 	f.StringVar(&cmd.log, "log", "", "address of the log: zk://host:port,.../path or waltz://host:port,... (default: a temporary log, in this process unless it has --storages or --delay)")
 	f.StringVar(&flags.options.Dir, "dir", os.TempDir(), "folder for the temporary log")
 	f.StringSliceVar(&flags.options.Cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
-	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the service is written: tables, changes, updates, handle or expiring")
+	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the service is written: tables, changes, updates, serial, handle or expiring")
 	f.IntVar(&flags.instances, "instances", 1, "number of instances of the service, all in this process")
 	f.DurationVar(&flags.options.Duration, "duration", 3*time.Second, "duration of one run, after a warm-up of a quarter of it (deploy: of all of it)")
 	f.IntVar(&flags.options.Rounds, "rounds", 3, "number of runs of each kind")
@@ -122,7 +123,7 @@ func (flags *benchServiceFlags) check(cmd *invocation) error {
 	case len(o.Cases) == 0 || slices.ContainsFunc(o.Cases, func(name string) bool { return transferbench.Cases[name].Callers == 0 }):
 		return usagef("--cases %q: want one or more of spread, crowded, hot, large and single", strings.Join(o.Cases, ","))
 	case !transferbench.Way(flags.way).Valid():
-		return usagef("--way %q: want tables, changes, updates, handle or expiring", flags.way)
+		return usagef("--way %q: want tables, changes, updates, serial, handle or expiring", flags.way)
 	case flags.instances < 1 || flags.instances > benchInstancesMax:
 		return usagef("--instances %d: want 1 to %d", flags.instances, benchInstancesMax)
 	case o.Duration <= 0:

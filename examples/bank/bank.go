@@ -38,6 +38,7 @@ var transferred = service.Apply("transferred", func(w *service.Writes, t Transfe
 func Pay(ctx context.Context, s *service.Service, key string, from, to, amount int64) error {
 	request := service.Request{Method: "pay", Key: key, Body: []int64{from, to, amount}}
 	_, _, err := service.Do(ctx, s, request, func(d *service.Decision) (Transfer, error) {
+		accounts.Prefetch(d, from, to) // one round trip, if they are not in memory
 		payer, err := accounts.Read(d, from)
 		if err != nil {
 			return Transfer{}, err

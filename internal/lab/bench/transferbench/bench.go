@@ -53,6 +53,7 @@ type Way string
 const (
 	SQL      Way = "sql"
 	Tables   Way = "tables"   // that Waltz keeps
+	Serial   Way = "serial"   // like Tables, without Prefetch
 	Handle   Way = "handle"   // like Tables, called through service.Handle with a caller
 	Expiring Way = "expiring" // like Handle, with keys that expire
 	Changes  Way = "changes"  // own SQL, with service.Changes
@@ -60,7 +61,7 @@ const (
 )
 
 var programs = map[Way]func(d dialect, name string) program{
-	Tables: withTables, Handle: withTables, Expiring: withTables, Changes: withChanges, Updates: withUpdates,
+	Tables: withTables, Serial: withSerialReads, Handle: withTables, Expiring: withTables, Changes: withChanges, Updates: withUpdates,
 }
 
 // Valid reports whether w is a way to write a service.

@@ -22,7 +22,11 @@ type program struct {
 var errOverdrawn = errors.New("the account would be overdrawn")
 
 // withTables is the bank as the README teaches it.
-func withTables(_ dialect, name string) program {
+func withTables(_ dialect, name string) program { return ofTables(name, true) }
+
+func withSerialReads(_ dialect, name string) program { return ofTables(name, false) }
+
+func ofTables(name string, prefetch bool) program {
 	type account struct{ Balance int64 }
 	type opened struct{ From, To int64 }
 	type paid struct {
@@ -46,6 +50,9 @@ func withTables(_ dialect, name string) program {
 		},
 		open: func(d *service.Decision, from, to int64) error { return d.Put(opened{from, to}) },
 		decide: func(d *service.Decision, t transfer) error {
+			if prefetch {
+				accounts.Prefetch(d, t.Payer, t.Payee)
+			}
 			switch payer, err := accounts.Read(d, t.Payer); {
 			case err != nil:
 				return err

@@ -57,6 +57,18 @@ const (
 // BenchmarkTPCH compares a batch of 1,000 new rows with the plain SELECT, for each query of TPC-H as
 // the only view of a sink. WALTZ_BENCH_DB has the address of a PostgreSQL database, and
 // WALTZ_BENCH_TPCH a folder with a file *.sql for each query. All times are medians.
+//
+// Writing the 1,000 rows takes about 16 ms without any view. So a fifth of the SELECT's time is out of reach where
+// the SELECT takes less than 80 ms.
+//
+// Most views add 3 to 15 ms, to look up the changed rows and their partners by indexes. That alone is within a
+// fifth for 17 queries.
+//
+// The SELECT may use parallel workers, and the indexes that Waltz has added for the view. With those, queries 17
+// and 19 take less than 10 ms.
+//
+// Queries 17 and 21 cost the most. Query 17 keeps an average for every part, though it asks for one in a thousand.
+// Query 21 compares the lines of each order with each other, twice.
 func BenchmarkTPCH(b *testing.B) {
 	address := os.Getenv("WALTZ_BENCH_DB")
 	files, err := filepath.Glob(filepath.Join(os.Getenv("WALTZ_BENCH_TPCH"), "*.sql"))

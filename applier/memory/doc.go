@@ -52,9 +52,14 @@
 //
 // Contexts don't wait for the tables, unless these are more than some thousand transactions behind.
 //
-// Most business keys are new. A Bloom filter of all keys that the tables have tells that without
-// asking the database. It is built in the background. If there are many keys, that waits until the
-// lookups in the database have cost about as much. So a start does not read them.
+// # Idempotency keys
+//
+// The view knows the keys of the transactions that it remembers. For older ones it asks the tables, once
+// for a context, and together with other contexts. The answer "none up to mark s" holds as long as the view
+// remembers everything after s. In a service, keys share their round trip with rows.
+//
+// Most keys are new. A Bloom filter of all keys tells that without asking. It is filled in the
+// background, by a few keys for each lookup, and is dropped if there are too many.
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package memory

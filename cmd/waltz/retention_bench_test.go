@@ -61,6 +61,10 @@ func BenchmarkRetentionGrowth(b *testing.B) {
 }
 
 // BenchmarkRetentionAppends compares waltz dev with and without an archive, in turns.
+//
+// With an archive, each byte is written twice more, to a small object and to a pack, and is read back by the
+// backup and by the server. In a profile, packing takes 14% of the CPU time, writing small objects 6%, and the
+// server's check 8%.
 func BenchmarkRetentionAppends(b *testing.B) {
 	appends := func(flags ...string) float64 {
 		dir := b.TempDir()

@@ -51,6 +51,10 @@ type rivals struct {
 }
 
 // BenchmarkAgainstClient lets the Go client and a caller of the gateway do the same work in turns.
+//
+// With request IDs, the gateway also reads each transaction back. For a read, it does all that the Go client does.
+// Then it checks that the data is JSON, and sends it over TCP once more. In a profile of reads that only receive
+// the bytes, system calls take a third of the time, and that check a sixth.
 func BenchmarkAgainstClient(b *testing.B) {
 	r := newRivals(b)
 	require.NoError(b, r.appendGo(b.Context()))

@@ -1,6 +1,11 @@
 // Package capturebench measures a sink over a captured PostgreSQL database under pgbench's workload, and
 // compares it with COPY and with PostgreSQL's own subscriber. The sink is a waltz sink run in a process of its
 // own, so its CPU time and memory are those that a user sees.
+//
+// The first copy needs about 10 µs of CPU for a row. The source has 13% of that, and the target 53%, because it
+// looks each key up and then inserts from arrays. Waltz has 34%: half for decoding the rows from its log and
+// encoding them for the target, and half for reading the source and storing the log. COPY has no such step
+// between, and can't resume.
 package capturebench
 
 import (

@@ -3,6 +3,9 @@
 //
 // The hand-written handlers use package applier, too, and the fastest SQL that we know for each
 // database. They decode the data with encoding/json into a struct, as most applications do.
+//
+// With decimals, the hand-written code calculates in whole cents, and on SQLite it stores them. The sink keeps a
+// decimal as text there, which SQLite parses and prints again for each change.
 package sinkbench
 
 import (

@@ -1,6 +1,21 @@
 // Package transferbench compares a service with well-written SQL on the same database. Both
 // make transfers between accounts. A transfer has an idempotency key, must not overdraw the payer,
 // adds a row and changes two balances. It is synced to disk before it is answered.
+//
+// # Where the time goes
+//
+// These are profiles of a whole machine with two cores, with two instances, three storage nodes and a delay of 1 ms.
+//
+// Spread transfers on outgrown data leave a tenth of the machine idle. The instances take a third, PostgreSQL a
+// quarter, the server and its storage nodes a fifth, and the relay nearly a tenth. No function stands out: batches are small,
+// and system calls are a third of the Go programs' time. Each instance decodes every transaction, so further
+// instances on the same cores only add work.
+//
+// Crowded transfers leave two fifths idle. Instances alternate on busy rows, and a round takes three round
+// trips in a row, 7.5 ms with its work: the append, its replication, and the release of the reservation. A round has
+// about 40 of the 64 callers with two instances, and 25 with four. If keys must be looked up, callers miss the
+// next round, and it has 28. Releasing earlier makes rounds shorter and smaller alike. After a start,
+// some 400 conflicts pass until the instances know the busy rows.
 package transferbench
 
 import (

@@ -1,6 +1,13 @@
 // Package viewsbench measures what a materialized view costs a sink. It compares sinks with the same
 // tables and rules, which apply the same changes from the same log: one without views, one for each of
 // two materialized views, one whose view is refreshed after each batch, and one whose view pg_ivm keeps.
+//
+// With a million orders, the tables no longer fit into the default shared_buffers of 128 MB. Two thirds of the
+// revenue view's time go into the statements that fetch the old join partners, about 1,100 pages for each batch.
+// pg_ivm needs the same rows.
+//
+// The summary view writes three rows for a new order: the status, the ID, and the group. That takes two thirds of
+// its time. In return, its cost does not grow with the size of the groups.
 package viewsbench
 
 import (

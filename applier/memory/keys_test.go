@@ -154,3 +154,24 @@ func TestAnEarlyExecutionCountsOnlyWithNewKeys(t *testing.T) {
 		require.ErrorIs(t, panics("new-4", "old-1"), memory.ErrKeyUsed, "a known repeat needs no database")
 	})
 }
+
+func TestFilterHasTheKeysThatOnlyTheWindowHad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &manyKeys{history: newHistory(100, 1)}
+		m.turn = make(chan struct{})
+		m.down.Store(true)
+		v, err := memory.New(m.history, m, memory.Options{Changes: changes, BehindMax: 10})
+		require.NoError(t, err)
+		run(t, v)
+		m.turn <- struct{}{}
+		synctest.Wait()
+		m.down.Store(false)
+		<-time.After(time.Second) // the second pass finds no keys in the tables
+		close(m.turn)
+		synctest.Wait()
+		for lookups, key := range []string{"new", "key-0"} {
+			require.NoError(t, v.Snapshot(t.Context(), 0, key, readNothing))
+			require.EqualValues(t, lookups, v.Stats()[0].KeyLookups, key)
+		}
+	})
+}

@@ -64,12 +64,14 @@ func Absolute(address, dir string) (string, error) {
 
 // urlPath returns the path in an address. After an error, relative is false.
 func urlPath(addr string) (path string, relative bool, _ error) {
-	wrong := fmt.Errorf("database %q: want %s, and nothing else", safeurl.Show(addr), forms)
+	wrong := func() error {
+		return fmt.Errorf("database %q: want %s, and nothing else", safeurl.Show(addr), forms)
+	}
 	_, rest, _ := strings.Cut(addr, ":")
 	if rest = strings.TrimPrefix(rest, "//"); !strings.HasPrefix(rest, "/") {
 		path, err := url.PathUnescape(rest)
 		if err != nil || !namesRelativeFile(rest) {
-			return "", false, wrong
+			return "", false, wrong()
 		}
 		return path, true, nil
 	}
@@ -78,7 +80,7 @@ func urlPath(addr string) (path string, relative bool, _ error) {
 		return "", false, fmt.Errorf("database %q: %w", safeurl.Show(addr), err)
 	}
 	if u.OmitHost || strings.HasSuffix(u.Path, "/") || u.RawQuery != "" || u.ForceQuery || u.Fragment != "" {
-		return "", false, wrong
+		return "", false, wrong()
 	}
 	return filepath.Clean(u.Path), false, nil
 }

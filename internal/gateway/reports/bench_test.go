@@ -14,13 +14,14 @@ import (
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // onEachDatabase runs a benchmark with a log on the disk, which is reached over TCP, and a running sink.
 func onEachDatabase(b *testing.B, run func(*testing.B, *shop)) {
-	for _, system := range []string{"sqlite", "postgresql"} {
+	for _, system := range []string{"sqlite", "postgresql", "mariadb"} {
 		b.Run("db="+system, func(b *testing.B) {
 			log, err := embedded.Open(b.Context(), embedded.Options{Dir: b.TempDir(), Listen: "127.0.0.1:0"})
 			require.NoError(b, err)
@@ -29,8 +30,11 @@ func onEachDatabase(b *testing.B, run func(*testing.B, *shop)) {
 			require.NoError(b, err)
 			b.Cleanup(func() { require.NoError(b, client.Close()) })
 			db := sqliteFile(b)
-			if system == "postgresql" {
+			switch system {
+			case "postgresql":
 				db = servers.PostgreSQL(b).NewDatabase(b)
+			case "mariadb":
+				db = servers.MariaDB(b).NewDatabase(b)
 			}
 			s := newShop(b, client, db)
 			s.run()
@@ -88,10 +92,16 @@ func BenchmarkAgainstSelect(b *testing.B) {
 		a := s.serve(reports.Options{})
 		a.get(fmt.Sprint(best, "?after=0:", benchItems-1))
 
+		kind, err := sqldb.DialectOf(s.sink.DB())
+		require.NoError(b, err)
+		byKey := sqldialect.Of(kind).Placeholders("SELECT item, pieces FROM totals WHERE item = ?")
 		item := func() string { return fmt.Sprint("item-", rand.N(benchItems)) }
 		require.NoError(b, sqldb.With(s.sink.DB(), func(pool *sql.DB) error {
 			pool.SetMaxOpenConns(benchCallers)
 			pool.SetMaxIdleConns(benchCallers)
+			prepared, err := pool.PrepareContext(b.Context(), byKey)
+			require.NoError(b, err)
+			defer prepared.Close()
 			for _, work := range []struct {
 				name   string
 				direct func() error
@@ -106,7 +116,12 @@ func BenchmarkAgainstSelect(b *testing.B) {
 				},
 				{
 					"row_by_key",
-					func() error { return selectAll(b, pool, "SELECT item, pieces FROM totals WHERE item = $1", item()) },
+					func() error { return selectAll(b, pool, byKey, item()) },
+					func() string { return totals + "?where.item=" + item() },
+				},
+				{
+					"row_against_prepared",
+					func() error { return prepared.QueryRowContext(b.Context(), item()).Scan(new(string), new(int64)) },
 					func() string { return totals + "?where.item=" + item() },
 				},
 			} {

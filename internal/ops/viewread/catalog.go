@@ -2,7 +2,6 @@ package viewread
 
 import (
 	"context"
-	"database/sql"
 	"maps"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/ops/viewread/infer"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
+	"github.com/waltz-log/waltz/internal/ops/viewread/readtx"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -22,11 +22,14 @@ import (
 
 // snapshot is a transaction that reads one state of a database.
 type snapshot struct {
-	tx      *sql.Tx
+	tx      readtx.Tx
 	dialect sqldialect.Dialect
 }
 
 func (s snapshot) state() viewstate.Store { return viewstate.On(sqltable.Standard(s.tx), s.dialect) }
+
+// quickState is state for the queries that every read repeats.
+func (s snapshot) quickState() viewstate.Store { return viewstate.On(readtx.Quick(s.tx), s.dialect) }
 
 func (s snapshot) schema() sqlcatalog.Catalog {
 	return sqlcatalog.On(sqltable.Standard(s.tx), s.dialect)
@@ -62,6 +65,7 @@ type entry struct {
 
 	describe  func(context.Context, snapshot) (*keyset.Relation, error)
 	described atomic.Pointer[described]
+	lookups   lookups
 }
 
 type described struct {
@@ -167,6 +171,9 @@ func addTable(ctx context.Context, s snapshot, r *keyset.Relation, table, merged
 			r.Unique = fields
 		} else {
 			r.Indexes = append(r.Indexes, fields)
+		}
+		if n := len(r.Unique); n > 0 && n <= len(fields) && !slices.ContainsFunc(fields[:n], func(i int) bool { return !slices.Contains(r.Unique, i) }) {
+			r.Keyed = true
 		}
 	}
 	return err

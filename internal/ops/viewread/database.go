@@ -2,7 +2,6 @@ package viewread
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"io/fs"
 	"os"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/ops/viewread/readtx"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -41,14 +41,14 @@ type database struct {
 	timeout     time.Duration
 
 	mu      sync.Mutex
-	pool    *sql.DB
+	pool    *readtx.Pool
 	address string
 	file    fs.FileInfo // on SQLite: a connection would keep reading a file that was replaced
 	closed  bool
 }
 
 // open returns the site of the active version, and a pool for it.
-func (db *database) open(ctx context.Context) (site, *sql.DB, error) {
+func (db *database) open(ctx context.Context) (site, *readtx.Pool, error) {
 	at, err := db.owner.find(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -75,7 +75,7 @@ func (db *database) open(ctx context.Context) (site, *sql.DB, error) {
 }
 
 // poolFor returns the pool for an address, and the one that it replaces.
-func (db *database) poolFor(address string, file fs.FileInfo) (pool, old *sql.DB, err error) {
+func (db *database) poolFor(address string, file fs.FileInfo) (pool, old *readtx.Pool, err error) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	if db.closed {
@@ -84,9 +84,11 @@ func (db *database) poolFor(address string, file fs.FileInfo) (pool, old *sql.DB
 	if db.pool != nil && db.address == address && (file == nil || os.SameFile(file, db.file)) {
 		return db.pool, nil, nil
 	}
-	if pool, err = sqldb.Open(address); err != nil {
+	opened, err := sqldb.Open(address)
+	if err != nil {
 		return nil, nil, err
 	}
+	pool = &readtx.Pool{DB: opened, Dialect: db.dialect}
 	pool.SetMaxOpenConns(db.connections)
 	pool.SetMaxIdleConns(db.connections)
 	pool.SetConnMaxIdleTime(time.Minute)
@@ -147,11 +149,11 @@ func (db *database) attempt(ctx context.Context, do func(context.Context, snapsh
 	if err != nil {
 		return err
 	}
-	tx, err := sqltable.BeginSnapshot(ctx, pool, db.dialect)
+	tx, err := pool.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = tx.Rollback() }() // it has only read
+	defer tx.Close(ctx)
 	s := snapshot{tx, db.dialect}
 	h, err := at.look(ctx, s)
 	if err != nil {

@@ -16,6 +16,8 @@
 // can't have changed since the last one, that transaction reads only the marks. While several follow, not even
 // that is needed: such a read waits for the next poll.
 //
+// On PostgreSQL and SQLite, reads of single rows of a view share a transaction even if their keys differ.
+//
 // One goroutine polls the marks for all who follow or wait, and only while somebody does. Polling adds
 // nothing to a batch, works through a pooler, and can't lose a notification.
 //

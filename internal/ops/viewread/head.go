@@ -9,7 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/ops/viewread/readtx"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -29,12 +29,9 @@ type head struct {
 	written [sha256.Size]byte // changes whenever the tables may have been written
 }
 
-// readHead reads the marks of a version, and the state of its materialized views.
-func readHead(ctx context.Context, s snapshot, source Source, c *catalog, view viewstate.View) (_ *head, err error) {
-	h := &head{catalog: c, source: source, whole: Status{Version: c.version, State: Complete}}
-	if h.marks, err = s.state().StampedMarks(ctx, view); err != nil {
-		return nil, err
-	}
+// readHead adds the state of the materialized views to the marks of a version.
+func readHead(ctx context.Context, s snapshot, source Source, c *catalog, marks []*viewstate.StampedMark) (_ *head, err error) {
+	h := &head{catalog: c, source: source, marks: marks, whole: Status{Version: c.version, State: Complete}}
 	written := []byte(c.identity)
 	h.whole.Marks = make([]*txn.ID, len(h.marks))
 	for p, m := range h.marks {
@@ -52,7 +49,7 @@ func readHead(ctx context.Context, s snapshot, source Source, c *catalog, view v
 	}
 	h.written = sha256.Sum256(written)
 	h.whole.State, h.whole.Reason = h.judge()
-	conn := sqltable.Standard(s.tx)
+	conn := readtx.Quick(s.tx)
 	if h.broken, err = c.store.BrokenIn(ctx, conn, c.plan); err != nil {
 		return nil, err
 	}

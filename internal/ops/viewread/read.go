@@ -10,6 +10,8 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
+	"github.com/waltz-log/waltz/internal/ops/viewread/readtx"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 )
 
@@ -56,7 +58,10 @@ func (r *Reader) Read(ctx context.Context, q Query) (*Page, error) {
 		if err != nil {
 			return nil, err
 		}
-		res, err := r.flights.do(ctx, fmt.Sprint(key, pace), pace, func(ctx context.Context) (*result, error) { return r.read(ctx, q.View, key, request) })
+		res := r.lookUp(ctx, q.View, key, request)
+		if res == nil {
+			res, err = r.flights.do(ctx, fmt.Sprint(key, pace), pace, func(ctx context.Context) (*result, error) { return r.read(ctx, q.View, key, request) })
+		}
 		leave()
 		if err != nil {
 			return nil, err
@@ -109,6 +114,7 @@ type result struct {
 // read reads a page in one snapshot. key identifies the view and the request.
 func (r *Reader) read(ctx context.Context, view, key string, request keyset.Request) (res *result, err error) {
 	err = r.db.read(ctx, func(ctx context.Context, s snapshot, h *head) error {
+		r.catalog.Store(h.catalog)
 		e, err := h.entry(view)
 		if err != nil {
 			return err
@@ -143,11 +149,8 @@ func (r *Reader) fill(ctx context.Context, s snapshot, res *result, key recentKe
 			return err
 		}
 		found.columns = relation.Columns()
-		if found.Page, err = relation.Read(ctx, s.tx, request); err != nil {
+		if found.Page, err = relation.Read(ctx, s.tx, request, s.unreplaced(res.entry.tables)...); err != nil {
 			return err
-		}
-		if same, err := s.schema().InSnapshot(ctx, res.entry.tables); err != nil || !same {
-			return cmp.Or(err, errReplaced)
 		}
 		if res.entry.outside == "" {
 			r.recent.put(key, found)
@@ -155,6 +158,22 @@ func (r *Reader) fill(ctx context.Context, s snapshot, res *result, key recentKe
 	}
 	res.page, res.merged = found.at(res.page.Status), found.Merged
 	return nil
+}
+
+// unreplaced returns the statements that fail if tables, which have been read, are not those of the snapshot.
+func (s snapshot) unreplaced(tables []string) []readtx.Statement {
+	query := s.schema().SelectInSnapshot(tables)
+	if query == "" {
+		return nil
+	}
+	return []readtx.Statement{{SQL: query, Quick: true, Read: func(rows sqltable.Scanner) error {
+		for range tables {
+			if !rows.Next() {
+				return errReplaced
+			}
+		}
+		return nil
+	}}}
 }
 
 // remembered returns the page for a query at a sight, if another read has had its rows. Otherwise it returns nil.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -20,6 +21,7 @@ type Reader struct {
 	watcher *watcher
 	flights *flights
 	recent  recent
+	catalog atomic.Pointer[catalog] // of the last read
 	fit     *fit
 	skips   *skips
 

@@ -89,7 +89,7 @@ func (v *serviceVersion) look(ctx context.Context, s snapshot) (*head, error) {
 	var marks []viewstate.ReportsMark
 	var reports map[string]string
 	var err error
-	if state := s.state().Reports(v.Service); slices.Contains(v.Steps, sqlcatalog.Relation{Name: state.MarksTable}) {
+	if state := s.quickState().Reports(v.Service); slices.Contains(v.Steps, sqlcatalog.Relation{Name: state.MarksTable}) {
 		if marks, err = state.Marks(ctx); err != nil {
 			return nil, err
 		}
@@ -109,7 +109,11 @@ func (v *serviceVersion) look(ctx context.Context, s snapshot) (*head, error) {
 		}
 		v.service.known.Store(c)
 	}
-	h, err := readHead(ctx, s, v.service.Source, c, viewstate.Service(v.Service))
+	stamped, err := s.quickState().StampedMarks(ctx, viewstate.Service(v.Service))
+	if err != nil {
+		return nil, err
+	}
+	h, err := readHead(ctx, s, v.service.Source, c, stamped)
 	if errors.Is(err, ErrNoVersion) { // it was dropped, and another one may be active
 		return nil, errReplaced
 	}

@@ -41,8 +41,11 @@ func (k *sink) look(ctx context.Context, s snapshot) (*head, error) {
 		} else if !exists {
 			return nil, k.noRegistry(ctx, s)
 		}
+		if shown, err := s.state().Shown(ctx, k.Name); err != nil || shown.Version == 0 { // the table of marks may be missing
+			return nil, cmp.Or(err, k.noVersion())
+		}
 	}
-	shown, err := s.state().Shown(ctx, k.Name)
+	shown, marks, err := s.quickState().ShownMarks(ctx, k.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +60,7 @@ func (k *sink) look(ctx context.Context, s snapshot) (*head, error) {
 		}
 		k.known.Store(c)
 	}
-	h, err := readHead(ctx, s, k.Source, c, view)
+	h, err := readHead(ctx, s, k.Source, c, marks)
 	if err == nil && c.captured && !shown.Paused {
 		err = k.readCapture(ctx, s, h)
 	}
@@ -76,7 +79,7 @@ func (k *sink) look(ctx context.Context, s snapshot) (*head, error) {
 
 // readCapture adds what a captured sink has reported.
 func (k *sink) readCapture(ctx context.Context, s snapshot, h *head) error {
-	state, err := s.state().CaptureState(ctx, k.Name)
+	state, err := s.quickState().CaptureState(ctx, k.Name)
 	h.stuck = state.Stopped
 	switch {
 	case state.Silent:

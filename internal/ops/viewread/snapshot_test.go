@@ -58,6 +58,18 @@ func checkCounts(page *viewread.Page) error {
 	return nil
 }
 
+// checkLookup returns an error unless a read by key has the total of its mark.
+func checkLookup(ctx context.Context, r *viewread.Reader, at viewread.Position) error {
+	page, err := r.Read(ctx, viewread.Query{View: "kept", Where: where("part", fmt.Sprint(int(at.Partition))), After: []viewread.Position{at}})
+	if err != nil {
+		return err
+	}
+	own := *page
+	own.Marks = []*waltz.ID{new(waltz.None), new(waltz.None)}
+	own.Marks[at.Partition] = page.Marks[at.Partition]
+	return checkCounts(&own)
+}
+
 // readAsSQL reads the marks and the rows as the manual says.
 func readAsSQL(ctx context.Context, pool *sql.DB, system string) (*viewread.Page, error) {
 	o := &sql.TxOptions{ReadOnly: true}
@@ -114,6 +126,9 @@ func TestRowsEqualTheMarksAcrossBatchesAndVersions(t *testing.T) {
 							return fmt.Errorf("%s: %w", view, err)
 						}
 					}
+					if err := checkLookup(t.Context(), r, at); err != nil {
+						return err
+					}
 					if i > 0 {
 						continue
 					}
@@ -165,7 +180,12 @@ func TestReadThroughAPooler(t *testing.T) {
 	s := f.parse(counting(1))
 	f.run(s)
 	q := viewread.Query{View: "counts", Where: where("part", "0"), Limit: 1, After: f.end()}
-	require.Len(t, readAll(t, f.reader(s), q), 3)
+	for range 2 { // they share the server's sessions
+		r := f.reader(s)
+		require.Len(t, readAll(t, r, q), 3)
+		require.Len(t, readAll(t, r, viewread.Query{View: "counts", Where: append(where("n", "1"), q.Where...)}), 1)
+	}
+	require.NotContains(t, server.Log(), "prepared statement")
 }
 
 func TestProgressViewAfterAnEarlierRelease(t *testing.T) {

@@ -49,17 +49,17 @@ func (c Catalog) Definition(ctx context.Context, view string) (string, error) {
 	}[c.dialect], view)
 }
 
-// InSnapshot reports whether some tables are still those that the snapshot of the transaction has. PostgreSQL
-// shows a table as empty that was created or truncated later. The other databases refuse it, or show the old one.
-func (c Catalog) InSnapshot(ctx context.Context, tables []string) (bool, error) {
+// SelectInSnapshot returns a query with a row for each table that is still the one in the transaction's snapshot.
+// PostgreSQL shows a table as empty that was created or truncated later. The other databases refuse it, or show
+// the old one, so their query is "".
+func (c Catalog) SelectInSnapshot(tables []string) string {
 	if c.dialect != sqldialect.PostgreSQL || len(tables) == 0 {
-		return true, nil
+		return ""
 	}
 	names := make([]string, len(tables))
 	for i, table := range tables {
 		names[i] = "to_regclass(" + c.dialect.QuoteText(c.dialect.Quote(table)) + ")"
 	}
 	const query = `SELECT 'x' FROM pg_class WHERE oid IN (%s) AND relfilenode = coalesce(pg_relation_filenode(oid), 0)`
-	rows, err := c.strings(ctx, 1, fmt.Sprintf(query, strings.Join(names, ", ")))
-	return len(rows) == len(tables), err
+	return fmt.Sprintf(query, strings.Join(names, ", "))
 }

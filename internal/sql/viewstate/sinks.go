@@ -74,6 +74,29 @@ type ShownVersion struct {
 	Superseded  bool // the sink has a higher version
 }
 
+func (v *ShownVersion) decode(fingerprint string, paused int64) {
+	v.Paused = Paused.In(paused)
+	v.Fingerprint, v.Stamp = SplitStamp(fingerprint)
+	if v.Stamp == NoPlan {
+		v.Stamp = ""
+	}
+}
+
+// ShownMarks returns the results of [Store.Shown] and [Store.StampedMarks] with one query. A version without
+// marks counts as none.
+func (s Store) ShownMarks(ctx context.Context, sink string) (v ShownVersion, _ []*StampedMark, _ error) {
+	const rest = `, s.version, s.fingerprint, s.created_at, s.shown_at, s.paused,
+		EXISTS (SELECT 1 FROM waltz_sinks later WHERE later.name = s.name AND later.version > s.version)
+		FROM waltz_sinks s JOIN waltz_high_water_marks m ON m.name = s.name AND m.version = s.version WHERE s.name = ? AND s.shown = 1`
+	view := View{Name: sink}
+	var fingerprint string
+	var paused int64
+	marks, err := s.stampedMarks(ctx, &view, rest, []any{sink}, &view.Version, &fingerprint, &v.Created, &v.ShownAt, &paused, &v.Superseded)
+	v.Version = view.Version
+	v.decode(fingerprint, paused)
+	return v, marks, err
+}
+
 // Shown returns the version of a sink that readers see.
 func (s Store) Shown(ctx context.Context, sink string) (ShownVersion, error) {
 	const query = `SELECT version, fingerprint, created_at, shown_at, paused, shown FROM waltz_sinks WHERE name = ? ORDER BY version`
@@ -86,11 +109,7 @@ func (s Store) Shown(ctx context.Context, sink string) (ShownVersion, error) {
 			return
 		}
 		found = row
-		found.Paused = Paused.In(paused)
-		found.Fingerprint, found.Stamp = SplitStamp(fingerprint)
-		if found.Stamp == NoPlan {
-			found.Stamp = ""
-		}
+		found.decode(fingerprint, paused)
 	})
 	return found, err
 }

@@ -14,17 +14,22 @@ type StampedMark struct {
 // StampedMarks is like [Store.Marks], and has an entry for each partition of the log. It is nil for those
 // outside of the view's set.
 func (s Store) StampedMarks(ctx context.Context, v View) ([]*StampedMark, error) {
-	const query = `SELECT number, {partition}, high_water_mark, stamp, epoch, open_letters, applied, skipped, state, last_error_code, log_id
-		FROM waltz_high_water_marks WHERE name = ? AND version = ? ORDER BY {partition}`
+	return s.stampedMarks(ctx, &v, " FROM waltz_high_water_marks m WHERE name = ? AND version = ?", []any{v.Name, v.Version})
+}
+
+// stampedMarks reads the marks m of one view. rest ends the query, and more receives its further columns.
+func (s Store) stampedMarks(ctx context.Context, v *View, rest string, args []any, more ...any) ([]*StampedMark, error) {
+	const list = `SELECT m.number, m.{partition}, m.high_water_mark, m.stamp, m.epoch, m.open_letters, m.applied, m.skipped, m.state, m.last_error_code, m.log_id`
 	var all []*StampedMark
-	m := StampedMark{Mark: Mark{View: v}}
+	var m StampedMark
 	var state string
 	into := []any{(*int64)(&m.Number), &m.Partition, (*int64)(&m.HighWaterMark), &m.Stamp, &m.Epoch, &m.Open, &m.Applied, &m.Skipped, &state, &m.Code, &m.LogID}
-	err := s.each(ctx, MarksTable, query, []any{v.Name, v.Version}, into, func() {
+	err := s.each(ctx, MarksTable, list+rest, args, append(into, more...), func() {
 		for len(all) <= int(m.Partition) {
 			all = append(all, nil)
 		}
 		if m.LogID != Placeholder {
+			m.View = *v
 			m.Stopped = state == "stopped"
 			all[m.Partition] = new(m)
 		}

@@ -3,12 +3,12 @@ package keyset
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Origin is the type that a column has in its source, which the database may lack. The zero value is unknown.
@@ -44,7 +44,7 @@ func OriginOf(name string) Origin {
 
 // SetOrigins gives the columns their types in the source, by their names in lower case. Filters and orders then
 // follow those types. With shown, the JSON does, too. A type that a column can't hold counts as unknown.
-func (r *Relation) SetOrigins(ctx context.Context, tx *sql.Tx, origins map[string]Origin, shown bool) (err error) {
+func (r *Relation) SetOrigins(ctx context.Context, tx sqltable.Handle, origins map[string]Origin, shown bool) (err error) {
 	for i := range r.Columns() {
 		f := &r.Fields[i]
 		o, listed := origins[strings.ToLower(f.Name)]
@@ -68,12 +68,12 @@ func (r *Relation) SetOrigins(ctx context.Context, tx *sql.Tx, origins map[strin
 }
 
 // nativeOrigin returns a type of PostgreSQL. For one that it does not know, the driver has the number as the name.
-func nativeOrigin(ctx context.Context, tx *sql.Tx, declared string) (_ Origin, err error) {
+func nativeOrigin(ctx context.Context, tx sqltable.Handle, declared string) (_ Origin, err error) {
 	const query = `SELECT CASE t.typcategory WHEN 'A' THEN '_' ELSE '' END ||
 		CASE e.typtype WHEN 'e' THEN 'enum' WHEN 'c' THEN 'record' ELSE e.typname::text END
 		FROM pg_type t JOIN pg_type e ON e.oid = CASE t.typcategory WHEN 'A' THEN t.typelem ELSE t.oid END WHERE t.oid = $1::text::oid`
 	if strings.Trim(declared, "0123456789") == "" {
-		err = tx.QueryRowContext(ctx, query, declared).Scan(&declared)
+		err = sqltable.Each(ctx, sqltable.Standard(tx), query, []any{declared}, []any{&declared}, nil)
 	}
 	name, array := strings.CutPrefix(strings.ToLower(declared), "_")
 	o := OriginOf(name)

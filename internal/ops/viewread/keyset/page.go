@@ -3,7 +3,6 @@ package keyset
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/ops/viewread/readtx"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -33,18 +33,11 @@ type Page struct {
 	Merged bool   // a row is made of several stored ones: see [Relation.Merged]
 }
 
-// Read reads a page. The transaction must have one snapshot for all its statements.
-func (r *Relation) Read(ctx context.Context, tx *sql.Tx, q Request) (Page, error) {
+// Read reads a page. The checks run after each query of rows. Afterwards, the caller may only close tx.
+func (r *Relation) Read(ctx context.Context, tx readtx.Tx, q Request, checks ...readtx.Statement) (Page, error) {
 	p, err := r.pager(q)
 	if err != nil {
 		return Page{}, err
-	}
-	if r.Dialect == sqldialect.PostgreSQL {
-		const settings = `SELECT set_config('DateStyle', 'ISO', true), set_config('extra_float_digits', '1', true),
-			set_config('bytea_output', 'hex', true), set_config('statement_timeout', $1, true)`
-		if _, err := tx.ExecContext(ctx, settings, strconv.FormatInt(q.Timeout.Milliseconds(), 10)); err != nil {
-			return Page{}, err
-		}
 	}
 	if err := p.checkNative(ctx, tx); err != nil {
 		return Page{}, err
@@ -52,27 +45,46 @@ func (r *Relation) Read(ctx context.Context, tx *sql.Tx, q Request) (Page, error
 	if err := p.checkSmall(ctx, tx); err != nil {
 		return Page{}, err
 	}
-	for _, condition := range p.ranges() {
-		if err := p.query(ctx, tx, condition); err != nil {
+	ranges := p.ranges()
+	for i, condition := range ranges {
+		query := p.query(condition)
+		query.Last = i == len(ranges)-1
+		if err := p.run(ctx, tx, query, checks...); err != nil {
 			return Page{}, err
 		}
 		if p.full {
-			return p.cut()
+			break
 		}
 	}
-	if p.opaque != "" && len(p.page.Rows) == 0 && q.Cursor == "" {
+	return p.Page()
+}
+
+// Page returns the rows that have been read.
+func (p *pager) Page() (Page, error) {
+	if p.full {
+		return p.cut()
+	}
+	if p.opaque != "" && len(p.page.Rows) == 0 && p.request.Cursor == "" {
 		return Page{}, fmt.Errorf("%w: no row matches, but the column %s can't be compared as in the source, so a row may have its value in another spelling: "+
 			"write it exactly as PostgreSQL prints it, or read a view that casts the column", ErrQuery, p.opaque)
 	}
 	return p.page, nil
 }
 
+// run sends the settings with the first statement.
+func (p *pager) run(ctx context.Context, tx readtx.Tx, s readtx.Statement, checks ...readtx.Statement) error {
+	all := slices.Concat(p.settings, []readtx.Statement{s}, checks)
+	p.settings = nil
+	return tx.Run(ctx, all...)
+}
+
 // checkNative lets PostgreSQL read the values of the filters. Later, its error would look like one of the view's SELECT.
-func (p *pager) checkNative(ctx context.Context, tx *sql.Tx) error {
+func (p *pager) checkNative(ctx context.Context, tx readtx.Tx) error {
 	if p.native == nil {
 		return nil
 	}
-	_, err := tx.ExecContext(ctx, fmt.Sprintf("SELECT FROM %s WHERE %s LIMIT 0", p.From, strings.Join(p.where, " AND ")), p.filters.args...)
+	query := fmt.Sprintf("SELECT FROM %s WHERE %s LIMIT 0", p.From, strings.Join(p.where, " AND "))
+	err := p.run(ctx, tx, readtx.Statement{SQL: query, Args: p.filters.args})
 	if state := sqltable.SQLState(err); strings.HasPrefix(state, "22") || state == "54000" { // a wrong value, or too many dimensions
 		return fmt.Errorf("%w: the filter of the column %s must be a value of its type, as PostgreSQL writes it", ErrQuery, strings.Join(p.native, " or "))
 	}
@@ -80,14 +92,20 @@ func (p *pager) checkNative(ctx context.Context, tx *sql.Tx) error {
 }
 
 // checkSmall refuses an order without an index for more than [SortedMax] rows. It reads no more than that.
-func (p *pager) checkSmall(ctx context.Context, tx *sql.Tx) error {
+func (p *pager) checkSmall(ctx context.Context, tx readtx.Tx) error {
 	if p.indexed {
 		return nil
 	}
 	where := cmp.Or(strings.Join(p.where, " AND "), "1 = 1")
 	query := fmt.Sprintf("%s count(*) FROM (SELECT 1 AS n FROM %s WHERE %s LIMIT %d) AS waltz_few", p.selectWord(), p.From, where, SortedMax+1)
 	var rows int
-	if err := tx.QueryRowContext(ctx, query, p.filters.args...).Scan(&rows); err != nil || rows <= SortedMax {
+	count := func(found sqltable.Scanner) error {
+		if !found.Next() {
+			return found.Err()
+		}
+		return found.Scan(&rows)
+	}
+	if err := p.run(ctx, tx, readtx.Statement{SQL: query, Args: p.filters.args, Read: count}); err != nil || rows <= SortedMax {
 		return err
 	}
 	offered := xslices.Map(p.Orders(), func(names []string) string { return "(" + strings.Join(names, ", ") + ")" })
@@ -108,6 +126,8 @@ type pager struct {
 	onePage bool     // no cursor can continue the order
 	scope   []byte
 	from    cursor
+
+	settings []readtx.Statement // until they are sent
 
 	outputs []Field // the columns, and then the terms that are none, and Merged
 	columns int
@@ -161,6 +181,11 @@ func (r *Relation) pager(q Request) (*pager, error) {
 			return nil, err
 		}
 	}
+	if r.Dialect == sqldialect.PostgreSQL {
+		const settings = `SELECT set_config('DateStyle', 'ISO', true), set_config('extra_float_digits', '1', true),
+			set_config('bytea_output', 'hex', true), set_config('statement_timeout', $1, true)`
+		p.settings = []readtx.Statement{{SQL: settings, Args: []any{strconv.FormatInt(q.Timeout.Milliseconds(), 10)}, Quick: true}}
+	}
 	p.chooseOutputs()
 	return p, nil
 }
@@ -199,8 +224,8 @@ func (p *pager) ranges() []func(*statement) string {
 	return all
 }
 
-// query adds the rows of a range to the page, until it is full.
-func (p *pager) query(ctx context.Context, tx *sql.Tx, condition func(*statement) string) error {
+// query returns the statement that adds the rows of a range to the page.
+func (p *pager) query(condition func(*statement) string) readtx.Statement {
 	s := &statement{dialect: p.Dialect, args: slices.Clone(p.filters.args)}
 	list := make([]string, len(p.outputs))
 	for i := range p.outputs {
@@ -209,12 +234,13 @@ func (p *pager) query(ctx context.Context, tx *sql.Tx, condition func(*statement
 	where := strings.Join(append(slices.Clone(p.where), condition(s)), " AND ")
 	limit := p.request.Limit - len(p.page.Rows) + p.from.copies + 1
 	query := fmt.Sprintf("%s %s FROM %s WHERE %s%s LIMIT %d", p.selectWord(), strings.Join(list, ", "), p.From, where, orderBy(p.Dialect, p.terms), limit)
-	rows, err := tx.QueryContext(ctx, query, s.args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	scanned, into, row := make([]any, len(list)), make([]any, len(list)), make([]value, len(list))
+	return readtx.Statement{SQL: query, Args: s.args, Read: p.scan}
+}
+
+// scan adds rows to the page, until it is full.
+func (p *pager) scan(rows sqltable.Scanner) error {
+	n := len(p.outputs)
+	scanned, into, row := make([]any, n), make([]any, n), make([]value, n)
 	for i := range into {
 		into[i] = &scanned[i]
 	}

@@ -2,7 +2,6 @@ package keyset
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Errors of a request. Their text has no values of rows.
@@ -51,6 +51,7 @@ type Relation struct {
 	Order   []Key
 	Unique  []int   // columns that tell all rows apart; nil if none are known
 	Indexes [][]int // of columns
+	Keyed   bool    // an index begins with the columns of Unique
 	// Computed says that the database computes all rows for each read, so that every order costs the same.
 	Computed bool
 	// Presorted says that From has an order that Order can't express. So the rows have only one page in it.
@@ -60,7 +61,7 @@ type Relation struct {
 }
 
 // Probe returns the fields of a select list, with their names and types. It reads no rows.
-func Probe(ctx context.Context, tx *sql.Tx, d sqldialect.Dialect, list, from string) ([]Field, error) {
+func Probe(ctx context.Context, tx sqltable.Handle, d sqldialect.Dialect, list, from string) ([]Field, error) {
 	rows, err := tx.QueryContext(ctx, "SELECT "+list+" FROM "+from+" LIMIT 0")
 	if err != nil {
 		return nil, err

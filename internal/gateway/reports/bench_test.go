@@ -81,6 +81,16 @@ const (
 )
 
 // BenchmarkAgainstSelect lets callers of the gateway and direct connections read the same rows in turns.
+// The direct SELECT is unprepared, except in row_against_prepared.
+//
+// What remains for a row by key, on two cores:
+//   - SQLite: the SELECT is a function call, and a request that reads nothing has only 0.4 of its rate. In a
+//     profile, the shared transactions take a quarter of a read's CPU, and the rest of the handler a fifth.
+//     Most of the remainder is HTTP's client and server.
+//   - PostgreSQL: a batch has two round trips, because the first one tells which tables exist. A guess would
+//     write errors into the database's log after a version is dropped. The transactions take a sixth of a
+//     read's CPU in this process. Behind a pooler, nothing is prepared.
+//   - MariaDB: the driver has no pipeline, so a read has five round trips. Three of them begin and end its snapshot.
 func BenchmarkAgainstSelect(b *testing.B) {
 	onEachDatabase(b, func(b *testing.B, s *shop) {
 		sales := make([]waltz.Transaction, benchItems)

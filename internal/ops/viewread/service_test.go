@@ -19,6 +19,7 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -61,7 +62,7 @@ func runShop(t *testing.T, log *waltztest.Log, system, db string, version int) (
 }
 
 func TestService(t *testing.T) {
-	onFirst(t, func(t *testing.T, system, db string) {
+	on(t, dbtest.Systems(), func(t *testing.T, system, db string) {
 		log := waltztest.New(t, 1)
 		client := log.Client()
 		r := openReader(t, viewread.OfService("shop", db), viewread.Options{Log: applier.FromClient(client)})

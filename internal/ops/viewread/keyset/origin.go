@@ -48,7 +48,8 @@ func (r *Relation) SetOrigins(ctx context.Context, tx sqltable.Handle, origins m
 	for i := range r.Columns() {
 		f := &r.Fields[i]
 		o, listed := origins[strings.ToLower(f.Name)]
-		if r.Dialect == sqldialect.PostgreSQL && f.class != Decimal {
+		jsonAsText := o.Type == JSON && f.class == Text // in the table of a service
+		if r.Dialect == sqldialect.PostgreSQL && f.class != Decimal && !jsonAsText {
 			if o, err = nativeOrigin(ctx, tx, f.declared); err != nil {
 				return err
 			}

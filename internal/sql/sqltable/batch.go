@@ -29,9 +29,8 @@ type Query struct {
 // ErrNotInBatch is the error of a statement that a [Batch] has not sent.
 var ErrNotInBatch = errors.New("the statement is not in the batch")
 
-// BatchSettings must precede the queries of a [Batch] on PostgreSQL, in their transaction. Without its
-// last setting, the server would plan a query again for each short array.
-const BatchSettings = byIndex + `, set_config('plan_cache_mode', 'force_generic_plan', true)`
+// BatchSettings must precede the queries of a [Batch] on PostgreSQL, in their transaction.
+const BatchSettings = plannedOnce
 
 // Exec implements [Conn]. It always fails.
 func (*Batch) Exec(context.Context, string, ...any) error { return ErrNotInBatch }

@@ -26,6 +26,13 @@ const (
 	asUsual = `(SELECT set_config('enable_seqscan', NULL, true) || set_config('enable_sort', NULL, true) || set_config('enable_incremental_sort', NULL, true)) IS NOT NULL`
 )
 
+// plannedOnce and plannedAsUsual extend that pair, so that the server does not plan again for each short array.
+// The estimates of the one plan grow with the table, and must not start the JIT compiler.
+const (
+	plannedOnce    = byIndex + `, set_config('plan_cache_mode', 'force_generic_plan', true), set_config('jit', 'off', true)`
+	plannedAsUsual = asUsual + ` AND (SELECT set_config('plan_cache_mode', NULL, true) || set_config('jit', NULL, true)) IS NOT NULL`
+)
+
 // lookUp returns the FROM and WHERE of a query that finds each key in the primary index. The rows have the
 // name t, and the columns that selected lists.
 func (t *Table) lookUp(selected string, keys [][]schema.Value) (clauses string, args []any) {
@@ -59,10 +66,10 @@ func (t *Table) selectByIndex(ctx context.Context, c Conn, clauses string, args 
 	if batched(c) {
 		return c.Query(ctx, query, args, read)
 	}
-	if err := c.Exec(ctx, byIndex); err != nil {
+	if err := c.Exec(ctx, plannedOnce); err != nil {
 		return err
 	}
-	return c.Query(ctx, query+" WHERE "+asUsual, args, read)
+	return c.Query(ctx, query+" WHERE "+plannedAsUsual, args, read)
 }
 
 // deletePostgreSQL deletes rows by their places in the table, since a DELETE can't have a lateral join with
@@ -72,13 +79,13 @@ func (t *Table) deletePostgreSQL(ctx context.Context, c Conn, keys [][]schema.Va
 	for some := range chunks(keys, first(t.Keys), arrayRowsMax, arrayBytesMax) {
 		clauses, args := t.lookUp("ctid, "+t.Dialect.List(t.names()[:t.Keys]...), some)
 		found := fmt.Sprintf("ctid = ANY (ARRAY(SELECT t.ctid %s))", clauses)
-		if err := c.Exec(ctx, byIndex); err != nil {
+		if err := c.Exec(ctx, plannedOnce); err != nil {
 			return err
 		}
 		if err := c.Exec(ctx, fmt.Sprintf("SELECT count(*) FROM (SELECT 1 FROM %s WHERE %s FOR UPDATE) AS locked", name, found), args...); err != nil {
 			return err
 		}
-		if err := c.Exec(ctx, fmt.Sprintf("DELETE FROM %s WHERE %s AND %s", name, found, asUsual), args...); err != nil {
+		if err := c.Exec(ctx, fmt.Sprintf("DELETE FROM %s WHERE %s AND %s", name, found, plannedAsUsual), args...); err != nil {
 			return err
 		}
 	}
@@ -97,7 +104,7 @@ func (t *Table) Vacate(ctx context.Context, c Conn, keys [][]schema.Value) error
 func (t *Table) insertPostgreSQL(ctx context.Context, c Conn, head, conflict string, rows [][]schema.Value) error {
 	columns := first(len(t.Columns))
 	for some := range chunks(rows, columns, arrayRowsMax, arrayBytesMax) {
-		selected, from, args := t.Unnest(columns, some)
+		selected, from, args := t.UnnestOnce(columns, some)
 		if err := c.Exec(ctx, head+"SELECT "+strings.Join(selected, ", ")+" FROM "+from+conflict, args...); err != nil {
 			return err
 		}

@@ -33,6 +33,7 @@ func TestPostgreSQLUsesThePrimaryKey(t *testing.T) {
 			db.exec(t, grow(1, atFirst))
 			db.exec(t, "ANALYZE "+table.Name)
 			require.NoError(t, db.write(func(c sqltable.Conn) error {
+				usual := ask(t, c, settings)
 				for range 8 { // the server keeps a plan after five executions
 					require.NoError(t, table.Load(t.Context(), c, some, nil))
 					require.NoError(t, table.Delete(t.Context(), c, some))
@@ -43,17 +44,21 @@ func TestPostgreSQLUsesThePrimaryKey(t *testing.T) {
 				before := ask(t, c, others)
 				require.NoError(t, table.Update(t.Context(), c, some))
 				require.NoError(t, table.Load(t.Context(), c, some, func([]schema.Value) error { return nil }))
-				require.Equal(t, "on on", ask(t, c, settings))
+				require.Equal(t, usual, ask(t, c, settings))
 				require.NoError(t, table.Delete(t.Context(), c, some))
-				require.Equal(t, "on on", ask(t, c, settings))
+				require.Equal(t, usual, ask(t, c, settings))
 				require.Equal(t, before, ask(t, c, others), "scans of table %s and of its other indexes", table.Name)
+				require.Equal(t, "0", ask(t, c, customPlans))
 				return nil
 			}))
 		}
 	}
 }
 
-const settings = "SELECT current_setting('enable_seqscan') || ' ' || current_setting('enable_sort')"
+const settings = `SELECT concat_ws(' ', current_setting('enable_seqscan'), current_setting('enable_sort'), current_setting('plan_cache_mode'), current_setting('jit'))`
+
+// customPlans counts the plans that were made for a single lookup. It is null if no lookup is prepared.
+const customPlans = `SELECT CAST(sum(custom_plans) AS text) FROM pg_prepared_statements WHERE statement ~ '[L]ATERAL'`
 
 func ask(t *testing.T, c sqltable.Conn, query string) (answer string) {
 	require.NoError(t, c.Query(context.Background(), query, nil, func(s sqltable.Scanner) error {

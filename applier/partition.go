@@ -270,13 +270,22 @@ func (p *partition[Tx, S]) waitFor(ctx context.Context, id waltz.ID) error {
 		case <-ctx.Done():
 			return p.waitError(id, ctx.Err())
 		case <-timer.C:
-			p.poll(ctx)
+			if !p.readWithin(pauses.Min / 2) { // otherwise each of many waiting calls would read it
+				p.poll(ctx)
+			}
 			if err := p.giveUp(id, from, began); err != nil {
 				return p.waitError(id, err)
 			}
 			timer.Reset(pauses.Next())
 		}
 	}
+}
+
+// readWithin reports whether the known mark is younger than d.
+func (p *partition[Tx, S]) readWithin(d time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.asOf) < d
 }
 
 func (p *partition[Tx, S]) waitError(id waltz.ID, err error) error {

@@ -30,8 +30,8 @@ type kind struct {
 	bytes func(value any) int
 }
 
-// reader reads the values of entities. Those that are not in the result have the zero value.
-type reader[S any] func(ctx context.Context, s S, all []entity) (map[entity]any, error)
+// reader reads the values of entities into a map.
+type reader[S any] func(ctx context.Context, s S, all []entity, found map[entity]any) error
 
 // entity is one entity. A key that is a string or an int64 is not put into an interface, which would cost an
 // allocation, and time in each map.
@@ -76,17 +76,16 @@ func keyOf[K comparable](e entity) (key K) {
 // Values are kept in memory if V has no pointers, slices or maps. Others are read from the tables
 // each time.
 func NewEntity[S any, K comparable, V any](name string, load func(ctx context.Context, s S, keys []K) (map[K]V, error)) Entity[S, K, V] {
-	return Entity[S, K, V]{&kind{name: name, seed: maphash.MakeSeed(), key: func(e entity) any { return keyOf[K](e) }, kept: plain.Is(reflect.TypeFor[V]()), read: reader[S](func(ctx context.Context, s S, all []entity) (map[entity]any, error) {
+	return Entity[S, K, V]{&kind{name: name, seed: maphash.MakeSeed(), key: func(e entity) any { return keyOf[K](e) }, kept: plain.Is(reflect.TypeFor[V]()), read: reader[S](func(ctx context.Context, s S, all []entity, found map[entity]any) error {
 		keys := make([]K, len(all))
 		for i, e := range all {
 			keys[i] = keyOf[K](e)
 		}
 		values, err := load(ctx, s, keys)
-		found := make(map[entity]any, len(all))
 		for _, e := range all {
 			found[e] = values[keyOf[K](e)]
 		}
-		return found, err
+		return err
 	})}}
 }
 

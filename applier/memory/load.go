@@ -3,7 +3,6 @@ package memory
 import (
 	"context"
 	"errors"
-	"maps"
 
 	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/applier/internal/lookup"
@@ -43,8 +42,9 @@ func (p *partition[S]) answer(ctx context.Context, l *loader, left []*request) {
 // readOnce reads keys and entities, and brings their values up to the present position. It returns those that the
 // tables must be read for again.
 func (p *partition[S]) readOnce(ctx context.Context, l *loader, requests []*request) ([]*request, error) {
-	var keys, batch []*request
-	var all []entity
+	var keys []*request
+	batch := make([]*request, 0, len(requests))
+	all := make([]entity, 0, len(requests))
 	for _, q := range requests {
 		if q.entity.kind == keyKind {
 			keys = append(keys, q)
@@ -160,11 +160,9 @@ func readKinds[S any](ctx context.Context, s S, all []entity) (map[entity]any, e
 	}
 	values := make(map[entity]any, len(all))
 	for k, some := range byKind {
-		found, err := k.read.(reader[S])(ctx, s, some)
-		if err != nil {
+		if err := k.read.(reader[S])(ctx, s, some, values); err != nil {
 			return nil, err
 		}
-		maps.Copy(values, found)
 	}
 	return values, nil
 }

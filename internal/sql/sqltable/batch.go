@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -23,7 +24,7 @@ type Query struct {
 	Args []any
 
 	columns int
-	cells   []nullText // row after row
+	rows    [][]nullText
 }
 
 // ErrNotInBatch is the error of a statement that a [Batch] has not sent.
@@ -48,7 +49,7 @@ func (b *Batch) Query(_ context.Context, query string, args []any, read func(Sca
 	}
 	for _, q := range b.queries {
 		if q.SQL == query && reflect.DeepEqual(q.Args, args) {
-			return read(&bufferedRows{columns: q.columns, rest: q.cells})
+			return read(&bufferedRows{rest: q.rows})
 		}
 	}
 	return ErrNotInBatch
@@ -62,7 +63,7 @@ func (b *Batch) Send(send func([]*Query) error) error {
 
 // Read keeps the rows of the query.
 func (q *Query) Read(s Scanner) error {
-	return eachText(s, q.columns, nil, func(row []nullText) { q.cells = append(q.cells, row...) })
+	return eachText(s, q.columns, nil, func(row []nullText) { q.rows = append(q.rows, slices.Clone(row)) })
 }
 
 // SendUnion runs queries as one statement of MySQL, which has no pipelines. A row has the number of its query,
@@ -85,7 +86,7 @@ func SendUnion(ctx context.Context, c Conn, all []*Query) error {
 		var n int
 		return eachText(s, width, []any{&n}, func(row []nullText) {
 			q := all[n]
-			q.cells = append(q.cells, row[width-q.columns:]...)
+			q.rows = append(q.rows, slices.Clone(row[width-q.columns:]))
 		})
 	})
 }
@@ -118,8 +119,8 @@ func (c columnCounter) Scan(to ...any) error {
 
 // bufferedRows are the rows that a query has kept.
 type bufferedRows struct {
-	columns   int
-	row, rest []nullText
+	row  []nullText
+	rest [][]nullText
 }
 
 func (*bufferedRows) Err() error { return nil }
@@ -128,8 +129,8 @@ func (r *bufferedRows) Next() bool {
 	if len(r.rest) == 0 {
 		return false
 	}
-	r.row = r.rest[:r.columns]
-	r.rest = r.rest[r.columns:]
+	r.row = r.rest[0]
+	r.rest = r.rest[1:]
 	return true
 }
 

@@ -95,7 +95,7 @@ func (c *Cache) keep(p waltz.Partition, rows *cachedRows, changed []foldedRow) {
 func (c *Cache) put(rows *cachedRows, id model.RowID, row rowtype.Row) {
 	if rows.bytes > c.bytesMax {
 		rows.older = rows.newer
-		rows.newer = map[model.RowID]rowtype.Row{}
+		rows.newer = make(map[model.RowID]rowtype.Row, len(rows.older))
 		rows.bytes = 0
 	}
 	if old, has := rows.newer[id]; has {

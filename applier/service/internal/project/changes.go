@@ -14,7 +14,11 @@ func (d *Decoder) MemoryChanges(t *model.Transaction) []memory.Change {
 	if t.Kind == nil {
 		return nil
 	}
-	all := make([]memory.Change, 0, len(t.Entities)+len(t.Writes))
+	room := len(t.Entities) + len(t.Writes)
+	for i := range t.Writes {
+		room += len(t.Writes[i].Of.Table.Lookups) // for IndexChanges
+	}
+	all := make([]memory.Change, 0, room)
 	for i := range t.Entities {
 		e := &t.Entities[i]
 		all = append(all, d.under(t, e.InMemory, e.Lock))

@@ -3,6 +3,7 @@ package project
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -110,11 +111,12 @@ func (f *fold) dirtyIn(t *model.Table) (n int) {
 // flush writes the rows that have changed, table by table, and then their entries in indexes.
 func (f *fold) flush(ctx context.Context) error {
 	var entries index.Changes
+	var cells []schema.Value
 	for len(f.dirty) > 0 {
 		t := f.dirty[0].Of.Table
 		others := f.dirty[:0]
 		var changes rowChanges
-		cells := make([]schema.Value, 0, f.dirtyIn(t)*len(t.Rows.Columns))
+		cells = slices.Grow(cells[:0], f.dirtyIn(t)*len(t.Rows.Columns))
 		for _, r := range f.dirty {
 			if r.Of.Table != t {
 				others = append(others, r)

@@ -27,7 +27,7 @@ import (
 
 type options struct {
 	log, db, listen, profile      string
-	rival, preload, whole         bool
+	rival, preload, whole, hints  bool
 	warehouses, terminals, shrink int
 	warmUp, duration              time.Duration
 }
@@ -43,6 +43,7 @@ func main() {
 	flags.IntVar(&o.terminals, "terminals", 64, "the number of terminals")
 	flags.BoolVar(&o.preload, "preload", true, "read the items, the stock and the customers into memory before a run")
 	flags.BoolVar(&o.whole, "whole-deliveries", false, "deliver in all ten districts with one transaction")
+	flags.BoolVar(&o.hints, "hints", true, "tell each delivery which order was last delivered in its district")
 	flags.DurationVar(&o.warmUp, "warm-up", 30*time.Second, "how long to run before measuring")
 	flags.DurationVar(&o.duration, "duration", 30*time.Second, "how long to measure")
 	flags.StringVar(&o.profile, "cpuprofile", "", "a file for a CPU profile of the measurement")
@@ -81,6 +82,9 @@ func (o *options) load(ctx context.Context) error {
 		if items > 0 {
 			return errors.New("the tables have rows already: load into an empty log and an empty database")
 		}
+		if err := o.exec(ctx, o.driver().prepare); err != nil {
+			return err
+		}
 		every := rate.Sometimes{Interval: 5 * time.Second}
 		err := spec.Load(ctx, system, o.population(), func(rows int) {
 			every.Do(func() { log.Printf("loading: %d rows", rows) })
@@ -88,7 +92,7 @@ func (o *options) load(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return o.analyze(ctx)
+		return o.exec(ctx, o.driver().analyze)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"strings"
+	"sync"
 
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
@@ -22,17 +23,25 @@ type driver struct {
 	at      func(address string) service.Database
 	openDB  func(address string) (*sql.DB, error)
 	analyze string // collects statistics for the planner
+	prepare string // runs before the load, unless it is ""
 }
 
 func (o *options) driver() driver {
 	switch scheme, _, _ := strings.Cut(o.db, ":"); scheme {
 	case "sqlite":
-		return driver{sqlite.At, sqlite.OpenDB, `ANALYZE`}
+		return driver{sqlite.At, sqlite.OpenDB, `ANALYZE`, ""}
 	case "mysql", "mariadb":
-		return driver{mysql.At, mysql.OpenDB, `ANALYZE TABLE stock, order_lines`}
+		return driver{mysql.At, mysql.OpenDB, `ANALYZE TABLE stock, order_lines`, ""}
 	}
-	return driver{postgres.At, postgres.OpenDB, `VACUUM ANALYZE`}
+	return driver{postgres.At, postgres.OpenDB, `VACUUM ANALYZE`, fillFactors}
 }
+
+// fillFactors are those of the rival. They leave room in each page, so that an update need not touch an index.
+const fillFactors = `
+	ALTER TABLE customers SET (fillfactor = 85);
+	ALTER TABLE orders SET (fillfactor = 85);
+	ALTER TABLE order_lines SET (fillfactor = 80);
+	ALTER TABLE stock SET (fillfactor = 90)`
 
 func (o *options) openService(ctx context.Context) (*service.Service, error) {
 	return service.Open(ctx, service.Options{
@@ -63,7 +72,11 @@ func (o *options) withSystem(ctx context.Context, use func(context.Context, spec
 		ended <- err
 	}()
 	if err = s.CatchUp(ctx); err == nil {
-		err = use(ctx, wholesale.System{Service: s, WholeDeliveries: o.whole})
+		var delivered *sync.Map
+		if o.hints {
+			delivered = new(sync.Map)
+		}
+		err = use(ctx, wholesale.System{Service: s, WholeDeliveries: o.whole, Delivered: delivered})
 	}
 	stop()
 	return errors.Join(<-ended, err)
@@ -78,9 +91,12 @@ func (o *options) withDB(use func(*sql.DB) error) error {
 	return use(db)
 }
 
-func (o *options) analyze(ctx context.Context) error {
+func (o *options) exec(ctx context.Context, statements string) error {
+	if statements == "" {
+		return nil
+	}
 	return o.withDB(func(db *sql.DB) error {
-		_, err := db.ExecContext(ctx, o.driver().analyze)
+		_, err := db.ExecContext(ctx, statements)
 		return err
 	})
 }

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
 // small loads 2 warehouses with 400 items, and 12 customers in each district.
 func small(t *testing.T, rival bool) *options {
 	o := &options{
-		log: "file://" + t.TempDir(), db: servers.PostgreSQL(t).NewDatabase(t), rival: rival, preload: true,
+		log: "file://" + t.TempDir(), db: servers.PostgreSQL(t).NewDatabase(t), rival: rival, preload: true, hints: true,
 		warehouses: 2, shrink: 250, terminals: 16, duration: testrun.Size(200*time.Millisecond, time.Second, time.Minute),
 	}
 	require.NoError(t, o.load(t.Context()))

@@ -43,6 +43,8 @@ var delivered = service.Apply("delivered", func(w *service.Writes, e Delivered) 
 type Tour struct {
 	spec.DeliveryInput
 	DistrictID int32 // 0: all ten in one transaction, which changes about 130 rows
+	// After is a hint: an order that was delivered lately, or 0. A wrong one only costs time.
+	After int32 `json:",omitempty"`
 }
 
 // delivery delivers the oldest open order of each district of a tour.
@@ -100,15 +102,33 @@ func oldestOpenOrders(d *service.Decision, in Tour) (all []spec.OrderKey, _ erro
 			continue
 		}
 		district := spec.DistrictKey{WarehouseID: in.WarehouseID, ID: id}
-		oldest, found, err := openOrders.First(d, district, service.Range[spec.OrderKey]{})
+		oldest, found, err := oldestOpenOrder(d, district, in.After)
 		if err != nil {
 			return nil, err
 		}
 		if found {
-			all = append(all, oldest.Key)
-			prefetchComing(d, orders, oldest.Key)
-			prefetchComing(d, newOrders, oldest.Key)
+			all = append(all, oldest)
+			prefetchComing(d, orders, oldest)
+			prefetchComing(d, newOrders, oldest)
+		}
+		if found && in.DistrictID != 0 { // a whole tour has no locks to spare
+			prefetchComingLines(d, oldest)
 		}
 	}
 	return all, nil
+}
+
+// oldestOpenOrder first looks behind a delivered order, because open orders have no gaps. That locks
+// a few rows. The group has one lock, so its reader conflicts with each new order of the district.
+func oldestOpenOrder(d *service.Decision, district spec.DistrictKey, after int32) (_ spec.OrderKey, found bool, _ error) {
+	const stepsMax = 8
+	if after > 0 && !newOrders.Has(d, district.Order(after)) {
+		for step := range int32(stepsMax) {
+			if key := district.Order(after + step + 1); newOrders.Has(d, key) {
+				return key, true, nil
+			}
+		}
+	}
+	oldest, found, err := openOrders.First(d, district, service.Range[spec.OrderKey]{})
+	return oldest.Key, found, err
 }

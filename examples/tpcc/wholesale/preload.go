@@ -58,3 +58,17 @@ func prefetchComing[R any](d *service.Decision, table *service.Table[spec.OrderK
 		table.Prefetch(d, order.District().Order(order.ID+ahead+1))
 	}
 }
+
+// prefetchComingLines is like prefetchComing, for the lines of those orders.
+func prefetchComingLines(d *service.Decision, order spec.OrderKey) {
+	const block = 4
+	if order.ID%block != 0 {
+		return
+	}
+	for ahead := range int32(block) {
+		key := order.District().Order(order.ID + ahead + 2)
+		if coming, found, _ := orders.Find(d, key); found { // an error ends the decision
+			lines.Prefetch(d, lineKeys(key, coming.LineCount)...)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -37,6 +38,8 @@ type System struct {
 	// WholeDeliveries makes one transaction of a delivery, instead of one for each district. That is
 	// slower, because it conflicts with every new order of its warehouse.
 	WholeDeliveries bool
+	// Delivered has the last delivered order of each district, for Tour.After. It may be nil.
+	Delivered *sync.Map
 }
 
 // Load commits a part of the population.
@@ -68,12 +71,26 @@ func (s System) Delivery(ctx context.Context, in spec.DeliveryInput) (out spec.D
 	var tours errgroup.Group
 	for i := range int32(spec.Districts) {
 		tours.Go(func() error {
-			part, err := do(ctx, s.Service, "delivery", delivery, Tour{in, i + 1})
+			part, err := s.deliverIn(ctx, Tour{DeliveryInput: in, DistrictID: i + 1})
 			out.OrderIDs[i] = part.OrderIDs[i]
 			return err
 		})
 	}
 	err := tours.Wait()
+	return out, err
+}
+
+// deliverIn delivers in one district.
+func (s System) deliverIn(ctx context.Context, tour Tour) (spec.DeliveryOutput, error) {
+	if s.Delivered == nil {
+		return do(ctx, s.Service, "delivery", delivery, tour)
+	}
+	district := spec.DistrictKey{WarehouseID: tour.WarehouseID, ID: tour.DistrictID}
+	if last, known := s.Delivered.Load(district); known {
+		tour.After = last.(int32)
+	}
+	out, err := do(ctx, s.Service, "delivery", delivery, tour)
+	s.Delivered.Store(district, out.OrderIDs[district.ID-1])
 	return out, err
 }
 

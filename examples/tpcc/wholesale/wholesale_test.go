@@ -50,6 +50,17 @@ func TestAnOrderIsDeliveredAfterTheOlderOnes(t *testing.T) {
 	require.EqualValues(t, 9, *status.CarrierID)
 }
 
+func TestAnyHintFindsTheOldestOrder(t *testing.T) {
+	for after := range int32(6) {
+		box := populated(t)
+		_, err := ask(box, newOrder, orderOf(7))
+		require.NoError(t, err)
+		done, err := ask(box, delivery, Tour{spec.DeliveryInput{WarehouseID: 1, CarrierID: 9}, home.ID, after})
+		require.NoError(t, err)
+		require.EqualValues(t, 3, done.OrderIDs[0], "after %d", after)
+	}
+}
+
 func TestAWrongOrderChangesNothing(t *testing.T) {
 	box := populated(t)
 	nobody := orderOf(7)

@@ -112,7 +112,7 @@ func (s *session) send(ctx context.Context, w sent, sql string, args []any) erro
 	if err := s.open(ctx); err != nil {
 		return err
 	}
-	if err := s.eqb.Build(s.conn.TypeMap(), sd, args); err != nil {
+	if err := encodeArgs(&s.eqb, s.conn.TypeMap(), sd, args); err != nil {
 		return fmt.Errorf("%w in %q", err, sql)
 	}
 	n := 0

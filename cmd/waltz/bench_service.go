@@ -84,7 +84,7 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 	f.IntVar(&flags.options.Rounds, "rounds", 3, "number of runs of each kind")
 	f.StringVar(&cmd.process.profile, "profile", "", "write a CPU profile of this process to this file")
 	f.StringVar(&flags.options.Profiles, "profiles", "", "write a CPU profile of each run of the service into this folder, as STATE-INSTANCES-CASE-ROUND.pprof")
-	f.StringSliceVar(&flags.states, "states", []string{string(transferbench.Young)}, "the states to measure, each as STATE or STATE:INSTANCES")
+	f.StringSliceVar(&flags.states, "states", []string{string(transferbench.Young)}, "the states to measure, each as STATE or STATE:INSTANCES (at most 4)")
 	f.IntVar(&flags.options.Keys, "keys", 3_000_000, "number of old keys and transfers in aged tables")
 	f.IntVar(&flags.options.Storages, "storages", 0, "run the temporary log as a server and this many storage nodes")
 	f.DurationVar(&flags.options.Delay, "delay", 0, "add this time to each round trip to the database, to the temporary log and to its storage nodes")

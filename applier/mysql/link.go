@@ -106,7 +106,10 @@ func (l *link) ExecContext(ctx context.Context, query string, args []driver.Name
 
 // QueryContext implements driver.QueryerContext.
 func (l *link) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return guard.Query(l.late(ctx), l.driverConn, query, args)
+	if ctx.Done() == nil {
+		return guard.Query(ctx, l.driverConn, query, args)
+	}
+	return guard.Query(ctx, watching{l}, query, args)
 }
 
 // PrepareContext implements driver.ConnPrepareContext.

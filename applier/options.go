@@ -152,7 +152,7 @@ type Options struct {
 	// again. Default 50ms and 10s.
 	RetryMin, RetryMax time.Duration
 	// StopGrace is how long the current batch may take after Run's context has ended.
-	// Default 5s.
+	// A statement that is running then gets half a second more. Default 5s.
 	StopGrace time.Duration
 
 	// Logger gets one line for each change of state, and never a value of a row.

@@ -19,7 +19,7 @@ func (d *database) Aside(ctx context.Context, keep bool, work func(context.Conte
 		err = s.sendText(ctx, "SET LOCAL lock_timeout = 250")
 	}
 	if err == nil {
-		h := &handle{s: s}
+		h := &handle{s: s, ctx: ctx}
 		err = h.end(work(ctx, &Tx{h}))
 		_ = s.sync() // s.failed has its error
 	}

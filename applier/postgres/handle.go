@@ -40,7 +40,8 @@ type Snapshot struct{ h *handle }
 type handle struct {
 	g       guard.Guard
 	s       *session
-	leave   func() // closes the rows of the last query, or the last batch; may be nil
+	ctx     context.Context // of a Tx: queued statements outlast the call, and its context
+	leave   func()          // closes the rows of the last query, or the last batch; may be nil
 	reached func(driver.Stage)
 }
 
@@ -49,7 +50,7 @@ type handle struct {
 // fails, a later call returns the error, or the applier gets it, and nothing
 // is committed. The arguments may be changed after the call.
 func (t *Tx) Queue(ctx context.Context, query string, args ...any) error {
-	return t.h.queue(ctx, query, args)
+	return t.h.queue(ctx, t.h.ctx, query, args)
 }
 
 // Exec executes a statement and waits for the answer.
@@ -151,7 +152,8 @@ func (h *handle) text(query string) error {
 	return guard.Verb(sqldialect.PostgreSQL, query)
 }
 
-func (h *handle) queue(ctx context.Context, query string, args []any) error {
+// queue adds a statement to the pipeline. A new pipeline gets the context lasting, also for all later statements.
+func (h *handle) queue(ctx, lasting context.Context, query string, args []any) error {
 	if err := h.usable(ctx); err != nil {
 		return err
 	}
@@ -160,7 +162,7 @@ func (h *handle) queue(ctx context.Context, query string, args []any) error {
 		err = h.text(query)
 	}
 	if err == nil {
-		err = h.s.send(ctx, sent{}, query, args)
+		err = h.s.send(lasting, sent{}, query, args)
 	}
 	if err == nil && h.reached != nil {
 		err = h.s.advance()
@@ -173,7 +175,7 @@ func (h *handle) queue(ctx context.Context, query string, args []any) error {
 }
 
 func (h *handle) exec(ctx context.Context, query string, args []any) (pgconn.CommandTag, error) {
-	if err := h.queue(ctx, query, args); err != nil {
+	if err := h.queue(ctx, ctx, query, args); err != nil {
 		return pgconn.CommandTag{}, err
 	}
 	if err := h.s.sync(); err != nil {

@@ -182,16 +182,21 @@ func TestLargeStatements(t *testing.T) {
 	require.Equal(t, int64(10), b.count("SELECT count(*) FROM t WHERE length(x::text) > 3000000"))
 }
 
-// When a context ends, its statement ends, and so does the connection.
+// When a context ends, its statement ends, and so does the connection. A queued statement has the
+// context of the step, whatever the handler has passed.
 func TestContextEndsAStep(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, migrated(t))
 	require.NoError(t, b.step(waltz.None, insert(0)), "there is a connection")
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		defer cancel()
+		_ = waitFor(ctx, b.address, "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()")
+	}()
 	err := b.Apply(ctx, &driver.Step[*Tx]{Ref: b.row.Ref, Old: 0, New: 1, Owner: "me", Work: func(ctx context.Context, tx *Tx) error {
-		return tx.Queue(ctx, "SELECT pg_sleep(60)")
+		return tx.Queue(context.WithoutCancel(ctx), "SELECT pg_sleep(60)")
 	}})
-	require.ErrorIs(t, err, context.DeadlineExceeded)
+	require.ErrorIs(t, err, context.Canceled)
 	f, is := b.Fault(err)
 	require.True(t, is)
 	require.Equal(t, applier.ClassUnknown, f.Class, "COMMIT was on its way")

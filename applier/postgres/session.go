@@ -144,13 +144,11 @@ func (s *session) advance() error {
 	if s.pipe == nil {
 		return nil
 	}
-	s.sent = append(s.sent, sent{what: wantSync})
-	s.fresh++
-	if err := s.pipe.Sync(); err != nil {
+	keep := s.fresh + 1
+	s.endPiece()
+	if err := s.pipe.Flush(); err != nil {
 		return s.broken(err)
 	}
-	keep := s.fresh
-	s.fresh, s.bytes = 0, 0
 	for len(s.sent)-s.head > keep {
 		if err := s.next(); err != nil {
 			return err
@@ -159,6 +157,13 @@ func (s *session) advance() error {
 	s.sent = s.sent[:copy(s.sent, s.sent[s.head:])]
 	s.head = 0
 	return nil
+}
+
+// endPiece ends the collected piece, and does not send it yet.
+func (s *session) endPiece() {
+	s.pipe.SendPipelineSync()
+	s.sent = append(s.sent, sent{what: wantSync})
+	s.fresh, s.bytes = 0, 0
 }
 
 // sync waits for all answers.
@@ -310,13 +315,14 @@ func (s *session) checkOpen() error {
 }
 
 // commit commits the SQL transaction. It does not wait for missing answers first: if one of
-// those statements fails, the server takes COMMIT for a ROLLBACK.
+// those statements fails, the server takes COMMIT for a ROLLBACK. All go out in one write. If the
+// server has hung up, a second write would fail before its reason is read.
 func (s *session) commit(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return &lostError{err}
 	}
-	if err := s.advance(); err != nil { // the answer to its Sync has the state for checkOpen
-		return err
+	if s.pipe != nil {
+		s.endPiece() // the answer to its Sync has the state for checkOpen
 	}
 	if err := s.closeStatements(ctx); err != nil {
 		return err

@@ -102,7 +102,7 @@ func perform(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
 	if err := begin(ctx, s, step); err != nil {
 		return err
 	}
-	h := &handle{s: s, reached: step.Reached}
+	h := &handle{s: s, ctx: ctx, reached: step.Reached}
 	err := h.end(step.Work(ctx, &Tx{h}))
 	if err == nil {
 		err = sendRest(ctx, s, step)

@@ -3,13 +3,16 @@ package postgres
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -120,26 +123,45 @@ func TestStaleStepStopsAtItsFirstStatement(t *testing.T) {
 	require.False(t, called)
 }
 
-// The test reads the log of a shared server, so it is not parallel.
+// The reason decides whether a batch, or a retry of dead letters, is divided.
+func TestStepReportsWhyTheServerHasHungUp(t *testing.T) {
+	b := newBench(t, migrated(t))
+	err := b.step(waltz.None, func(ctx context.Context, tx *Tx) error {
+		require.NoError(t, insert(1)(ctx, tx))
+		pid := tx.h.s.conn.PgConn().PID()
+		b.exec("SELECT pg_terminate_backend($1)", pid)
+		return waitFor(ctx, b.address, fmt.Sprint("SELECT count(*) = 0 FROM pg_stat_activity WHERE pid = ", pid))
+	})
+	f, _ := b.Fault(err)
+	require.Equal(t, "57P01", f.Code, err)
+}
+
 func TestLostAndCanceledStepsLeaveNoErrorsOnTheServer(t *testing.T) {
 	b := newBench(t, migrated(t)+"&lock_timeout=20")
-	complaints := servers.PostgreSQL(t).Complaints(t)
+	complaints := servers.PostgreSQL(t).Complaints(t, b.address)
 	require.NoError(t, b.step(waltz.None, func(ctx context.Context, tx *Tx) error {
 		require.ErrorIs(t, b.step(waltz.None, insert(1)), driver.ErrLost, "the winner takes longer than lock_timeout")
 		return insert(1)(ctx, tx)
 	}))
 	require.ErrorIs(t, b.step(waltz.None, insert(1)), driver.ErrLost)
 	require.ErrorIs(t, b.Apply(t.Context(), &driver.Step[*Tx]{Ref: b.row.Ref, Epoch: 7, Retried: []waltz.ID{0}}), driver.ErrLost)
+	require.Empty(t, complaints())
 
+	began := time.Now()
+	var finished error
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	err := b.Apply(ctx, &driver.Step[*Tx]{Ref: b.row.Ref, Old: 0, New: 1, Work: func(ctx context.Context, tx *Tx) error {
 		require.NoError(t, tx.Queue(ctx, "SELECT pg_sleep(0.01)"))
 		cancel()
-		require.NoError(t, tx.h.s.sync(), "a short statement may finish")
+		finished = tx.h.s.sync()
 		return nil
 	}})
 	require.ErrorIs(t, err, context.Canceled)
+	if time.Since(began) >= grace.Period { // on a slow machine, the statement is rightly interrupted
+		return
+	}
+	require.NoError(t, finished, "a short statement may finish")
 	require.NoError(t, b.step(0, insert(2)))
 	require.Empty(t, complaints())
 }

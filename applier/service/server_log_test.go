@@ -5,18 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/reports"
+	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // Instances start together on an empty database, race because each has a reader, and stop.
-// The test reads the log of a shared server, so it is not parallel.
 func TestHealthyInstancesLeaveNoErrorsOnTheServer(t *testing.T) {
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	total := service.NewReport[struct{ N int64 }]("total", reports.Select(`SELECT count(*) AS n FROM wallets`))
@@ -27,9 +28,10 @@ func TestHealthyInstancesLeaveNoErrorsOnTheServer(t *testing.T) {
 		}
 		t.Run(system, func(t *testing.T) {
 			s := newSite(t, system, 1).version(2)
-			complaints := server(t).Complaints(t)
+			complaints := server(t).Complaints(t, s.address)
 			var all errgroup.Group
-			for i := range 3 {
+			var instances [3]*running
+			for i := range instances {
 				all.Go(func() error {
 					r, err := s.try(onFunded, total.Event())
 					if err != nil {
@@ -38,6 +40,16 @@ func TestHealthyInstancesLeaveNoErrorsOnTheServer(t *testing.T) {
 					for range 10 {
 						err = errors.Join(err, r.tryPut(funded{fmt.Sprint(i), 1}), r.CatchUp(t.Context()))
 					}
+					instances[i] = r
+					return err
+				})
+			}
+			require.NoError(t, all.Wait())
+			require.Empty(t, complaints())
+
+			began := time.Now()
+			for _, r := range instances {
+				all.Go(func() error {
 					ctx, hangUp := context.WithCancel(t.Context())
 					defer hangUp()
 					_ = r.Read(ctx, func(ctx context.Context, v service.View) error {
@@ -48,11 +60,13 @@ func TestHealthyInstancesLeaveNoErrorsOnTheServer(t *testing.T) {
 						hangUp()
 						return rows.Close()
 					})
-					return errors.Join(err, r.stop())
+					return r.stop()
 				})
 			}
 			require.NoError(t, all.Wait())
-			require.Empty(t, complaints())
+			if time.Since(began) < grace.Period { // on a slow machine, statements are rightly interrupted
+				require.Empty(t, complaints())
+			}
 		})
 	}
 }

@@ -61,6 +61,7 @@ func installMariaDB(options ...string) (*Server, error) {
 func newMySQL(mysqld string) (*Server, error) {
 	options := []string{
 		"--innodb-redo-log-capacity=128M", "--secure-file-priv=", "--mysqlx=OFF",
+		"--log-error-verbosity=3", // with aborted connections
 		// These threads and statistics only cost time here. Metadata locks stay visible.
 		"--innodb-log-writer-threads=OFF", "--performance-schema-digests-size=0",
 		"--performance-schema-instrument=memory/%=OFF", "--performance-schema-instrument=statement/%=OFF",

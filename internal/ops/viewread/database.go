@@ -134,7 +134,7 @@ func (db *database) read(ctx context.Context, do func(context.Context, snapshot,
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case limited.Err() != nil:
-			return refuse(ErrSlow, "the database of %s has not answered within %s: ask for less, or add an index", db.source.title(), db.timeout)
+			return db.tooSlow()
 		}
 		db.owner.forget()
 	}
@@ -142,6 +142,10 @@ func (db *database) read(ctx context.Context, do func(context.Context, snapshot,
 		return db.source.noVersion()
 	}
 	return err
+}
+
+func (db *database) tooSlow() error {
+	return refuse(ErrSlow, "the database of %s has not answered within %s: ask for less, or add an index", db.source.title(), db.timeout)
 }
 
 func (db *database) attempt(ctx context.Context, do func(context.Context, snapshot, *head) error) error {

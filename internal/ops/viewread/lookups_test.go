@@ -57,4 +57,8 @@ func TestLookupsOnPostgreSQL(t *testing.T) {
 	page := lookUp("A1")
 	require.Equal(t, viewread.Broken, page.State)
 	require.Empty(t, page.Rows)
+
+	r.ExpireBatches()
+	_, err := r.Read(t.Context(), viewread.Query{View: "taken", Where: where("seat", "A1")})
+	require.ErrorIs(t, err, viewread.ErrSlow, "a lookup does not get its time twice")
 }

@@ -58,8 +58,11 @@ func (r *Reader) Read(ctx context.Context, q Query) (*Page, error) {
 		if err != nil {
 			return nil, err
 		}
+		began := time.Now()
 		res := r.lookUp(ctx, q.View, key, request)
-		if res == nil {
+		if res == nil && time.Since(began) >= r.options.Timeout {
+			err = r.db.tooSlow()
+		} else if res == nil {
 			res, err = r.flights.do(ctx, fmt.Sprint(key, pace), pace, func(ctx context.Context) (*result, error) { return r.read(ctx, q.View, key, request) })
 		}
 		leave()

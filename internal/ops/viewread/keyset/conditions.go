@@ -131,9 +131,9 @@ func (s *statement) equalsNumber(f *Field, text string) (string, error) {
 			f.SQL, s.bind(strings.TrimSuffix(exact, ".")), s.bind(exact), s.bind(exact+"1"), s.bind(exact)), nil
 	case s.dialect == sqldialect.PostgreSQL && small:
 		return f.SQL + " = CAST(" + s.bind(whole) + " AS bigint)", nil
-	case s.dialect == sqldialect.PostgreSQL:
+	case s.dialect == sqldialect.PostgreSQL && f.class != Integer: // an index of integers finds no numeric
 		return f.SQL + " = CAST(" + s.bind(exact) + " AS numeric)", nil
-	case s.dialect == sqldialect.SQLite && !small:
+	case s.dialect != sqldialect.MySQL && !small:
 		return "1 = 0", nil
 	case f.class != Decimal && small:
 		return f.SQL + " = " + s.bind(n), nil

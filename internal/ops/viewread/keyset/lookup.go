@@ -29,6 +29,14 @@ func (r *Relation) Lookup(q Request) *Lookup {
 	if err != nil || p.native != nil {
 		return nil
 	}
+	for _, i := range r.Unique { // the index does not have a cast or a function of its column
+		bare := func(condition string) bool {
+			return strings.HasPrefix(strings.TrimPrefix(condition, "("), r.Fields[i].SQL+" ")
+		}
+		if !slices.ContainsFunc(p.where, bare) {
+			return nil
+		}
+	}
 	s := p.query(p.ranges()[0])
 	s.Quick = true
 	s.Last = true

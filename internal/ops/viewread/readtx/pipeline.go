@@ -80,8 +80,11 @@ func sessionOf(ctx context.Context, conn *pgx.Conn) (*session, error) {
 		return s, nil
 	}
 	s := &session{conn: conn, prepared: map[string]*pgconn.StatementDescription{}}
-	data[key] = s
-	return s, conn.QueryRow(ctx, "SELECT pg_catalog.pg_backend_pid() = $1::bigint", conn.PgConn().PID()).Scan(&s.direct)
+	err := conn.QueryRow(ctx, "SELECT pg_catalog.pg_backend_pid() = $1::bigint", conn.PgConn().PID()).Scan(&s.direct)
+	if err == nil {
+		data[key] = s
+	}
+	return s, err
 }
 
 func (s *session) send(ctx context.Context, all []Statement) (err error) {

@@ -43,10 +43,11 @@ func (a *Applier[Tx, S]) Snapshot(ctx context.Context, p waltz.Partition, key st
 }
 
 // Lookups is for the packages memory and service. It returns a function that reads a snapshot in one round
-// trip, or nil if the database's driver has none.
-func (a *Applier[Tx, S]) Lookups() lookup.Func {
+// trip, or nil if the database's driver has none. It also returns nil unless view is a itself, because a type that
+// embeds the applier may have a Snapshot of its own.
+func (a *Applier[Tx, S]) Lookups(view any) lookup.Func {
 	db, can := a.db.(lookup.Database)
-	if !can || a.o.NoKeys {
+	if !can || a.o.NoKeys || view != any(a) {
 		return nil
 	}
 	return func(ctx context.Context, p waltz.Partition, q *lookup.Request) (lookup.Result, error) {

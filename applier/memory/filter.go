@@ -73,6 +73,8 @@ func (p *partition[S]) addKey(key string) {
 const (
 	firstKeys     = 1000
 	keysPerLookup = 16
+	// keysPerSnapshot takes its place if each lookup needs a snapshot of its own.
+	keysPerSnapshot = 256
 )
 
 // These end a pass over the keys.
@@ -109,7 +111,11 @@ func (p *partition[S]) collectKeys(ctx context.Context) {
 
 // mayRead reports whether the lookups so far allow reading some more keys.
 func (p *partition[S]) mayRead(keys int64) bool {
-	return p.keysRead+keys <= firstKeys+p.stats.lookups.Load()*keysPerLookup
+	each := int64(keysPerSnapshot)
+	if p.v.batchesKeys() {
+		each = keysPerLookup
+	}
+	return p.keysRead+keys <= firstKeys+p.stats.lookups.Load()*each
 }
 
 // awaitLookups waits until lookups have made a condition true, or ctx ends.

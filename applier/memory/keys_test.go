@@ -88,13 +88,15 @@ func TestKeysAreReadAtThePaceOfLookups(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newManyKeys(keys)
 				var as memory.Tables[tables] = m
+				each := int64(256)
 				if c.gathers {
 					as = gathering{m}
+					each = 16
 				}
 				v := m.start(t, as, c.bytesMax)
 				const requests = 1200
 				for n := range requests {
-					require.LessOrEqual(t, m.read.Load(), 2000+16*v.Stats()[0].KeyLookups)
+					require.LessOrEqual(t, m.read.Load(), 2000+each*v.Stats()[0].KeyLookups)
 					require.NoError(t, v.Snapshot(t.Context(), 0, fmt.Sprint("new-", n), readNothing))
 					synctest.Wait()
 				}

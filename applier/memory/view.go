@@ -111,8 +111,8 @@ func New[S any](log applier.Log, tables Tables[S], o Options) (*View[S], error) 
 	}
 	v := &View[S]{o: o, log: log, tables: tables, set: set, ended: make(chan struct{})}
 	v.gatherer, _ = tables.(lookup.Gatherer[S])
-	if t, has := tables.(interface{ Lookups() lookup.Func }); has {
-		v.lookUp = t.Lookups()
+	if t, has := tables.(interface{ Lookups(view any) lookup.Func }); has {
+		v.lookUp = t.Lookups(tables)
 	}
 	v.byNumber = make([]*partition[S], log.Partitions())
 	for _, n := range set {

@@ -59,7 +59,8 @@ type call struct {
 //
 // key is an idempotency key of at most 255 bytes, or "" for none. In each partition, only one transaction with the
 // same key commits, forever, also with [Options.RequestKeysFor]. So a caller that had no answer can repeat its
-// request with the same key. If ctx has a caller ([WithCaller]), the key applies only to that caller.
+// request with the same key. In edition 2, decide may be called for such a repeat, and its result is dropped.
+// If ctx has a caller ([WithCaller]), the key applies only to that caller.
 // Decide does not compare requests: another request with a used key succeeds, and commits nothing. So use [Do] for
 // keys that callers choose. In edition 2, a key that another service has used gives [ErrKeyReused].
 //

@@ -50,11 +50,11 @@ func (t scheduledTables) EachKey(ctx context.Context, p waltz.Partition, each fu
 	return t.Applier.EachKey(ctx, p, each)
 }
 
-func (t scheduledTables) Lookups() lookup.Func {
+func (t scheduledTables) Lookups(any) lookup.Func {
 	if t.d.keyPath == oneByOne {
 		return nil
 	}
-	return t.Applier.Lookups()
+	return t.Applier.Lookups(t.Applier)
 }
 
 // gatherer calls a reader twice, as a service does: without rows, and with those of the lookup.
@@ -70,7 +70,7 @@ func (g gatherer) Gather(ctx context.Context, p waltz.Partition, keys []string, 
 	if err := read(ctx, &rows, txcontext.State{Mark: waltz.None, Done: waltz.None}); err != nil {
 		return nil, err
 	}
-	result, err := g.Lookups()(context.WithValue(ctx, rowsKey{}, &rows), p, &lookup.Request{Keys: keys})
+	result, err := g.Lookups(g)(context.WithValue(ctx, rowsKey{}, &rows), p, &lookup.Request{Keys: keys})
 	if err != nil {
 		return nil, err
 	}

@@ -93,7 +93,7 @@ func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, 
 		})
 		return s.orClosed(err)
 	}
-	s.lookUp = a.Lookups()
+	s.lookUp = a.Lookups(a)
 	if db, has := a.Database().(asider[W]); has {
 		s.aside = func(ctx context.Context, keep bool, work Work) error {
 			return db.Aside(ctx, keep, func(ctx context.Context, tx W) error {

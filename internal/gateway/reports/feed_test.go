@@ -2,8 +2,6 @@ package reports_test
 
 import (
 	"bytes"
-	"database/sql"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
@@ -18,7 +16,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/gateway/reports"
-	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -75,11 +72,6 @@ func TestAFeedOutlivesItsDatabase(t *testing.T) {
 
 // logged returns an address of a database whose statements the server logs, each after a name.
 func logged(t *testing.T, db, name string) string {
-	require.NoError(t, sqldb.With(db, func(pool *sql.DB) error {
-		_, err1 := pool.ExecContext(t.Context(), "ALTER SYSTEM SET log_line_prefix = '%a '")
-		_, err2 := pool.ExecContext(t.Context(), "SELECT pg_reload_conf()")
-		return errors.Join(err1, err2)
-	}))
 	u, err := url.Parse(db)
 	require.NoError(t, err)
 	query := u.Query()
@@ -134,7 +126,7 @@ func TestAThousandFollowersCostNoMoreThanOne(t *testing.T) {
 	require.NoError(t, err)
 
 	count := func(name string) int {
-		return len(regexp.MustCompile(`(?m)^`+name+` LOG:  (statement:|execute) `).FindAll(after[len(before):], -1))
+		return len(regexp.MustCompile(`(?m)^`+name+` .*\] LOG:  (statement:|execute) `).FindAll(after[len(before):], -1))
 	}
 	t.Logf("statements for one follower: %d, and for a thousand: %d", count("one"), count("thousand"))
 	require.Positive(t, count("one"))

@@ -26,7 +26,7 @@ func (t serial) Run(ctx context.Context, all ...Statement) error {
 		if s.Read != nil {
 			err = s.Read(rows)
 		}
-		if err := cmp.Or(err, rows.Err(), rows.Close()); err != nil {
+		if err := cmp.Or(err, rows.Err(), rows.Close()); err != nil { //nolint:sqlclosecheck // before the next statement
 			return err
 		}
 	}
@@ -36,8 +36,8 @@ func (t serial) Run(ctx context.Context, all ...Statement) error {
 func (t serial) query(ctx context.Context, s Statement) (*sql.Rows, error) {
 	if s.Quick && t.pool.Dialect == sqldialect.SQLite {
 		if prepared := t.pool.statements.get(s.SQL); prepared != nil {
-			ctx = context.WithoutCancel(ctx) // or the driver starts a goroutine
-			return t.StmtContext(ctx, prepared).QueryContext(ctx, s.Args...)
+			ctx = context.WithoutCancel(ctx)                                 // or the driver starts a goroutine
+			return t.StmtContext(ctx, prepared).QueryContext(ctx, s.Args...) //nolint:sqlclosecheck // the transaction closes it
 		}
 	}
 	return t.QueryContext(ctx, s.SQL, s.Args...)
@@ -75,8 +75,8 @@ func (s *statements) prepareWanted(ctx context.Context, db *sql.DB) {
 	if query == "" || known {
 		return
 	}
-	fresh, err := db.PrepareContext(ctx, query)
-	if err != nil { // the unprepared statement reports it
+	fresh, err := db.PrepareContext(ctx, query) //nolint:sqlclosecheck // the cache keeps it
+	if err != nil {                             // the unprepared statement reports it
 		return
 	}
 	s.mu.Lock()

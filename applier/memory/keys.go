@@ -18,10 +18,10 @@ type answer struct {
 	mark waltz.ID
 }
 
-// answers are the last lookups, for the further executions of their contexts.
+// answers caches recent lookups, so that a context that is executed again does not ask again.
 type answers struct{ newer, older map[string]answer }
 
-// answersMax is how many a generation has. A key has at most 255 bytes.
+// answersMax limits the entries of each of the two maps. A key has at most 255 bytes.
 const answersMax = 2048
 
 func (a *answers) get(key string) (answer, bool) {
@@ -64,7 +64,7 @@ func (a answer) settles(floor waltz.ID) bool { return a.done != waltz.None || a.
 // done returns a position, and the transaction with a key. That is waltz.None if there is none up to the position.
 func (p *partition[S]) done(ctx context.Context, key string) (at, id waltz.ID, _ error) {
 	for {
-		at = p.at() // it comes first, so the answer is complete up to it
+		at = p.at() // read first, so that the answer covers this position
 		id, floor, known := p.remembers(key)
 		if known {
 			return at, id, nil

@@ -217,7 +217,7 @@ func (r *Reads[S]) state(done waltz.ID) txcontext.State {
 	return txcontext.State{Mark: r.at, Done: done, Open: r.p.unreadable()}
 }
 
-// coldFor is for how many executions after a miss a partition counts as cold.
+// coldFor is the number of executions without a miss after which a partition is warm again.
 const coldFor = 64
 
 // end ends an execution. The next one may need what it has only asked for.

@@ -29,7 +29,8 @@ func takeExpectation(ctx context.Context) *expectation {
 }
 
 // commitNew is like commit, if no transaction has any of some keys. They are looked up together, before the
-// call takes any turn. After memory.ErrKeyUsed, the caller must look at them one by one.
+// call takes any turn. After memory.ErrKeyUsed, the caller must look at them one by one. An instance without
+// memory always returns that error, because it has no shared lookups.
 func (c *call) commitNew(ctx context.Context, keys []string) (txcontext.Result, error) {
 	if c.by.memory == nil {
 		return notDone(c.partition), memory.ErrKeyUsed

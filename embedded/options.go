@@ -6,6 +6,7 @@ import (
 	"path"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/backup/archiver"
 	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/options"
@@ -138,7 +139,6 @@ const (
 	partitionsDefault = 1
 	nameDefault       = "embedded"
 	readyDefault      = 30 * time.Second
-	pruneDefault      = 24 * time.Hour
 )
 
 func (o Options) withDefaults() (Options, error) {
@@ -155,9 +155,8 @@ func (o Options) withDefaults() (Options, error) {
 	m.Want(err == nil, "NewRetention: %v", err)
 	err = edition.Check(o.Edition)
 	m.Want(err == nil, "%v", err)
-	o.PruneAfter = cmp.Or(o.PruneAfter, pruneDefault)
 	if o.Server.OpenArchive == nil {
-		o.Server.OpenArchive = openFolderArchive
+		o.Server.OpenArchive = archiver.OpenFolder
 	}
 	if o.FS == nil {
 		o.FS = vfs.OS{}

@@ -2,22 +2,11 @@ package embedded
 
 import (
 	"context"
-	"errors"
-	"strings"
 
-	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/storage"
 )
-
-// openFolderArchive is the default of Options.Server.OpenArchive.
-func openFolderArchive(address string) (objectstore.Store, error) {
-	if strings.HasPrefix(address, "s3:") {
-		return nil, errors.New("this program does not link S3: set Options.Server.OpenArchive to Open of package embedded/s3archive")
-	}
-	return objectstore.Open(address)
-}
 
 func (o Options) retentionRequest() retention.Request {
 	r := retention.Request{

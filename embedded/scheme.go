@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/backup/archiver"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
@@ -80,31 +81,21 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 	if u.User != nil || u.Fragment != "" {
 		return o, fmt.Errorf("%w: a folder has neither user nor fragment", waltz.ErrAddress)
 	}
-	for name, values := range u.Query() {
+	query := u.Query()
+	var given archiver.Settings
+	if err := given.Take(query); err != nil {
+		return o, err
+	}
+	o.Retention = cmp.Or(given.Limit, o.Retention)
+	o.Archive = cmp.Or(given.Archive, o.Archive)
+	o.PruneAfter = cmp.Or(given.PruneAfter, o.PruneAfter)
+	for name, values := range query {
 		if name == "listen" && len(values) == 1 {
 			host, _, err := net.SplitHostPort(values[0])
 			if err != nil || o.TLS == (waltz.TLS{}) && host != "localhost" && !net.ParseIP(host).IsLoopback() {
 				return o, fmt.Errorf("%w: parameter listen: want host:port, and without Options.TLS a loopback address such as 127.0.0.1:7171", waltz.ErrAddress)
 			}
 			o.Listen = values[0]
-			continue
-		}
-		if field := map[string]*string{"retention": &o.Retention, "archive": &o.Archive}[name]; field != nil {
-			*field = values[0]
-			if len(values) > 1 || values[0] == "" {
-				return o, fmt.Errorf("%w: parameter %s: want one value", waltz.ErrAddress, name)
-			}
-			if _, err := o.retentionRequest().Resolve(); err != nil {
-				return o, fmt.Errorf("%w: %w", waltz.ErrAddress, err)
-			}
-			continue
-		}
-		if name == "prune-after" {
-			after, err := time.ParseDuration(values[0])
-			if len(values) > 1 || err != nil || after < 0 {
-				return o, fmt.Errorf("%w: parameter prune-after: want a time such as 24h, or 0 for never", waltz.ErrAddress)
-			}
-			o.PruneAfter = cmp.Or(after, -1)
 			continue
 		}
 		n, err := strconv.Atoi(values[0])

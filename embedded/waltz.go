@@ -13,14 +13,16 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/waltz-log/waltz/embedded/internal/archiver"
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/backup/archiver"
+	"github.com/waltz-log/waltz/internal/backup/writerlock"
 	"github.com/waltz-log/waltz/internal/rpc/guard"
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/storage/host"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // ErrClosed is what [Waltz.Err] returns after Close.
@@ -129,9 +131,10 @@ func (w *Waltz) startArchiver(ctx context.Context) (err error) {
 		return archiver.Forget(ctx, w.folder.metadata)
 	}
 	w.archiver, err = archiver.Start(ctx, archiver.Options{
-		Address: address, Open: w.o.Server.OpenArchive, Metadata: w.folder.metadata, Dial: w.Dial, Logger: w.o.Logger,
-		Writer: &w.writer, Dir: w.o.Dir, Edition: w.o.Edition,
-		PruneAfter: max(w.o.PruneAfter, 0), Cluster: w.cluster, HasEarlier: len(w.folder.retention.Earlier) > 0,
+		Address: address, Open: w.o.Server.OpenArchive, Metadata: w.folder.metadata, Logger: w.o.Logger,
+		Transport: waltz.Transport{Addresses: []string{"embedded"}, Dial: w.Dial},
+		Writer:    &w.writer, Lock: writerlock.New(w.folder.metadata, w.o.Dir), Edition: w.o.Edition,
+		PruneAfter: w.o.PruneAfter, Cluster: w.cluster, HasEarlier: len(w.folder.retention.Earlier) > 0,
 	})
 	return err
 }

@@ -7,17 +7,21 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
-// LocalWriter is what the archiver of an embedded log tells the server in the same process. The zero
+// LocalWriter is what an archiver tells the server in the same process. The zero
 // value is undecided. Its methods may be called concurrently.
 type LocalWriter struct {
 	Board    retry.Board // has the archiver's failing jobs
+	Guest    bool        // the process is a short command, which never decides
 	conflict atomic.Pointer[string]
 }
 
 // Decide says why the log must not write its archive. An empty conflict means that it is the writer.
 func (w *LocalWriter) Decide(conflict string) { w.conflict.Store(&conflict) }
 
-// LocalStore is a store as the server of an embedded log gets it.
+// Reset makes the writer undecided.
+func (w *LocalWriter) Reset() { w.conflict.Store(nil) }
+
+// LocalStore is a store as a server gets it whose log writes the archive itself.
 type LocalStore struct {
 	objectstore.Store
 	Writer *LocalWriter

@@ -57,7 +57,7 @@ func (r *run) explainLoss(p txn.Partition, id txn.ID, err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: partition %d %s %d. A second writer, such as a copy of the log's folder, has written to %s. Or this log was put back "+
-		"from a copy of its files, or recovered with a loss. Keep both, since each may have acknowledged transactions that the other lacks. "+
+		"from a copy of its files, or has lost transactions in a recovery or a failover. Keep both, since each may have acknowledged transactions that the other lacks. "+
 		"To continue with this log, give it a new, empty destination: with --archive if this one is its archive",
 		ErrOtherHistory, p, what, id, r.store)
 }

@@ -1,4 +1,6 @@
-// Package writerlock keeps a copy of an embedded log's folder from writing to the log's archive.
+// Package writerlock keeps a copy of a log from writing to the log's archive.
+//
+// # A folder
 //
 // The archive's object "writer" has a token: the hash of the folder's path and of a random seed in the
 // folder's metadata. The writer replaces the seed when it starts, every ten seconds, and when it
@@ -17,4 +19,14 @@
 //
 // The lock prevents accidents, and is no fence: of two identical folders, the first to start wins.
 // Package backup still never mixes two histories.
+//
+// # A database
+//
+// A failover can lose a seed, and a clone has it. So a database's token stands for one run of its
+// server, and all instances share it: package backup allows several writers of one history.
+//
+// After a restart or a failover, the token differs. The database then takes the backup if it is a
+// physical copy of the last writer, an instance reaches it at one of that writer's endpoints, it has
+// the backup's history, and that writer is silent. A clone that meets all four conditions can't be
+// told from a promoted standby. One that has seen the writer run stays refused until [Assign].
 package writerlock

@@ -26,7 +26,7 @@ const (
 	askEvery = 50 * time.Millisecond
 )
 
-// ErrOtherWriter means that another copy of the log's folder writes the archive, or has written it last.
+// ErrOtherWriter means that another copy of the log writes the archive, or has written it last.
 var ErrOtherWriter = errors.New("the archive has another writer")
 
 // entry is the object "writer", as JSON.
@@ -37,6 +37,9 @@ type entry struct {
 	Mount   string    `json:"mount,omitempty"` // see mountOf
 	Place   string    `json:"place"`           // for people
 	At      time.Time `json:"at"`
+
+	Lineage   string   `json:"lineage,omitempty"` // see Database
+	Endpoints []string `json:"endpoints,omitempty"`
 }
 
 // readEntry returns the zero value if the object is missing or damaged.
@@ -89,7 +92,7 @@ func oldHead(ctx context.Context, s backup.Store) ([]byte, error) {
 	return nil, nil
 }
 
-// Assign gives an archive to the folder whose refusal names the token. It returns [ErrOtherWriter] while
+// Assign gives an archive to the log whose refusal names the token. It returns [ErrOtherWriter] while
 // the present writer runs.
 func Assign(ctx context.Context, s backup.Store, token string) error {
 	if _, err := backup.ReadOutline(ctx, s); errors.Is(err, backup.ErrNoBackup) {
@@ -105,7 +108,7 @@ func Assign(ctx context.Context, s backup.Store, token string) error {
 	case live:
 		return fmt.Errorf("%w, which is running: %s. Nothing was changed. If that is a copy of the log, stop it first", ErrOtherWriter, e)
 	}
-	return entry{Token: token, Number: e.Number + 1, Place: "the folder with the token " + token}.write(ctx, s)
+	return entry{Token: token, Number: e.Number + 1, Place: "the log with the token " + token}.write(ctx, s)
 }
 
 func (e entry) String() string {

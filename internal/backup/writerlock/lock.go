@@ -50,8 +50,10 @@ func New(m metadata.Store, dir string) *Lock {
 	return &Lock{metadata: m, dir: dir, mount: cmp.Or(mountOf(dir), rand.Text())}
 }
 
-func (l *Lock) token(seed string) string {
-	sum := sha256.Sum256([]byte(seed + l.dir))
+func (l *Lock) token(seed string) string { return tokenOf(seed + l.dir) }
+
+func tokenOf(text string) string {
+	sum := sha256.Sum256([]byte(text))
 	return fmt.Sprintf("%x", sum[:TokenBytes])
 }
 
@@ -128,8 +130,12 @@ func (l *Lock) renew(ctx context.Context, s backup.Store, running bool) error {
 func (l *Lock) check(ctx context.Context, s backup.Store) (entry, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
+	return checkEntry(ctx, s, l.owns)
+}
+
+func checkEntry(ctx context.Context, s backup.Store, owns func(entry) bool) (entry, error) {
 	e, err := readEntry(ctx, s)
-	if err == nil && !l.owns(e) { // the next Acquire finds out why
+	if err == nil && !owns(e) { // the next Acquire finds out why
 		err = fmt.Errorf("the object %s in %s has vanished or changed", objectName, s)
 	}
 	return e, err
@@ -189,15 +195,15 @@ func (l *Lock) save(ctx context.Context, next state) error {
 
 // Guard returns a store that checks the token before it creates an object. New history needs that, so a
 // writer that was suspended and has lost the lock adds none.
-func (l *Lock) Guard(s backup.Store) backup.Store { return guarded{s, l} }
+func (l *Lock) Guard(s backup.Store) backup.Store { return guarded{s, l.check} }
 
 type guarded struct {
 	backup.Store
-	lock *Lock
+	check func(context.Context, backup.Store) (entry, error)
 }
 
 func (g guarded) Create(ctx context.Context, name string, data []byte) error {
-	if _, err := g.lock.check(ctx, g.Store); err != nil {
+	if _, err := g.check(ctx, g.Store); err != nil {
 		return err
 	}
 	return g.Store.Create(ctx, name, data)

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -31,6 +32,12 @@ func (s *Settings) Answer(ctx context.Context, q Question) (problem string, err 
 	set := s.last()
 	if set.Revision != q.Revision || set.store == nil {
 		return "", errors.New("it has another revision of the retention")
+	}
+	if local, is := set.store.(archive.LocalStore); is && local.Writer.Guest {
+		return "", errors.New("it is a command, and about to leave")
+	}
+	if archive.WriterStateOf(set.store).Conflict != "" {
+		return "", errors.New("this log is not the archive's writer")
 	}
 	if read := s.lastRead.Load(); q.ID == txn.None && read != nil && time.Since(*read) < probeEvery {
 		return "", nil // all servers ask, and each read may be billed
@@ -59,12 +66,16 @@ type readers struct {
 	set      *setting          // to which the rest applies
 	last     Question          // of the last trim that was tried
 	settled  []metadata.Server // those of the last poll, unless one failed
+	polled   time.Time         // when that poll ended
 	problems map[string]string // by server
 	old      []string          // servers that can't be asked
 }
 
 // probe polls the servers. It has them look for a transaction only while one of them is new or fails.
 func (r *readers) probe(ctx context.Context, set *setting, open []Open) {
+	if _, local := set.store.(archive.LocalStore); local && !r.due(ctx, set, open) {
+		return
+	}
 	q := Question{Revision: set.Revision, ID: txn.None}
 	for _, p := range open {
 		if start := p.Session.Start(); start > 0 {
@@ -72,6 +83,20 @@ func (r *readers) probe(ctx context.Context, set *setting, open []Open) {
 		}
 	}
 	_ = r.poll(ctx, set, q, false) // trouble has the result
+}
+
+// due reports whether a server should poll although its questions may pass through a database. Only
+// the owner of partition 0 reports on the archive, and it asks the same servers once a minute.
+func (r *readers) due(ctx context.Context, set *setting, open []Open) bool {
+	if _, err := r.trouble(set); err != nil || r.ask == nil || len(open) == 0 || open[0].Partition != 0 {
+		return err != nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportMax)
+	defer cancel()
+	servers, _ := metadata.ListServers(ctx, r.store) // the poll meets the same error
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.set != set || !slices.Equal(r.settled, servers) || time.Since(r.polled) > time.Minute
 }
 
 // poll asks all running servers, and returns an error unless the log may be trimmed.
@@ -125,6 +150,7 @@ func (r *readers) choose(set *setting, servers []metadata.Server, q Question, tr
 func (r *readers) note(servers []metadata.Server, problems []string, errs []error) (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.polled = time.Now()
 	able := 0
 	r.old = nil
 	failing := map[string]string{}
@@ -147,7 +173,7 @@ func (r *readers) note(servers []metadata.Server, problems []string, errs []erro
 	if err == nil {
 		r.settled = servers
 	}
-	if able > 1 {
+	if able > 1 || able > 0 && len(failing) > 0 && len(r.problems) > len(servers) { // names may never return
 		clear(r.problems)
 	}
 	if able+len(r.old) > 0 { // otherwise the archive is at fault, and no server

@@ -82,7 +82,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		}
 	})
 	for ctx.Err() == nil {
-		if len(w.settings.last().sources) > 0 {
+		if len(w.settings.last().sources) > 0 && len(w.open()) > 0 {
 			if err := w.probe(ctx); err != nil && ctx.Err() == nil {
 				w.failures.add(err)
 			}

@@ -1,6 +1,6 @@
-// Package archiver writes the archive of an embedded log. It runs the code of waltz backup run
-// --follow, as a client in the log's process. Unlike that command it never gives up, because the
-// log must start and take appends while its archive is away.
+// Package archiver writes the archive of a log in a folder or in PostgreSQL. It runs the code of
+// waltz backup run --follow, as a client in the log's process. Unlike that command it never gives
+// up, because the log must start and take appends while its archive is away.
 //
 // An empty folder may be a disk that is not mounted. If a backup began there and the log was trimmed
 // to it, the next mount would hide the only copy. So the metadata key "archive-begun" has the
@@ -14,7 +14,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/url"
 	"sync"
 	"time"
@@ -37,8 +36,8 @@ const (
 	// earlierPauseMax is the longest pause between two surveys. Each sends two requests for every pack.
 	earlierPauseMax = time.Hour
 	// finishMax limits the last copy, if the backup was not running when it was told to stop.
-	finishMax  = 5 * time.Second
-	releaseMax = 2 * time.Second
+	finishMax    = 5 * time.Second
+	pruneDefault = 24 * time.Hour
 )
 
 // Options of an [Archiver]. All are required.
@@ -46,12 +45,12 @@ type Options struct {
 	Address    string // of the archive
 	Open       func(address string) (objectstore.Store, error)
 	Metadata   metadata.Store
-	Dial       func(ctx context.Context, address string) (net.Conn, error) // connects to the log
+	Transport  waltz.Transport // to the log, without Close
 	Logger     *slog.Logger
 	Writer     *archive.LocalWriter
-	PruneAfter time.Duration // as in [backup.Options]; 0: never
+	PruneAfter time.Duration // as in [backup.Options]; negative: never; 0: a day
 	Cluster    metadata.Cluster
-	Dir        string // of the log
+	Lock       writerlock.Locker
 	Edition    int
 	HasEarlier bool // the log has earlier archives
 }
@@ -61,7 +60,6 @@ type Archiver struct {
 	o       Options
 	client  *waltz.Client
 	monitor *backup.Monitor
-	lock    *writerlock.Lock
 	job     retry.Job
 	locked  bool // the last attempt got the lock
 	cancel  context.CancelFunc
@@ -71,7 +69,7 @@ type Archiver struct {
 // Start connects to the log, and begins to copy it. ctx limits only the call.
 func Start(ctx context.Context, o Options) (*Archiver, error) {
 	inMemory := waltz.Scheme{Name: "file", Open: func(context.Context, *url.URL) (waltz.Transport, error) {
-		return waltz.Transport{Addresses: []string{"embedded"}, Dial: o.Dial}, nil
+		return o.Transport, nil
 	}}
 	client, err := waltz.Dial(ctx, "file:///embedded", waltz.Options{Schemes: []waltz.Scheme{inMemory}})
 	if err != nil {
@@ -79,7 +77,6 @@ func Start(ctx context.Context, o Options) (*Archiver, error) {
 	}
 	ctx, cancel := context.WithCancel(retry.WithBoard(context.WithoutCancel(ctx), &o.Writer.Board))
 	a := &Archiver{o: o, client: client, monitor: backup.NewMonitor(), cancel: cancel, done: make(chan struct{})}
-	a.lock = writerlock.New(o.Metadata, o.Dir)
 	a.job = retry.Job{Name: "write the archive", Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
 	go func() {
 		defer close(a.done)
@@ -167,7 +164,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	_, damaged := errors.AsType[*backup.DamageError](err) // Run completes an interrupted beginning
 	switch empty := errors.Is(err, backup.ErrNoBackup); {
 	case empty && begun == a.o.Address:
-		return backup.Result{}, fmt.Errorf("%w any more: mount its disk. If it has moved, name the new place as the archive. "+
+		return backup.Result{}, fmt.Errorf("%w any more: mount its disk wherever the log runs. If it has moved, name the new place as the archive. "+
 			"If it is lost, %s", err, retention.LossRemedy)
 	case empty:
 		store = &beginning{Store: store, note: a.noteBegun}
@@ -178,7 +175,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	default:
 		return backup.Result{}, err
 	}
-	err = a.lock.Acquire(ctx, store, func() error {
+	err = a.o.Lock.Acquire(ctx, store, func() error {
 		if found == nil {
 			return nil
 		}
@@ -192,28 +189,10 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	}
 	a.locked = true
 	a.o.Writer.Decide("")
-	return a.copyLocked(ctx, store, follow)
-}
-
-// copyLocked runs the backup for as long as it keeps the writer's lock.
-func (a *Archiver) copyLocked(ctx context.Context, store objectstore.Store, follow bool) (backup.Result, error) {
-	held, cancel := context.WithCancel(ctx)
-	lost := make(chan error, 1)
-	go func() {
-		defer cancel()
-		lost <- a.lock.Keep(held, store, a.job.Reset)
-	}()
-	result, err := backup.Run(held, a.client, a.lock.Guard(store), backup.Options{
-		Follow: follow, PruneAfter: a.o.PruneAfter, Edition: a.o.Edition, Monitor: a.monitor, Board: &a.o.Writer.Board, Logger: a.o.Logger,
-	})
-	cancel()
-	if why := <-lost; follow && ctx.Err() == nil {
-		return result, cmp.Or(err, why)
-	}
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), releaseMax)
-	defer stop()
-	_ = a.lock.Release(ctx, store) // otherwise the next start watches first
-	return result, err
+	return writerlock.Run(ctx, a.o.Lock, a.client, store, backup.Options{
+		Follow: follow, PruneAfter: max(cmp.Or(a.o.PruneAfter, pruneDefault), 0), Edition: a.o.Edition,
+		Monitor: a.monitor, Board: &a.o.Writer.Board, Logger: a.o.Logger,
+	}, a.job.Reset)
 }
 
 const begunKey = "archive-begun"

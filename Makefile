@@ -39,8 +39,8 @@ CLUSTER_DIR ?= .cluster
 PARTITIONS ?= 4
 
 .PHONY: cluster
-cluster: install-deps build ## start ZooKeeper, 3 storages and 3 servers on this machine; the last line is the log's address
-	@go run ./scripts/cluster -waltz "$(BIN)/waltz" -dir "$(CLUSTER_DIR)" -partitions $(PARTITIONS) $(if $(CERTS),-certs "$(abspath $(CERTS))") up
+cluster: install-deps build ## start ZooKeeper, 3 storages and 3 servers on this machine; the last line is the log's address; RESTORE='--from BACKUP' fills a new one
+	@go run ./scripts/cluster -waltz "$(BIN)/waltz" -dir "$(CLUSTER_DIR)" -partitions $(PARTITIONS) $(if $(CERTS),-certs "$(abspath $(CERTS))") up $(RESTORE)
 
 .PHONY: cluster-down
 cluster-down: ## stop them; their data stays in CLUSTER_DIR
@@ -153,6 +153,12 @@ cluster3: build ## measure a server and three storages on this machine; one stor
 .PHONY: torture
 torture: install-deps build ## break a cluster on this machine until a million transactions are done, and check every promise (TORTUREFLAGS)
 	$(BIN)/waltz torture $(TORTUREFLAGS)
+
+PROMOTIONS ?= 100
+
+.PHONY: promotions
+promotions: install-deps ## run examples/seats with its log in PostgreSQL through PROMOTIONS failovers, and check every answer; SEED repeats the faults
+	scripts/test.sh -v -timeout $(TEST_TIMEOUT) -run NoSeatIsSoldTwice $(TESTFLAGS) ./internal/test/failover -promotions $(PROMOTIONS) -seed $(or $(SEED),$$RANDOM)
 
 .PHONY: clean
 clean: ## remove what build and dist made

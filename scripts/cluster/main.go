@@ -4,7 +4,8 @@
 //	go run ./scripts/cluster -dir .cluster up      start what is not running; the last line is its address
 //	go run ./scripts/cluster -dir .cluster down    stop it; its data stays in the folder
 //
-// To begin with an empty log, stop it and delete the folder.
+// To begin with an empty log, stop it and delete the folder. Arguments after up are flags of waltz
+// restore, such as --from BACKUP, which then makes the log of a new cluster.
 package main
 
 import (
@@ -48,7 +49,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	switch flags.Arg(0) {
 	case "up":
-		return up(ctx, o, out)
+		return up(ctx, o, flags.Args()[1:], out)
 	case "down":
 		c, err := localcluster.Open(o.Dir)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -65,12 +66,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 // readyMax is how long the cluster may take until every partition takes transactions.
 const readyMax = time.Minute
 
-func up(ctx context.Context, o localcluster.Options, out io.Writer) error {
+func up(ctx context.Context, o localcluster.Options, restore []string, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, readyMax)
 	defer cancel()
 	c, err := localcluster.Open(o.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		c, err = localcluster.New(o)
+	}
+	if err == nil && len(restore) > 0 {
+		err = c.Restore(restore)
 	}
 	if err != nil {
 		return err

@@ -147,6 +147,15 @@ func (p *Pair) StopReplication(t testing.TB) {
 	p.replication.Refuse()
 }
 
+// ReplicateSynchronously makes each COMMIT on a PostgreSQL primary wait for the standby, so that the
+// next promotion loses nothing that was acknowledged. The promoted server waits for no standby.
+func (p *Pair) ReplicateSynchronously(t testing.TB) {
+	t.Helper()
+	require.NoError(t, postgresEngine{}.set(p.primary, "synchronous_standby_names", "*"))
+	require.NoError(t, p.primary.execute("CHECKPOINT")) // commits wait only after the checkpointer has read the setting
+	p.CatchUp(t)
+}
+
 // HangCommits makes each COMMIT on the primary wait for a synchronous standby that never answers.
 // It lasts as long as that server.
 func (p *Pair) HangCommits(t testing.TB) {
@@ -154,7 +163,7 @@ func (p *Pair) HangCommits(t testing.TB) {
 	require.NoError(t, p.engine.hangCommits(p.primary))
 }
 
-// AwaitHangingCommit waits until a COMMIT in a database hangs because of HangCommits.
+// AwaitHangingCommit waits until a COMMIT in a database waits for a synchronous standby.
 func (p *Pair) AwaitHangingCommit(t testing.TB, database string) {
 	t.Helper()
 	hangs := func(ctx context.Context) error {

@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 
@@ -75,7 +74,10 @@ type Link struct {
 	To     string `json:"to"`
 }
 
-const fileName = "cluster.json"
+const (
+	fileName    = "cluster.json"
+	createdName = "created" // exists once the cluster has a log
+)
 
 // New plans a cluster and writes the plan into its folder. It starts nothing.
 func New(o Options) (*Cluster, error) {
@@ -202,15 +204,27 @@ func (c *Cluster) Restart(ctx context.Context, name, waltz string) error {
 	return start(ctx, all[i])
 }
 
+// Restore makes Start create the log with waltz restore and these flags. They may have a password, so
+// they are not saved.
+func (c *Cluster) Restore(flags []string) error {
+	if _, err := os.Stat(filepath.Join(c.dir, createdName)); err == nil {
+		return fmt.Errorf("the cluster in %s has a log already: restore into another folder", c.dir)
+	}
+	place := c.Create[2:] // the flags of cluster create
+	partitions := slices.Index(place, "--partitions")
+	c.Create = slices.Concat([]string{"restore"}, place[:partitions], place[partitions+2:], flags)
+	return nil
+}
+
 // create creates the cluster, unless that was done before.
 func (c *Cluster) create(ctx context.Context) error {
-	done := filepath.Join(c.dir, "created")
+	done := filepath.Join(c.dir, createdName)
 	if _, err := os.Stat(done); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	waltz := c.Servers[0].Program
 	if out, err := exec.CommandContext(ctx, waltz, c.Create...).CombinedOutput(); err != nil {
-		return fmt.Errorf("waltz %s: %w: %s", strings.Join(c.Create, " "), err, out)
+		return fmt.Errorf("create the log: %w: %s", err, out)
 	}
 	return os.WriteFile(done, nil, 0o644)
 }

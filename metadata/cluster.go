@@ -272,8 +272,21 @@ func loadOr[T any](ctx context.Context, s Store, key string, missing T) (T, Vers
 	return v, version, err
 }
 
+// bulkReader is a Store that reads all values directly below a key at once, in the order of their names.
+type bulkReader interface {
+	VisitValuesBelow(ctx context.Context, key string, visit func(value []byte) error) error
+}
+
 // list reads all values directly below a key, in the order of their names.
 func list[T any](ctx context.Context, s Store, key string) ([]T, error) {
+	if bulk, is := s.(bulkReader); is {
+		var all []T
+		err := bulk.VisitValuesBelow(ctx, key, func(value []byte) error {
+			all = append(all, *new(T))
+			return json.Unmarshal(value, &all[len(all)-1])
+		})
+		return all, err
+	}
 	names, err := s.List(ctx, key)
 	if err != nil {
 		return nil, err

@@ -18,8 +18,8 @@ import (
 	"fmt"
 )
 
-// Version counts the changes of one key. If a key is deleted and created again, its versions
-// start again, too.
+// Version identifies a state of one key. ZooKeeper and local stores count the key's changes, and start
+// again if it is deleted and created again. A log in PostgreSQL has random versions.
 type Version int64
 
 // Absent is the version of a key that does not exist. Set with this version creates the

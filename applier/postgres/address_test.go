@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/rpc/secure/securetest"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 )
 
 func TestAddressesKeepTheirMeaning(t *testing.T) {
@@ -86,7 +87,7 @@ func TestEveryConnectionSendsTheClientCertificate(t *testing.T) {
 	hooked := c.Copy()
 	hooked.BeforeConnect = func(context.Context, *pgx.ConnConfig) error { return nil }
 	for name, connect := range map[string]func(){
-		"single":       func() { connectOnce(t.Context(), hooked) },
+		"single":       func() { pgdial.Connect(t.Context(), hooked) },
 		"database/sql": func() { db := standard(c, nil); db.Ping(); db.Close() },
 		"with a hook":  func() { db := standard(hooked, nil); db.Ping(); db.Close() },
 		"pool":         func() { p, _ := pool(t.Context(), c, 1); p.Ping(t.Context()); p.Close() },

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 )
 
 // closed returns an address where nobody listens.
@@ -60,7 +61,7 @@ func TestLostConnectionsAreNamed(t *testing.T) {
 	nobody := closed(t)
 	c, err := parse("postgres://app:secret@" + nobody + "/app")
 	require.NoError(t, err)
-	d := &database{address: place(c)}
+	d := &database{address: pgdial.Place(c)}
 	_, err = probe(t.Context(), c)
 	f, is := d.Fault(markConnecting(err))
 	require.True(t, is)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 )
 
 // database implements driver.Database on one database of a server. Snapshots have their
@@ -41,7 +42,7 @@ var phrases = tables.Phrases{
 
 // Close closes all connections.
 func (d *database) Close() error {
-	closePool(d.writers)
+	pgdial.ClosePool(d.writers)
 	d.readers.close()
 	return d.Tables.Close() // last, because it closes the follower of all pools
 }

@@ -1,18 +1,15 @@
 package postgres
 
 import (
-	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 )
 
 // state describes an SQLSTATE.
@@ -116,7 +113,7 @@ var families = map[string]applier.Class{
 // lostError is an error of the connection.
 type lostError struct{ err error }
 
-func (e *lostError) Error() string { return "connection: " + plainly(e.err).Error() }
+func (e *lostError) Error() string { return "connection: " + pgdial.OneLine(e.err).Error() }
 func (e *lostError) Unwrap() error { return e.err }
 
 // commitError is an error of COMMIT.
@@ -232,14 +229,7 @@ func Transient(err error) bool {
 	if f, is := stateFault(err); is {
 		return f.Class.Transient()
 	}
-	if _, is := errors.AsType[net.Error](err); is {
-		return true
-	}
-	passing := []error{
-		io.EOF, io.ErrUnexpectedEOF, pgconn.ErrConnClosed, driver.ErrBadConn, sql.ErrConnDone,
-		pgconn.ErrReadOnlyConnection, pgconn.ErrStandbyConnection, // no host is the primary during a failover
-	}
-	return slices.ContainsFunc(passing, func(known error) bool { return errors.Is(err, known) })
+	return pgdial.Unreachable(err)
 }
 
 // FaultOf classifies an error of PostgreSQL as a view does. It returns false for other errors. Use it

@@ -18,8 +18,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/tables"
-	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/migrations"
@@ -89,11 +89,11 @@ func OpenConfig(ctx context.Context, log applier.Log, config *pgxpool.Config, o 
 
 func open(ctx context.Context, log applier.Log, c *pgxpool.Config, o applier.Options, handlers []Handler) (*View, error) {
 	if err := migrate(ctx, c, o); err != nil {
-		return nil, fmt.Errorf("open %s: %w", place(c), err)
+		return nil, fmt.Errorf("open %s: %w", pgdial.Place(c), err)
 	}
 	db, err := openPools(ctx, c, o.Name, o.Logger)
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", place(c), err)
+		return nil, fmt.Errorf("open %s: %w", pgdial.Place(c), err)
 	}
 	return applier.Open(ctx, log, db, o, handlers...)
 }
@@ -142,7 +142,7 @@ const versionMin = 140000
 
 // parse parses an address.
 func parse(url string) (*pgxpool.Config, error) {
-	a, err := pgaddress.Parse(url, keepAlive())
+	a, err := pgaddress.Parse(url, pgdial.KeepAlive())
 	if err != nil {
 		return nil, err
 	}
@@ -153,8 +153,8 @@ func parse(url string) (*pgxpool.Config, error) {
 		return pgaddress.CheckSchema(ctx, conn.PgConn(), a.Schema)
 	}
 	c, err := adopt(a.Config)
-	if err == nil && a.KeepAlive != keepAlive() {
-		c.ConnConfig.DialFunc = watched(c.ConnConfig.DialFunc, a.KeepAlive)
+	if err == nil && a.KeepAlive != pgdial.KeepAlive() {
+		c.ConnConfig.DialFunc = pgdial.Watched(c.ConnConfig.DialFunc, a.KeepAlive)
 	}
 	return c, err
 }
@@ -169,11 +169,11 @@ func adopt(config *pgxpool.Config) (*pgxpool.Config, error) {
 		return nil, fmt.Errorf("address of a database: %w", err)
 	}
 	c := config.Copy()
-	given := hooks{config.Copy()}
+	given := pgdial.Hooks{Config: config.Copy()}
 	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		sent := conn.Config().RuntimeParams
 		dropped := pgaddress.CheckPath(ctx, conn.PgConn(), sent, pgaddress.Creates)
-		if err := given.after(ctx, conn); err != nil || dropped == nil {
+		if err := given.After(ctx, conn); err != nil || dropped == nil {
 			return err
 		}
 		return pgaddress.CheckPath(ctx, conn.PgConn(), sent, pgaddress.Creates) // the program may have set it again
@@ -181,17 +181,12 @@ func adopt(config *pgxpool.Config) (*pgxpool.Config, error) {
 	own := c.ConnConfig
 	own.DefaultQueryExecMode = unprepared
 	pgaddress.CancelLate(&own.Config)
-	own.ConnectTimeout = cmp.Or(own.ConnectTimeout, connectTimeoutOf(&own.Config))
-	own.DialFunc = watched(own.DialFunc, keepAlive())
+	own.ConnectTimeout = cmp.Or(own.ConnectTimeout, pgdial.ConnectTimeout(&own.Config))
+	own.DialFunc = pgdial.Watched(own.DialFunc, pgdial.KeepAlive())
 	// Without these caches, the driver refuses the queries of handlers.
 	own.StatementCacheCapacity = cmp.Or(own.StatementCacheCapacity, statementsMax)
 	own.DescriptionCacheCapacity = cmp.Or(own.DescriptionCacheCapacity, statementsMax)
 	return c, nil
-}
-
-// place returns the address of a database without user and password, for errors.
-func place(c *pgxpool.Config) string {
-	return fmt.Sprintf("postgres://%s:%d/%s", c.ConnConfig.Host, c.ConnConfig.Port, c.ConnConfig.Database)
 }
 
 func openDatabase(ctx context.Context, url, name string) (*database, error) {
@@ -208,13 +203,13 @@ func openPools(ctx context.Context, c *pgxpool.Config, name string, log *slog.Lo
 		c.ConnConfig.RuntimeParams["application_name"] = "waltz " + name
 	}
 	bounds := takeLimits(c.ConnConfig.RuntimeParams)
-	c, follower := follow(c, primary.Options{Writes: true, Logger: log})
+	c, follower := pgdial.Follow(c, primary.Options{Writes: true, Logger: log})
 	defer func() {
 		if err != nil {
 			follower.Close()
 		}
 	}()
-	d := &database{address: place(c), mode: pgx.QueryExecModeCacheStatement, id: strings.ToLower(rand.Text()[:8])}
+	d := &database{address: pgdial.Place(c), mode: pgx.QueryExecModeCacheStatement, id: strings.ToLower(rand.Text()[:8])}
 	server, err := probe(ctx, c)
 	if err != nil {
 		return nil, err
@@ -260,14 +255,6 @@ func pool(ctx context.Context, c *pgxpool.Config, most int32) (*pgxpool.Pool, er
 	return pgxpool.NewWithConfig(context.WithoutCancel(ctx), c)
 }
 
-// closePool closes a pool. It first lets new connections finish their start, which Close would break.
-func closePool(p *pgxpool.Pool) {
-	for began := time.Now(); p.Stat().ConstructingConns() > 0 && time.Since(began) < grace.Period; {
-		time.Sleep(time.Millisecond)
-	}
-	p.Close()
-}
-
 // server describes the server at an address.
 type server struct {
 	version int
@@ -278,10 +265,10 @@ type server struct {
 // there.
 func probe(ctx context.Context, c *pgxpool.Config) (s server, err error) {
 	connected := tables.Connecting(nil, fmt.Sprintf("%s:%d", c.ConnConfig.Host, c.ConnConfig.Port), "PostgreSQL")
-	conn, err := connectOnce(ctx, c)
+	conn, err := pgdial.Connect(ctx, c)
 	connected()
 	if err != nil {
-		return s, plainly(err)
+		return s, pgdial.OneLine(err)
 	}
 	defer func() { err = errors.Join(err, conn.Close(ctx)) }()
 	var pid uint32

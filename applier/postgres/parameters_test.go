@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/killtest"
 )
@@ -81,9 +82,9 @@ func TestParametersOfOtherClients(t *testing.T) {
 	_, err = probe(t.Context(), config)
 	require.NoError(t, err)
 
-	o, err := pgaddress.Parse("postgres://h/d?keepalives_idle=30&keepalives_count=5&keepalives_interval=0", keepAlive())
+	o, err := pgaddress.Parse("postgres://h/d?keepalives_idle=30&keepalives_count=5&keepalives_interval=0", pgdial.KeepAlive())
 	require.NoError(t, err)
-	require.Equal(t, net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: silence / 4, Count: 5}, o.KeepAlive)
+	require.Equal(t, net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: pgdial.KeepAlive().Interval, Count: 5}, o.KeepAlive)
 }
 
 func TestDayAsTextIsThatDay(t *testing.T) {

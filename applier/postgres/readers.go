@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 )
 
 // readers manages the connections that read snapshots.
@@ -37,7 +39,7 @@ func newReaders(pool *pgxpool.Pool) *readers {
 
 // close waits until all snapshots have ended.
 func (r *readers) close() {
-	closePool(r.pool)
+	pgdial.ClosePool(r.pool)
 	r.ending.Wait()
 }
 
@@ -85,7 +87,7 @@ func (r *readers) give(ctx context.Context, used *reader) {
 // a pooler, statements must be closed first.
 func (r *reader) passable() bool {
 	c := r.session.conn
-	if r.d.pooled || r.passes >= passesMax || retired(c) {
+	if r.d.pooled || r.passes >= passesMax || pgdial.Retired(c) {
 		return false
 	}
 	return r.failed == nil && r.pipe == nil && !c.IsClosed() && !c.PgConn().IsBusy() && c.PgConn().TxStatus() == 'T'

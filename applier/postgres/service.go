@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -99,9 +100,9 @@ func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suff
 		if err != nil {
 			return nil, err
 		}
-		first := hooks{c.Copy()}
+		first := pgdial.Hooks{Config: c.Copy()}
 		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-			if err := first.after(ctx, conn); err != nil {
+			if err := first.After(ctx, conn); err != nil {
 				return err
 			}
 			if err := refusePooler(ctx, conn); err != nil {

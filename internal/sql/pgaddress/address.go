@@ -103,6 +103,9 @@ func settingsOf(address string) (url.Values, error) {
 		}
 		settings.Set(name, values[0])
 	}
+	for _, name := range logParameters {
+		settings.Del(name)
+	}
 	matchPorts(settings)
 	return settings, nil
 }

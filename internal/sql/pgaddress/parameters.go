@@ -18,6 +18,13 @@ var unneeded = map[string]bool{
 	"uselibpqcompat": true, "sslcompression": true, "gsslib": true, "fallback_application_name": true,
 }
 
+// logParameters configure a log in the database. Connections ignore them, so that one address serves
+// for the log and for its views.
+var logParameters = []string{
+	"log-schema", "partitions", "listen", "advertise", "tls-ca", "tls-cert", "tls-key",
+	"locks-max", "retention", "archive", "prune-after",
+}
+
 // takeOthers removes the parameters of libpq, JDBC and Prisma that pgx does not know. It would send
 // them to the server as settings. The error lists all mistakes.
 func (a *Address) takeOthers(address string) (string, error) {

@@ -15,6 +15,8 @@ const (
 	confirmations = 16
 	// backoffMax is the longest time between two checks, in periods.
 	backoffMax = 3
+	// skipsMax is how many checks in a row are skipped while the pools are not used.
+	skipsMax = 7
 )
 
 // Watcher tracks the connections to one address. Its methods may be called concurrently.
@@ -85,13 +87,20 @@ func (w *Watcher) run(ctx context.Context) {
 	defer timer.Stop()
 	wake := w.wake
 	failures := 0
+	skips := 0
 	for {
 		select {
 		case <-timer.C:
+			if used := w.options.Used; used != nil && !used() && failures == 0 && skips < skipsMax {
+				skips++
+				timer.Reset(period)
+				continue
+			}
 		case <-wake:
 		case <-ctx.Done():
 			return
 		}
+		skips = 0
 		began := time.Now()
 		wake = w.wake
 		switch w.check(ctx) {

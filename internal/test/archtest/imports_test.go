@@ -204,7 +204,7 @@ var arrows = []arrow{
 		why: "only metadata/zk talks to ZooKeeper",
 	},
 	{
-		from: []string{"*/..."}, except: []string{"migrations/...", "examples/..."},
+		from: []string{"*/..."}, except: []string{"migrations/...", "internal/pglog/logdb", "examples/..."},
 		to:  []string{"github.com/pressly/goose/..."},
 		why: "only migrations, and an application's own, know the migration library",
 	},

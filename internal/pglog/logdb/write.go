@@ -1,0 +1,87 @@
+package logdb
+
+import (
+	"context"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
+)
+
+const begin = "BEGIN ISOLATION LEVEL READ COMMITTED"
+
+// settings returns the statements that replace the timeouts of the role and the database. The scope
+// is SESSION or LOCAL.
+func settings(scope string) []string {
+	return []string{"SET " + scope + " statement_timeout = '60s'", "SET " + scope + " lock_timeout = '10s'"}
+}
+
+// volatileSettings adds that commits don't wait. Even a write to an unlogged table would wait for the
+// standby if its transaction has happened to prune a page of another table.
+func volatileSettings(scope string) []string {
+	return append(settings(scope), "SET "+scope+" synchronous_commit = off")
+}
+
+// Durable runs a batch in one round trip and one READ COMMITTED transaction. Its callbacks get the
+// results, and can't prevent the commit. Without an error, what the batch has written is on the disk
+// and on the synchronous standbys. After any error, the outcome is unknown.
+func (db *DB) Durable(ctx context.Context, batch *pgx.Batch) error {
+	db.wrote.Store(true)
+	var first []string
+	if !db.direct.Load() {
+		first = settings("LOCAL")
+	}
+	first = append(first, db.SQL("SELECT {schema}.require_durability()"))
+	return send(ctx, db.pool, inTransaction(first, batch))
+}
+
+// Volatile is like [DB.Durable] for unlogged tables. It uses the urgent connections, and never waits
+// for the disk or a standby.
+func (db *DB) Volatile(ctx context.Context, batch *pgx.Batch) error {
+	if !db.direct.Load() {
+		batch = inTransaction(volatileSettings("LOCAL"), batch)
+	}
+	return send(ctx, db.urgent, batch)
+}
+
+// inTransaction returns a transaction that runs some statements, and then a batch.
+func inTransaction(first []string, batch *pgx.Batch) *pgx.Batch {
+	whole := &pgx.Batch{}
+	for _, statement := range slices.Insert(first, 0, begin) {
+		whole.Queue(statement)
+	}
+	whole.QueuedQueries = append(whole.QueuedQueries, batch.QueuedQueries...)
+	whole.Queue("COMMIT")
+	return whole
+}
+
+func send(ctx context.Context, pool *pgxpool.Pool, batch *pgx.Batch) error {
+	conn, err := pool.Acquire(ctx)
+	if err != nil {
+		return pgdial.OneLine(err)
+	}
+	defer conn.Release()
+	session := conn.Conn().PgConn()
+	delete(session.CustomData(), unreplicatedKey)
+	err = conn.SendBatch(ctx, batch).Close()
+	if session.TxStatus() == 'E' {
+		_, _ = conn.Exec(ctx, "ROLLBACK") // if it fails, the pool closes the connection
+	}
+	if session.CustomData()[unreplicatedKey] != nil {
+		return errUnreplicated
+	}
+	return err
+}
+
+const unreplicatedKey = "waltz.unreplicated"
+
+// noteUnreplicated marks a connection whose wait for the standby was canceled. PostgreSQL reports
+// such a commit as a success, with a warning that has no code of its own.
+func noteUnreplicated(conn *pgconn.PgConn, notice *pgconn.Notice) {
+	if notice.SeverityUnlocalized == "WARNING" && notice.File == "syncrep.c" {
+		conn.CustomData()[unreplicatedKey] = true
+	}
+}

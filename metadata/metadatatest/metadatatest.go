@@ -234,7 +234,9 @@ func watchChildren(t *testing.T, tree Tree) {
 		names, err := reader.List(ctx, "dir")
 		return err == nil && len(names) == 1
 	})
-	go func() { _ = writer.Delete(ctx, "dir/child", 0) }()
+	_, version, err := reader.Get(ctx, "dir/child")
+	require.NoError(t, err)
+	go func() { _ = writer.Delete(ctx, "dir/child", version) }()
 	until(t, signals, "the removal of the child", func() bool {
 		names, err := reader.List(ctx, "dir")
 		return err == nil && len(names) == 0

@@ -1,0 +1,170 @@
+package pgmeta
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/pglog/logdb"
+	"github.com/waltz-log/waltz/metadata"
+)
+
+// answerMax is how long a statement on leases may take. The next one then gets a new connection.
+const answerMax = 3 * time.Second
+
+// leases keeps a store's announced keys alive, and passes what it sees to the watches.
+type leases struct {
+	db      *logdb.DB
+	watches *watches
+	period  time.Duration
+	term    time.Duration
+	holder  int64
+
+	turn *semaphore.Weighted // guards the rest, also during a statement
+	held map[string]lease    // nil after run has ended
+	last news                // the last change of a durable key
+}
+
+type lease struct {
+	value []byte
+	lost  chan struct{}
+}
+
+// news is a row of metadata_poll: a change of a durable key, or a live lease.
+type news struct {
+	Key       string
+	Version   metadata.Version
+	Number    int64 // of a change; negative for a lease
+	Holder    int64
+	Remaining time.Duration
+}
+
+func newLeases(db *logdb.DB, w *watches, period, term time.Duration) *leases {
+	return &leases{
+		db: db, watches: w, period: period, term: term, holder: int64(newVersion()),
+		turn: semaphore.NewWeighted(1), held: map[string]lease{}, last: news{Number: -1},
+	}
+}
+
+func (l *leases) announce(ctx context.Context, key string, value []byte, version metadata.Version) (<-chan struct{}, error) {
+	if err := l.turn.Acquire(ctx, 1); err != nil {
+		return nil, context.Cause(ctx)
+	}
+	defer l.turn.Release(1)
+	if l.held == nil {
+		return nil, metadata.ErrClosed
+	}
+	if err := l.writeLocked(ctx, key, value, version); err != nil {
+		return nil, err
+	}
+	lost := l.held[key].lost
+	if lost == nil {
+		lost = make(chan struct{})
+	}
+	l.held[key] = lease{slices.Clone(value), lost}
+	return lost, nil
+}
+
+func (l *leases) writeLocked(ctx context.Context, key string, value []byte, version metadata.Version) error {
+	statement := l.db.SQL("SELECT {schema}.metadata_announce($1, $2, $3, $4, $5, $6)")
+	err := change(ctx, l.send, statement, key, value, version, newVersion(), l.holder, l.term)
+	if err == nil {
+		l.watches.signal(key)
+	}
+	return err
+}
+
+func (l *leases) send(ctx context.Context, batch *pgx.Batch) error {
+	ctx, cancel := context.WithTimeout(ctx, answerMax)
+	defer cancel()
+	return l.db.Volatile(ctx, batch)
+}
+
+// run polls until ctx ends, and then gives up the leases.
+func (l *leases) run(ctx context.Context) {
+	defer l.release(context.WithoutCancel(ctx))
+	job := retry.Job{Name: "reach the log's metadata in " + l.db.Address(), Logger: l.db.Logger(), Pauses: retry.Backoff{Min: l.period, Max: l.period}}
+	pause := l.period
+	for retry.Sleep(ctx, pause) == nil && l.turn.Acquire(ctx, 1) == nil {
+		var err error
+		pause, err = l.refreshLocked(ctx)
+		l.turn.Release(1)
+		if err != nil && ctx.Err() == nil {
+			pause = job.Failed(ctx, err)
+		} else {
+			job.Reset()
+		}
+	}
+}
+
+// refreshLocked polls once. It returns the pause until the next poll, which is shorter before an expiry.
+func (l *leases) refreshLocked(ctx context.Context) (time.Duration, error) {
+	pause := l.period
+	if len(l.held) == 0 && l.watches.empty() {
+		return pause, nil
+	}
+	all, err := l.pollLocked(ctx, l.term)
+	if err != nil {
+		return pause, err
+	}
+	live := versions{}
+	holders := map[string]int64{}
+	for _, n := range all {
+		if n.Number >= 0 {
+			l.last = n
+			l.watches.signal(n.Key)
+			continue
+		}
+		live[n.Key] = n.Version
+		holders[n.Key] = n.Holder
+		pause = min(pause, n.Remaining)
+	}
+	l.watches.notePoll(live)
+	for key, own := range l.held {
+		switch holders[key] {
+		case l.holder:
+		case 0: // it has expired, or the database has crashed
+			err = errors.Join(err, l.writeLocked(ctx, key, own.value, metadata.Absent))
+		default:
+			close(own.lost)
+			delete(l.held, key)
+		}
+	}
+	return pause, err
+}
+
+// pollLocked renews the leases for a term. Without leases it only reads.
+func (l *leases) pollLocked(ctx context.Context, term time.Duration) (all []news, err error) {
+	var holder int64
+	if len(l.held) > 0 {
+		holder = l.holder
+	}
+	batch := &pgx.Batch{}
+	query := batch.Queue(l.db.SQL("SELECT * FROM {schema}.metadata_poll($1, $2, $3, $4)"), holder, term, l.last.Number, l.last.Version)
+	query.Query(func(rows pgx.Rows) (err error) {
+		all, err = pgx.CollectRows(rows, pgx.RowToStructByPos[news])
+		return err
+	})
+	err = l.send(ctx, batch)
+	return all, err
+}
+
+// release removes the announced keys.
+func (l *leases) release(ctx context.Context) {
+	_ = l.turn.Acquire(ctx, 1) // ctx never ends, but the calls of a closed store do
+	defer l.turn.Release(1)
+	if len(l.held) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, l.term)
+		defer cancel()
+		_, _ = l.pollLocked(ctx, 0) // they expire anyway
+	}
+	for _, own := range l.held {
+		close(own.lost)
+	}
+	l.held = nil
+}

@@ -71,14 +71,14 @@ func (m *model) at() {
 }
 
 func (m *model) suffix() {
-	const slack = 128 << 10 // a frame, and an index entry
+	const slack = 64 << 10 // it is an estimate by whole frames
 	all := len(m.join(m.Start, m.Last))
 	bytes := m.rand.IntN(all + 1000)
 	got, err := m.s.Suffix(m.t.Context(), m.Partition, int64(bytes))
 	require.NoError(m.t, err)
 	require.GreaterOrEqual(m.t, got, m.Start)
 	size := len(m.join(got, m.Last))
-	require.True(m.t, min(bytes, all) <= size && size <= bytes+slack, "%d bytes instead of %d", size, bytes)
+	require.InDelta(m.t, min(bytes, all), size, slack)
 }
 
 func (m *model) sum() {

@@ -79,7 +79,7 @@ func postgreSQLFrom(original string) (*Server, error) {
 				"-c", "shared_buffers=128MB", "-c", "max_wal_size=2GB", "-c", "timezone=UTC", "-c", "deadlock_timeout=100ms",
 				"-c", "dynamic_shared_memory_type=mmap", // in the data folder, so a killed server leaves none behind
 				"-c", "log_line_prefix=%a %m %d [%p] ", // tests find their entries by application or by database
-				"-c", "fsync=on", "-c", "full_page_writes=on"), nil
+				"-c", "full_page_writes=on"), nil
 		},
 		ping:      func(ctx context.Context, url string) error { return onPostgres(ctx, url, "SELECT 1") },
 		databases: onPostgres,

@@ -90,12 +90,18 @@ func (m *member) stop() {
 // refreshEvery is how often a member reads the metadata without a reason.
 const refreshEvery = time.Second
 
+// refreshLeased replaces it with [Options.Leased], where all that a refresh acts on is watched.
+const refreshLeased = 5 * time.Second
+
 // retryFirst is the pause after a refresh that has failed. It doubles up to refreshEvery.
 const retryFirst = 20 * time.Millisecond
 
 func (m *member) run() {
 	tick := time.NewTicker(refreshEvery)
 	defer tick.Stop()
+	if m.s.o.Leased {
+		tick.Reset(refreshLeased)
+	}
 	pauses := retry.Backoff{Min: retryFirst, Max: refreshEvery}
 	for {
 		select {
@@ -243,13 +249,21 @@ func (m *member) loadAssignment(ctx context.Context) (metadata.Assignment, metad
 
 // living returns the living servers, with what the others say of them.
 func (m *member) living(ctx context.Context, entries []metadata.ServerEntry, a metadata.Assignment) []assign.Server {
-	m.contactServers(entries)
 	var servers []metadata.Server
 	for _, e := range entries {
 		servers = append(servers, e.Server)
 	}
-	m.peers.keep(slices.Concat(servers, m.servers.targets()), a, m.s.o.Address)
-	living := m.peers.living(ctx, m.self(), servers, a, m.servers)
+	var living []assign.Server
+	if m.s.o.Leased {
+		m.peers.keep(servers, metadata.Assignment{}, m.s.o.Address)
+		for _, s := range servers {
+			living = append(living, assign.Server{Server: s})
+		}
+	} else {
+		m.contactServers(entries)
+		m.peers.keep(slices.Concat(servers, m.servers.targets()), a, m.s.o.Address)
+		living = m.peers.living(ctx, m.self(), servers, a, m.servers)
+	}
 	assign.Assess(living, entries, nil)
 	first := slices.IndexFunc(living, func(s assign.Server) bool { return !s.Away })
 	m.oldControls = first >= 0 && !living[first].Reports
@@ -395,6 +409,9 @@ const leaveMax = 2 * time.Second
 // The other half is for closing what they have not taken. They take it later, when they notice that
 // this server has gone.
 func (m *member) leave(ctx context.Context) {
+	if m.s.o.Leased && ctx.Err() != nil {
+		return // a successor with the same name may keep the partitions
+	}
 	if end, ends := ctx.Deadline(); ends {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
@@ -406,8 +423,12 @@ func (m *member) leave(ctx context.Context) {
 	m.kick()
 	for {
 		m.mu.Lock()
-		alone := m.alone || !m.known || time.Since(m.refreshed) > leaveMax
+		age := time.Since(m.refreshed)
+		alone := m.alone || !m.known || age > leaveMax
 		m.mu.Unlock()
+		if age > refreshEvery {
+			m.kick()
+		}
 		if alone || m.s.ownsNothing() || retry.Sleep(ctx, readyPoll) != nil {
 			return
 		}

@@ -70,6 +70,9 @@ type Options struct {
 	// Address is the host:port at which clients and the other servers reach this server.
 	// Required with Name.
 	Address string
+	// Leased says that the entry of a dead or frozen server vanishes from the metadata within two seconds. The servers
+	// then judge each other by that alone. They don't probe each other, and connect only when they need to.
+	Leased bool
 	// Credentials are for the connections to the other servers. By default, they are not
 	// encrypted.
 	Credentials credentials.TransportCredentials

@@ -33,6 +33,7 @@ type peers struct {
 	clusterKey  string // another cluster's server may listen where one of ours has died
 	dial        func(ctx context.Context, address string) (net.Conn, error)
 	changed     func() // called after a connection has broken
+	onDemand    bool   // see [Options.Leased]
 
 	mu      sync.Mutex
 	conns   map[string]*grpc.ClientConn // by address
@@ -42,7 +43,7 @@ type peers struct {
 }
 
 func newPeers(o Options, changed func()) *peers {
-	p := &peers{credentials: o.Credentials, clusterKey: o.ClusterKey, dial: o.Dial, changed: changed, conns: map[string]*grpc.ClientConn{}, emptied: map[string]bool{}}
+	p := &peers{credentials: o.Credentials, clusterKey: o.ClusterKey, dial: o.Dial, changed: changed, onDemand: o.Leased, conns: map[string]*grpc.ClientConn{}, emptied: map[string]bool{}}
 	if p.dial == nil {
 		p.dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -64,8 +65,10 @@ func (p *peers) keep(servers []metadata.Server, a metadata.Assignment, self stri
 	delete(wanted, self)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for address := range wanted {
-		_, _ = p.connLocked(address) // an address that can't be dialled is no living server
+	if !p.onDemand {
+		for address := range wanted {
+			_, _ = p.connLocked(address) // an address that can't be dialled is no living server
+		}
 	}
 	for address, conn := range p.conns {
 		if !wanted[address] {
@@ -93,7 +96,9 @@ func (p *peers) connLocked(address string) (*grpc.ClientConn, error) {
 		return nil, err
 	}
 	p.conns[address] = conn
-	p.running.Go(func() { p.watch(conn) })
+	if !p.onDemand {
+		p.running.Go(func() { p.watch(conn) })
+	}
 	return conn, nil
 }
 

@@ -17,20 +17,19 @@ const builtin = "waltz"
 
 // missingSchemes has the remedy for each scheme that another package of Waltz provides.
 var missingSchemes = map[string]string{
-	"zk":   "; for zk://, add zk.Scheme of github.com/waltz-log/waltz/metadata/zk to Options.Schemes",
-	"file": "; for file://, add embedded.Scheme of github.com/waltz-log/waltz/embedded to Options.Schemes",
+	"zk":       "; for zk://, add zk.Scheme of github.com/waltz-log/waltz/metadata/zk to Options.Schemes",
+	"postgres": "; for postgres://, add pglog.Scheme of github.com/waltz-log/waltz/pglog to Options.Schemes",
+	"file":     "; for file://, add embedded.Scheme of github.com/waltz-log/waltz/embedded to Options.Schemes",
 }
 
 // openTransport opens an address by its scheme. Each scheme checks its own addresses.
 // It also decides what to say if the slashes after the colon are missing.
 func openTransport(ctx context.Context, addr string, schemes []Scheme) (Transport, error) {
-	name, rest, found := strings.Cut(addr, ":")
-	name = strings.ToLower(name)
-	for _, s := range slices.Backward(schemes) {
-		if found && s.Name == name {
-			return openScheme(ctx, addr, s)
-		}
+	if s, found := findScheme(addr, schemes); found {
+		return openScheme(ctx, addr, s)
 	}
+	name, rest, found := strings.Cut(addr, ":")
+	name = schemeName(name)
 	servers, slashes := strings.CutPrefix(rest, "//")
 	shown := safeurl.Show(addr)
 	switch {
@@ -46,6 +45,25 @@ func openTransport(ctx context.Context, addr string, schemes []Scheme) (Transpor
 		return Transport{}, fmt.Errorf("%w: %q: %w", ErrAddress, shown, err)
 	}
 	return Transport{Addresses: all}, nil
+}
+
+// schemeName returns the usual spelling of a scheme.
+func schemeName(name string) string {
+	if strings.EqualFold(name, "postgresql") {
+		return "postgres"
+	}
+	return strings.ToLower(name)
+}
+
+// findScheme returns the last scheme that opens an address.
+func findScheme(addr string, schemes []Scheme) (Scheme, bool) {
+	name, _, found := strings.Cut(addr, ":")
+	for _, s := range slices.Backward(schemes) {
+		if found && (s.Name == strings.ToLower(name) || s.Name == schemeName(name)) {
+			return s, true
+		}
+	}
+	return Scheme{}, false
 }
 
 func openScheme(ctx context.Context, addr string, s Scheme) (Transport, error) {

@@ -48,8 +48,10 @@ func Dial(ctx context.Context, addr string, o Options) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", safeurl.Show(addr), err)
 	}
-	files, addr, err := secure.FromAddress(addr)
-	if err != nil {
+	var files TLS
+	if s, _ := findScheme(addr, o.Schemes); s.OwnTLS {
+		o.Credentials = insecure.NewCredentials()
+	} else if files, addr, err = secure.FromAddress(addr); err != nil {
 		return nil, fmt.Errorf("%w: %q: %w", ErrAddress, safeurl.Show(addr), err)
 	}
 	t, err := openTransport(ctx, addr, o.Schemes)

@@ -121,11 +121,15 @@ func (r *router) run() {
 			return
 		case <-r.wake:
 		case <-look:
-			if routine = true; !r.c.leaveLate() && (r.c.listening.Load() == 0 || time.Since(answered) < listenMax) {
+			routine = true
+			due := !r.c.transport.Supervised && r.c.listening.Load() > 0 && time.Since(answered) >= listenMax
+			if !r.c.leaveLate() && !due {
 				continue
 			}
 		}
-		if routine || time.Since(answered) < doubtful {
+		if r.c.transport.Supervised {
+			r.turn = 0
+		} else if routine || time.Since(answered) < doubtful {
 			r.turn++
 		}
 		if r.round(routine) {

@@ -17,6 +17,9 @@ type Scheme struct {
 	// OmitHost and Opaque of [url.URL]). Open returns an error that wraps
 	// [ErrAddress] if the address is malformed.
 	Open func(ctx context.Context, u *url.URL) (Transport, error)
+	// OwnTLS says that the transport's Dial secures its connections. Open then gets the address with its
+	// parameters tls-ca, tls-cert and tls-key, and [Options.TLS] and [Options.Credentials] don't apply.
+	OwnTLS bool
 }
 
 // Transport tells the client how to reach the servers of a log.
@@ -38,4 +41,7 @@ type Transport struct {
 	// Close releases what Open has taken. The client calls it once, after it has
 	// closed its last connection. It may be nil.
 	Close func() error
+	// Supervised says that the transport soon closes its connections to a server that is dead or frozen. An idle
+	// client then does not keep asking who the owners are, and it always asks the first server first.
+	Supervised bool
 }

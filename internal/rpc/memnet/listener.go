@@ -53,7 +53,7 @@ func (l *Listener) Close() error {
 
 // Dial makes a connection. It waits until the other side calls Accept, or ctx ends.
 func (l *Listener) Dial(ctx context.Context) (net.Conn, error) {
-	client, server := l.pair()
+	client, server := Pipe(string(l.addr), bufferBytes)
 	select {
 	case <-l.closed:
 		return nil, l.err("dial")
@@ -73,9 +73,10 @@ func (l *Listener) err(op string) error {
 	return &net.OpError{Op: op, Net: l.addr.Network(), Addr: l.addr, Err: net.ErrClosed}
 }
 
-func (l *Listener) pair() (client, server net.Conn) {
-	up, down := newPipe(bufferBytes), newPipe(bufferBytes)
-	return &conn{in: down, out: up, addr: l.addr}, &conn{in: up, out: down, addr: l.addr}
+// Pipe returns both ends of a connection that holds bytesMax in each direction. The name is the address of both.
+func Pipe(name string, bytesMax int) (client, server net.Conn) {
+	up, down := newPipe(bytesMax), newPipe(bytesMax)
+	return &conn{in: down, out: up, addr: Addr(name)}, &conn{in: up, out: down, addr: Addr(name)}
 }
 
 // conn is one end of a connection.

@@ -1,0 +1,213 @@
+// Package network connects the processes of a log in PostgreSQL. A connection is in memory if it leads to the same
+// process, direct if the server listens and this process has a certificate, and otherwise relayed by the database.
+//
+// A server's entry in the metadata is a short lease. When it ends, all connections to the server are closed. So nobody
+// waits for a process that was killed or is frozen, and nobody has to probe.
+package network
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/pglog/logdb"
+	"github.com/waltz-log/waltz/internal/pglog/relay"
+	"github.com/waltz-log/waltz/internal/rpc/memnet"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/metadata"
+)
+
+const (
+	memoryBufferBytes = 256 << 10
+	listMax           = 5 * time.Second
+	listPause         = 200 * time.Millisecond
+)
+
+var errEnded = errors.New("the process does not serve the log any more")
+
+// Options configure a [Network].
+type Options struct {
+	DB       *logdb.DB
+	Metadata metadata.Store
+	Guest    bool             // see [IsGuest]
+	Identity *secure.Identity // nil: there are no direct connections
+	// Listener accepts direct connections, which others make to Advertise. It may be nil. The network closes it.
+	Listener  net.Listener
+	Advertise string
+	DialTCP   func(ctx context.Context, hostPort string) (net.Conn, error) // optional
+	Restarted func()                                                       // see [relay.Options]
+	Logger    *slog.Logger
+}
+
+// Network is one process's access to the others. Its methods may be called concurrently.
+type Network struct {
+	options   Options
+	self      metadata.Server
+	relay     *relay.Endpoint
+	fallbacks prometheus.Counter
+	stop      context.CancelFunc
+	running   sync.WaitGroup
+	listing   chan struct{} // has a token during Servers, so that no list replaces a newer one
+
+	mu       sync.Mutex
+	peers    map[string]*peer // the servers with a lease, by address
+	listener *listener        // nil while this process does not serve
+}
+
+type peer struct {
+	lease        context.Context // ends with it
+	end          context.CancelFunc
+	directFailed time.Time
+}
+
+// Start starts a network. ctx limits only this call. The caller closes the network.
+func Start(ctx context.Context, o Options) (_ *Network, err error) {
+	n := &Network{options: o, peers: map[string]*peer{}, listing: make(chan struct{}, 1)}
+	n.self.Name = newName(o.Guest)
+	n.self.Address = n.self.Name + relaySuffix
+	if o.Listener != nil {
+		n.self.Address = n.self.Name + "@" + o.Advertise
+	}
+	n.fallbacks = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "waltz_relay_fallbacks_total", Help: "Direct connections to other instances that failed, so that the database relayed them.",
+	})
+	n.relay, err = relay.Start(ctx, o.DB, relay.Options{Name: n.self.Name, Accept: n.offer, Restarted: o.Restarted, Logger: o.Logger})
+	if err != nil {
+		return nil, err
+	}
+	life, stop := context.WithCancel(context.Background())
+	n.stop = stop
+	changes, err := o.Metadata.Watch(life, metadata.ServersKey)
+	if err != nil {
+		n.Close()
+		return nil, err
+	}
+	n.running.Go(func() { n.followLeases(life, changes) })
+	if o.Listener != nil {
+		n.running.Go(func() { n.acceptDirect(life) })
+	}
+	return n, nil
+}
+
+// followLeases reads the servers after each change. The relay reports a database that does not answer.
+func (n *Network) followLeases(ctx context.Context, changes <-chan struct{}) {
+	for range changes {
+		_, err := n.Servers(ctx)
+		for err != nil && retry.Sleep(ctx, listPause) == nil {
+			_, err = n.Servers(ctx)
+		}
+	}
+}
+
+// Self returns the name and the address of this process's server.
+func (n *Network) Self() metadata.Server { return n.self }
+
+// SetPrompt calls [relay.Endpoint.SetPrompt].
+func (n *Network) SetPrompt(prompt bool) { n.relay.SetPrompt(prompt) }
+
+// Collector returns the network's metrics.
+func (n *Network) Collector() prometheus.Collector { return n.fallbacks }
+
+// Close stops listening, and closes the relayed connections.
+func (n *Network) Close() {
+	n.stop()
+	if n.options.Listener != nil {
+		n.options.Listener.Close()
+	}
+	n.running.Wait()
+	n.relay.Close()
+}
+
+// Servers reads which servers have a lease, and closes the connections to all others.
+func (n *Network) Servers(ctx context.Context) ([]metadata.Server, error) {
+	ctx, cancel := context.WithTimeout(ctx, listMax)
+	defer cancel()
+	select {
+	case n.listing <- struct{}{}:
+		defer func() { <-n.listing }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	servers, err := metadata.ListServers(ctx, n.options.Metadata)
+	if err != nil {
+		return nil, err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	ended := n.peers
+	n.peers = map[string]*peer{}
+	for _, s := range servers {
+		p := ended[s.Address]
+		if p == nil {
+			p = &peer{}
+			p.lease, p.end = context.WithCancel(context.Background())
+		}
+		n.peers[s.Address] = p
+		delete(ended, s.Address)
+	}
+	for _, p := range ended {
+		p.end()
+	}
+	return servers, nil
+}
+
+// Dial connects to the server that has an address in the metadata.
+func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if address == n.self.Address {
+		client, server := memnet.Pipe(n.self.Name, memoryBufferBytes)
+		if !n.offer(server) {
+			return nil, errEnded
+		}
+		return client, nil
+	}
+	p, err := n.find(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	conn := n.tryDirect(ctx, address, p)
+	if conn == nil {
+		conn, err = n.relay.Dial(nameIn(address))
+		if err != nil {
+			return nil, err
+		}
+	}
+	return leasedConn{Conn: conn, release: context.AfterFunc(p.lease, func() { conn.Close() })}, nil
+}
+
+func (n *Network) find(ctx context.Context, address string) (*peer, error) {
+	if p := n.known(address); p != nil {
+		return p, nil
+	}
+	if _, err := n.Servers(ctx); err != nil {
+		return nil, fmt.Errorf("find the process: %w", err)
+	}
+	if p := n.known(address); p != nil {
+		return p, nil
+	}
+	return nil, errEnded
+}
+
+func (n *Network) known(address string) *peer {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.peers[address]
+}
+
+// leasedConn is closed when its server's lease ends.
+type leasedConn struct {
+	net.Conn
+	release func() bool
+}
+
+// Close implements net.Conn.
+func (c leasedConn) Close() error {
+	c.release()
+	return c.Conn.Close()
+}

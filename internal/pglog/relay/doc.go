@@ -1,0 +1,19 @@
+// Package relay carries connections between processes through a table of PostgreSQL, so that they need no open port.
+//
+// Each process has an [Endpoint] with a name of its own. One statement sends all that its connections have written,
+// and takes all that has arrived for them. The longer nothing happens, the less often it runs. There is no LISTEN, which
+// a pooler in transaction mode does not pass on.
+//
+// The table is unlogged, and nothing is sent twice. After an error or a gap, the connection is closed, as TCP would be,
+// and its user makes a new one. The relay has no flow control: the windows of HTTP/2 limit what waits in the table.
+//
+// # Format
+//
+// A row has the packets of one statement for one recipient. Numbers are big-endian.
+//
+//	bytes  field
+//	1      kind: 1 opens a connection, 2 has data, 3 closes it
+//	8      the connection's random ID
+//	8      the number of bytes that the sender has sent on it before
+//	4      the length of the data, which follows
+package relay

@@ -1,0 +1,126 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
+)
+
+// The pause between two statements is a quarter of the time since the last packet, within these limits.
+const (
+	pauseMin       = 500 * time.Microsecond
+	pausePromptMax = 15 * time.Millisecond
+	pauseMax       = 100 * time.Millisecond
+)
+
+const (
+	exchangeMax = 10 * time.Second
+	// flushMax is how long Close waits for the database.
+	flushMax = time.Second
+)
+
+// poll exchanges packets until ctx ends, and then once more.
+func (e *Endpoint) poll(ctx context.Context) {
+	defer e.flush()
+	job := retry.Job{
+		Name: "reach the other processes of the log through its database", Logger: e.options.Logger,
+		Pauses: retry.Backoff{Min: 10 * time.Millisecond, Max: 250 * time.Millisecond},
+	}
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	var active time.Time
+	for ctx.Err() == nil {
+		busy, err := e.exchange(ctx, exchangeMax)
+		if errors.Is(err, errRestarted) {
+			e.options.Restarted()
+		}
+		if err != nil {
+			_ = job.Wait(ctx, err)
+			continue
+		}
+		job.Reset()
+		if busy {
+			active = time.Now()
+		}
+		timer.Reset(e.pauseAfter(time.Since(active)))
+		select {
+		case <-ctx.Done():
+		case <-e.wake:
+		case <-timer.C:
+		}
+	}
+}
+
+func (e *Endpoint) pauseAfter(idle time.Duration) time.Duration {
+	pause := max(idle/4, pauseMin)
+	if e.prompt.Load() {
+		return min(pause, pausePromptMax)
+	}
+	return min(pause, pauseMax)
+}
+
+func (e *Endpoint) flush() {
+	e.mu.Lock()
+	e.stopped = true
+	e.closeAllLocked()
+	e.mu.Unlock()
+	_, _ = e.exchange(context.Background(), flushMax) // otherwise the peers notice later
+}
+
+// exchange sends and receives once, and reports whether there were packets. After an error, nobody knows which packets
+// were lost, so it closes all connections.
+func (e *Endpoint) exchange(ctx context.Context, timeout time.Duration) (busy bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	out, established := e.takeOutbox()
+	in, err := e.table.exchange(ctx, out)
+	for i := 0; err == nil && i < len(in.peers); i++ {
+		err = e.deliver(in.peers[i], in.packets[i])
+	}
+	if err == nil {
+		return len(out.peers)+len(in.peers) > 0, nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.closeAllLocked()
+	for _, key := range established {
+		e.closed[key] = true
+	}
+	return false, err
+}
+
+// takeOutbox returns all that waits to be sent, and the established connections that this closes.
+func (e *Endpoint) takeOutbox() (out rows, established []connKey) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for key, wasEstablished := range e.closed {
+		e.queueLocked(key.peer, packet{kind: kindClose, conn: key.id})
+		if wasEstablished {
+			established = append(established, key)
+		}
+	}
+	for peer, packets := range e.outbox {
+		out.peers = append(out.peers, peer)
+		out.packets = append(out.packets, packets)
+	}
+	clear(e.closed)
+	clear(e.outbox)
+	e.outboxBytes = 0
+	e.room.Broadcast()
+	select {
+	case <-e.wake:
+	default:
+	}
+	return out, established
+}
+
+// sweep deletes the rows for processes that have ended.
+func (e *Endpoint) sweep(ctx context.Context) {
+	for retry.Sleep(ctx, abandonedAfter) == nil {
+		if e.prompt.Load() { // so that not every instance scans the table
+			_ = deleteAbandoned(ctx, e.db) // poll reports trouble with the table
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package pglog
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/waltz-log/waltz/internal/pglog/pgmeta"
+	"github.com/waltz-log/waltz/internal/pglog/pgstorage"
+	"github.com/waltz-log/waltz/server"
+)
+
+// node is one life of this process's server.
+type node struct {
+	server   *server.Server
+	metadata *pgmeta.Store // a guest's node has its own, so that its entry ends with the node
+	storage  *pgstorage.Storage
+	grpc     *grpc.Server
+	serving  sync.WaitGroup
+}
+
+func (l *Log) startNode(ctx context.Context) error {
+	locksMax, _, err := l.storedLocksMax(ctx)
+	if err != nil {
+		return err
+	}
+	n := &node{metadata: l.metadata, storage: pgstorage.New(l.db, l.options.Logger)}
+	if l.options.Guest {
+		n.metadata = pgmeta.New(l.db)
+	}
+	o := l.serverOptions(n)
+	o.LocksMax = max(l.parameters.locksMax, locksMax)
+	n.server, err = server.New(o)
+	if err != nil {
+		l.release(n)
+		return err
+	}
+	n.grpc = grpc.NewServer(n.server.GRPCOptions()...)
+	n.server.Register(n.grpc)
+	listener := l.network.Listen()
+	n.serving.Go(func() { _ = n.grpc.Serve(listener) }) // this listener fails only when it is closed
+	n.server.Start()
+	l.node.Store(n)
+	return nil
+}
+
+func (l *Log) serverOptions(n *node) server.Options {
+	o := l.options.Server
+	o.ClusterKey = l.cluster.Key
+	o.ClusterName = l.cluster.Name
+	o.Partitions = l.cluster.Partitions
+	o.Metadata = n.metadata
+	o.Storages = map[string]server.Storage{pgstorage.Name: n.storage}
+	o.Name = l.network.Self().Name
+	o.Address = l.network.Self().Address
+	o.Leased = true
+	o.Dial = l.network.Dial
+	o.Credentials = nil
+	o.Logger = cmp.Or(o.Logger, l.options.Logger)
+	return o
+}
+
+// stopNode stops the node, if there is one. With a timeout of 0, it hands over nothing.
+func (l *Log) stopNode(timeout time.Duration) error {
+	n := l.node.Swap(nil)
+	if n == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	err := n.server.Stop(ctx)
+	n.grpc.Stop()
+	n.serving.Wait()
+	l.release(n)
+	return err
+}
+
+func (l *Log) release(n *node) {
+	n.storage.Close()
+	if n.metadata != l.metadata {
+		_ = n.metadata.Close() // otherwise the lease expires
+	}
+}

@@ -1,0 +1,81 @@
+package pglog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"strconv"
+
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// parameters are those of an address that concern the servers. Zero means that one is not given.
+type parameters struct {
+	partitions int
+	locksMax   int
+	listen     string
+	advertise  string
+	tls        waltz.TLS
+}
+
+func parseParameters(u *url.URL, o Options) (p parameters, err error) {
+	query := u.Query()
+	for _, name := range []string{"partitions", "locks-max", "listen", "advertise"} {
+		if len(query[name]) > 1 {
+			return p, fmt.Errorf("parameter %s: want one value", name)
+		}
+	}
+	if p.partitions, err = number(query, "partitions", metadata.PartitionsMax); err != nil {
+		return p, err
+	}
+	if p.locksMax, err = number(query, "locks-max", record.LocksMax-1); err != nil {
+		return p, err
+	}
+	if p.tls, _, err = secure.FromAddress(u.String()); err != nil {
+		return p, err
+	}
+	p.tls = cmp.Or(p.tls, o.TLS)
+	p.locksMax = cmp.Or(p.locksMax, o.Server.LocksMax)
+	if o.Guest || !query.Has("listen") && !query.Has("advertise") {
+		return p, nil
+	}
+	p.listen = query.Get("listen")
+	p.advertise = query.Get("advertise")
+	if _, _, err := net.SplitHostPort(p.listen); err != nil {
+		return p, errors.New("parameter listen: want host:port or :port, such as :7171")
+	}
+	if p.tls == (waltz.TLS{}) {
+		return p, errors.New("parameter listen needs tls-ca, tls-cert and tls-key; without listen, instances talk through the database")
+	}
+	return p, nil
+}
+
+func number(query url.Values, name string, most int) (int, error) {
+	if !query.Has(name) {
+		return 0, nil
+	}
+	n, err := strconv.Atoi(query.Get(name))
+	if err != nil || n < 1 || n > most {
+		return 0, fmt.Errorf("parameter %s: want a number from 1 to %d", name, most)
+	}
+	return n, nil
+}
+
+// advertised returns the host:port at which other processes reach a listener.
+func (p parameters) advertised(l net.Listener) string {
+	if _, _, err := net.SplitHostPort(p.advertise); err == nil {
+		return p.advertise
+	}
+	host, _, _ := net.SplitHostPort(p.listen)
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host, _ = os.Hostname()
+	}
+	_, port, _ := net.SplitHostPort(l.Addr().String())
+	return net.JoinHostPort(cmp.Or(p.advertise, host), port)
+}

@@ -1,0 +1,72 @@
+package pglog
+
+import (
+	"context"
+	"log/slog"
+	"net/url"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/pglog/logdb"
+	"github.com/waltz-log/waltz/server"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Options configure a [NewScheme]. The zero value is for an instance of a service.
+type Options struct {
+	// Existing makes a missing log a *[NoLogError]. By default, it is created.
+	Existing bool
+	// Guest is for commands and other occasional users. A guest serves the log only while no other process does.
+	// It does not listen, and changes no stored setting.
+	Guest bool
+	// TLS is for direct connections between processes, unless the address names files.
+	TLS waltz.TLS
+	// Server has the limits of this process's server. Its Dial, if set, makes the TCP connections to other processes.
+	// The scheme sets the fields that say who the server is, and where the log is.
+	Server server.Options
+	// Edition and PruneAfter apply to the archive, as in embedded.Options.
+	Edition    int
+	PruneAfter time.Duration
+	// Logger defaults to no output.
+	Logger *slog.Logger
+	// Opened, if set, is called with each log that the scheme has opened.
+	Opened func(*Log)
+}
+
+// NoLogError means that the database has no log, and [Options.Existing] forbids creating one.
+type NoLogError = logdb.NoLogError
+
+// Scheme lets waltz.Dial open addresses that begin with postgres:// or postgresql://. If there is no log, it is created.
+// Closing the client hands this process's partitions to the others.
+var Scheme = NewScheme(Options{})
+
+// NewScheme returns a [Scheme] with options.
+func NewScheme(o Options) waltz.Scheme {
+	return waltz.Scheme{Name: "postgres", OwnTLS: true, Open: func(ctx context.Context, u *url.URL) (waltz.Transport, error) {
+		l, err := open(ctx, u, o)
+		if err != nil {
+			return waltz.Transport{}, err
+		}
+		if o.Opened != nil {
+			o.Opened(l)
+		}
+		return l.transport(), nil
+	}}
+}
+
+func (l *Log) transport() waltz.Transport {
+	t := waltz.Transport{Dial: l.network.Dial, Close: l.close, Supervised: true}
+	if l.options.Guest {
+		t.Find = l.findServers
+	} else {
+		t.Addresses = []string{l.network.Self().Address}
+	}
+	return t
+}
+
+func (l *Log) findServers(ctx context.Context) (addresses []string, err error) {
+	servers, err := l.network.Servers(ctx)
+	for _, s := range servers {
+		addresses = append(addresses, s.Address)
+	}
+	return addresses, err
+}

@@ -57,7 +57,7 @@ func dial(t *testing.T, address string, o Options) process {
 
 func (p process) appendAs(t *testing.T, partition waltz.Partition, want waltz.ID) {
 	t.Helper()
-	id, err := p.Append(patient(t), waltz.Transaction{Partition: partition, Data: []byte("x")})
+	id, err := p.Append(patient(t), partition, waltz.Transaction{Data: []byte("x")})
 	require.NoError(t, err)
 	require.Equal(t, want, id)
 }
@@ -162,7 +162,7 @@ func TestDirectConnectionsNeedTheRightCertificateAndProcess(t *testing.T) {
 		guest := dial(t, address+parameters, Options{Guest: true, Server: server.Options{Dial: count}})
 		defer guest.Close()
 		require.Equal(t, guest.log.cluster.Key, guest.LogID())
-		_, err := guest.Append(patient(t), waltz.Transaction{Data: make([]byte, 100_000)})
+		_, err := guest.Append(patient(t), 0, waltz.Transaction{Data: make([]byte, 100_000)})
 		require.NoError(t, err)
 		return written.Load() > 100_000
 	}

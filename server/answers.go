@@ -38,6 +38,9 @@ func newAnswers(ctx context.Context, unansweredMax int) *answers {
 // Committed implements partition.Answerer.
 func (a *answers) Committed(c wire.Committed) {
 	c.Contended = c.Contended && a.protocol >= version.Chains
+	if a.protocol < version.Stamps {
+		c.Stamp = 0
+	}
 	a.mu.Lock()
 	a.collecting.Commit(c)
 	a.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/proto/clientpb"
+	"github.com/waltz-log/waltz/server/internal/replication"
 )
 
 // memberService is the service of a server that is one of several.
@@ -23,6 +24,9 @@ func (m *member) roster() wire.Roster {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := wire.Roster{Servers: m.addresses}
+	if m.err != nil && replication.HoldsMetadata(m.s.o.Storages) {
+		return r // its generations may be lost ones, which must not outrank the current ones
+	}
 	for _, o := range m.assignment.Partitions {
 		r.Changes += o.Generation
 	}

@@ -160,9 +160,13 @@ func (s *Server) openSession(ctx context.Context, o *owned, p txn.Partition, com
 	if err := s.retainer.settings.Know(ctx); err != nil {
 		return nil, err
 	}
+	generation, err := s.generation(ctx, o, p)
+	if err != nil {
+		return nil, err
+	}
 	last := o.session.Swap(nil)
 	session, err := replication.Open(ctx, replication.Config{
-		Partition: p, Generation: o.generation.Load(), Metadata: s.o.Metadata, Storages: s.o.Storages, Find: s.o.Find,
+		Partition: p, Generation: generation, Metadata: s.o.Metadata, Storages: s.o.Storages, Find: s.o.Find,
 		Prepared: last.Prepared(), Retention: s.retainer.trimmer.ForStorages,
 		Events: replication.Events{Committed: committed}, Logger: s.o.Logger, QueueMax: 2 * s.o.InFlightBytesMax,
 		HealEvery: s.o.HealEvery, LostMax: lostMax, ConfirmEvery: max(time.Second, time.Duration(s.o.Partitions)*confirmShare),

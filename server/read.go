@@ -32,7 +32,7 @@ func (s *service) Read(r *clientpb.ReadRequest, stream grpc.ServerStreamingServe
 	if err := s.checkRange(stream.Context(), p, r); err != nil {
 		return wire.Status(err)
 	}
-	rd := reader{partition: p, headersOnly: r.GetHeadersOnly(), out: out}
+	rd := reader{partition: p, seen: pointOf(r.GetSeen()), headersOnly: r.GetHeadersOnly(), out: out}
 	if len(r.GetIds()) > 0 {
 		return readStatus(stream.Context(), rd.ids(stream.Context(), r.GetIds()))
 	}
@@ -81,6 +81,7 @@ func (s *service) checkRange(ctx context.Context, p *owned, r *clientpb.ReadRequ
 // reader serves one Read.
 type reader struct {
 	partition   *owned
+	seen        txn.Point
 	headersOnly bool
 	out         *outlet
 }
@@ -114,6 +115,9 @@ func (r *reader) span(ctx context.Context, first, last txn.ID, choose func(recor
 // chunk reads about size bytes, and returns them and the ID of the next transaction.
 func (r *reader) chunk(ctx context.Context, first, last txn.ID, size int) (_ record.Frame, next txn.ID, _ error) {
 	frame, err := r.partition.Read(ctx, first, last, size)
+	if err == nil && r.seen.Stamp != 0 {
+		err = r.partition.CheckSeen(ctx, r.seen)
+	}
 	if err != nil {
 		return nil, first, err
 	}

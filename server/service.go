@@ -21,9 +21,10 @@ type service struct {
 // Describe implements clientpb.WaltzServer.
 func (s *service) Describe(context.Context, *clientpb.DescribeRequest) (*clientpb.DescribeResponse, error) {
 	own := version.Own()
+	marks, stamps := s.committed()
 	return &clientpb.DescribeResponse{
 		Protocol: int32(own.Protocol), Release: own.Release,
-		Committed: s.committed(), Owners: s.owners(),
+		Committed: marks, Stamps: stamps, Owners: s.owners(),
 		ClusterKey: s.o.ClusterKey, ClusterName: s.o.ClusterName, Partitions: int32(s.o.Partitions),
 		Limits: &clientpb.Limits{
 			DataBytesMax: int64(s.o.DataBytesMax), LocksMax: int32(s.o.LocksMax), GroupBytesMax: int64(s.o.GroupBytesMax),
@@ -34,21 +35,26 @@ func (s *service) Describe(context.Context, *clientpb.DescribeRequest) (*clientp
 // committed returns the last known committed ID of each partition, or -1. A client needs a
 // high-water mark for its first append. Without one, the log would be searched from its
 // beginning if that append has to be sent again.
-func (s *Server) committed() []int64 {
+func (s *Server) committed() (marks, stamps []int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if !s.mu.started {
-		return nil
+		return nil, nil
 	}
-	marks := make([]int64, len(s.mu.owned))
+	marks = make([]int64, len(s.mu.owned))
+	stamps = make([]int64, len(s.mu.owned))
 	for i, p := range s.mu.owned {
-		mark := txn.None
+		end := txn.Point{ID: txn.None}
 		if p != nil {
-			mark, _ = p.tail.Committed()
+			end.ID, _ = p.tail.Committed()
+			if h, err := p.Prefix(); err == nil {
+				end = h.End()
+			}
 		}
-		marks[i] = int64(mark)
+		marks[i] = int64(end.ID)
+		stamps[i] = int64(end.Stamp)
 	}
-	return marks
+	return marks, stamps
 }
 
 // owners returns the address of each partition's owner, or nil if this server owns all.
@@ -65,12 +71,24 @@ func (s *service) HighWaterMark(ctx context.Context, r *clientpb.HighWaterMarkRe
 	if err != nil {
 		return nil, wire.Status(err)
 	}
+	if n := len(r.GetSeen()); n > txn.PointsMax {
+		return nil, wire.Status(wire.Refuse(wire.Invalid, "%d points to compare, at most %d are allowed", n, txn.PointsMax))
+	}
 	first, start := p.Bounds() // before the mark, so that they are not above it
-	hwm, err := p.HighWaterMark(ctx)
+	h, err := p.LatestPrefix(ctx)
 	if err != nil {
 		return nil, wire.Status(err)
 	}
-	return &clientpb.HighWaterMarkResponse{HighWaterMark: int64(hwm), First: int64(first), LocalStart: int64(start)}, nil
+	end := h.End()
+	answer := &clientpb.HighWaterMarkResponse{HighWaterMark: int64(end.ID), Stamp: int64(end.Stamp), First: int64(first), LocalStart: int64(start)}
+	for _, seen := range r.GetSeen() {
+		answer.Kept = append(answer.Kept, int64(h.Kept(pointOf(seen))))
+	}
+	return answer, nil
+}
+
+func pointOf(p *clientpb.Point) txn.Point {
+	return txn.Point{ID: txn.ID(p.GetId()), Stamp: txn.SessionID(p.GetStamp())}
 }
 
 // At implements clientpb.WaltzServer.

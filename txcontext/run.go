@@ -103,12 +103,42 @@ func (w *run[S]) behind(ctx context.Context, declined error) (bool, error) {
 	return true, nil
 }
 
-// waitFor waits until the view shows transaction id.
+// waitFor waits until the view shows transaction id, or the log has lost it.
 func (w *run[S]) waitFor(ctx context.Context, id waltz.ID) error {
 	if id == waltz.None {
 		return nil
 	}
-	return w.view.WaitFor(ctx, w.work.Partition, id)
+	err := w.unlessLost(ctx, id, w.view.WaitFor)
+	if errors.Is(err, errLost) {
+		w.asked = false
+		return nil
+	}
+	return err
+}
+
+// lostEvery is how often a run that waits for a transaction asks whether the log still reaches it.
+const lostEvery = 2 * time.Second
+
+var errLost = fmt.Errorf("%w: it has lost the awaited transaction", waltz.ErrDiverged)
+
+// unlessLost calls wait, and ends it with errLost if the log ends below transaction id.
+func (w *run[S]) unlessLost(ctx context.Context, id waltz.ID, wait func(context.Context, waltz.Partition, waltz.ID) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watch := time.AfterFunc(lostEvery, func() {
+		for ctx.Err() == nil {
+			if end, err := w.log.HighWaterMark(ctx, w.work.Partition); err == nil && end < id {
+				cancel(errLost)
+			}
+			_ = retry.Sleep(ctx, lostEvery)
+		}
+	})
+	defer watch.Stop()
+	err := wait(ctx, w.work.Partition, id)
+	if err != nil && errors.Is(context.Cause(ctx), errLost) {
+		return errLost
+	}
+	return err
 }
 
 // execute calls Execute on a new snapshot. The transaction gets the snapshot's
@@ -141,6 +171,7 @@ func (w *run[S]) execute(ctx context.Context) error {
 		}
 		w.send = b.append
 		w.tx, err = b.transaction(w.work.Key, at.Mark)
+		w.tx.Stamp = at.Stamp
 		return err
 	})
 }
@@ -188,7 +219,8 @@ func (w *run[S]) resolve(ctx context.Context, unknown *waltz.UnknownError) (walt
 func answered(err error) bool {
 	_, conflict := errors.AsType[*waltz.LockConflictError](err)
 	_, stale := errors.AsType[*waltz.StaleError](err)
-	return conflict || stale || errors.Is(err, waltz.ErrTooLarge) || errors.Is(err, waltz.ErrTooManyLocks) || errors.Is(err, waltz.ErrInvalid)
+	return conflict || stale || errors.Is(err, waltz.ErrDiverged) ||
+		errors.Is(err, waltz.ErrTooLarge) || errors.Is(err, waltz.ErrTooManyLocks) || errors.Is(err, waltz.ErrInvalid)
 }
 
 // mayPass reports whether it may help to ask again.
@@ -208,6 +240,10 @@ func (w *run[S]) awaitRetry(ctx context.Context, refusal error) error {
 		w.res.Attempts-- // no other transaction has won: the view was only too old
 	} else if conflict, is := errors.AsType[*waltz.LockConflictError](refusal); is {
 		id, w.refusal = conflict.TransactionID, conflict
+		w.conflicts++
+		pause = w.backoff()
+	} else if errors.Is(refusal, waltz.ErrDiverged) { // the view may go back, too
+		id, w.refusal = waltz.None, refusal
 		w.conflicts++
 		pause = w.backoff()
 	} else {
@@ -286,7 +322,7 @@ func (w *run[S]) applied(ctx context.Context) error {
 	if v, is := w.view.(Applied); is {
 		wait = v.WaitApplied
 	}
-	if err := wait(ctx, w.work.Partition, w.res.ID); err != nil {
+	if err := w.unlessLost(ctx, w.res.ID, wait); err != nil {
 		return &NotAppliedError{Partition: w.work.Partition, ID: w.res.ID, Err: err}
 	}
 	w.o.Hooks.Applied(w.res, time.Since(w.began))

@@ -33,6 +33,8 @@ type State struct {
 	// Mark is the high-water mark. The view has exactly the transactions from 0 to
 	// Mark (I7), except for the Open ones.
 	Mark waltz.ID
+	// Stamp is the stamp of transaction Mark, or 0 if the view does not know it. See [waltz.Transaction.Stamp].
+	Stamp waltz.Stamp
 	// Done is the transaction with the requested business key, or waltz.None if the
 	// view has none.
 	Done waltz.ID

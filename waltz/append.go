@@ -22,6 +22,7 @@ type attempt struct {
 	wake    chan struct{} // gets one token when the answer comes or the client closes
 	turn    chan struct{} // holds one token, which a call of Resolve takes; nil until the caller gave up
 	locks   []txn.Lock
+	guess   txn.Point // its mark with the stamp that the client has chosen; zero if the caller gave one
 }
 
 func newAttempt() *attempt {
@@ -61,6 +62,8 @@ func requestIDOf(tx *Transaction) RequestID {
 //
 //   - [*LockConflictError], [*StaleError]: the transaction was computed from stale
 //     state. Nothing was written. Compute it again from a newer state.
+//   - [ErrDiverged]: it was computed from transactions that the log has lost. Nothing was
+//     written. Discard that state. See [Transaction.Stamp].
 //   - [ErrTooLarge], [ErrTooManyLocks], [ErrInvalid], [ErrNoPartition],
 //     [ErrOtherCluster], [ErrClosed]: the call was wrong. Nothing was written.
 //   - [ErrCorrupt]: the partition is closed because it is damaged. Nothing was
@@ -139,8 +142,16 @@ func (c *Client) encode(a *attempt, p Partition, tx *Transaction, after []txn.Af
 		// what its view has applied.
 		a.request, a.SentMark = newRequestID(), max(ID(c.known[p].Load()), tx.Unseen-1)
 	}
+	seen := txn.Point{ID: tx.Unseen - 1, Stamp: tx.Stamp}
+	a.guess = txn.Point{}
+	if tx.Stamp == 0 && tx.Unseen > 0 {
+		seen = c.watcher.seen[p].PointOf(tx.Unseen - 1)
+		if len(after) == 0 { // otherwise a refusal may concern a base
+			a.guess = txn.Point{ID: tx.Unseen - 1, Stamp: seen.Stamp}
+		}
+	}
 	a.Body = codec.AppendBody(a.Body[:0], &codec.Transaction{
-		Partition: p, Request: a.request, ClientHWM: tx.Unseen - 1,
+		Partition: p, Request: a.request, ClientHWM: tx.Unseen - 1, Seen: seen,
 		Header: tx.Header, Locks: a.locks, Key: tx.Key, Data: tx.Data, After: after, Contender: tx.Contender,
 	})
 	if groupMax := c.cluster.limits.GroupBytesMax; groupMax > 0 && int64(len(a.Body)+messageOverhead) > groupMax {

@@ -30,6 +30,9 @@ func (c *Client) finish(a *attempt) (ID, error) {
 		return c.giveUp(a, ErrClosed)
 	}
 	id, err := outcome(a.Partition, a.Outcome)
+	if a.Outcome.Reason == monitor.Diverged {
+		c.watcher.seen[a.Partition].Refused(a.guess)
+	}
 	if a.Undecided() { // an earlier send may have committed it (I8)
 		c.mu.Lock()
 		c.monitor.Abandon(&a.Attempt) // from now on, an append that rests on it may send it again

@@ -43,7 +43,7 @@ func (c *Client) AppendBatch(ctx context.Context, p Partition, txs []Transaction
 
 // encodeBatch encodes the transactions that fit into one message, and returns their number.
 func (c *Client) encodeBatch(g *codec.Group, p Partition, txs []Transaction) (int, error) {
-	const fixed = 64 + codec.Framing // an upper bound for a transaction without data, key and locks
+	const fixed = 64 + codec.Framing + codec.SeenBytes // an upper bound for a transaction without data, key and locks
 	n, size := 0, 0
 	for ; n < len(txs); n++ {
 		if err := c.checkTransaction(p, &txs[n]); err != nil {
@@ -101,8 +101,14 @@ func (c *Client) sendBatchTo(ctx context.Context, l *link, p Partition, g *codec
 		if err := b.add(&answers); err != nil {
 			return err
 		}
+		for _, one := range answers.Committed {
+			c.watcher.see(p, one.FirstID+ID(one.Count)-1, one.Stamp)
+		}
 	}
 	c.learn(p, slices.Max(ids))
+	if r := b.refused.Outcome.Reason; r == monitor.Diverged || r == monitor.OutOfRange {
+		c.watcher.doubt(p)
+	}
 	_, err = outcome(p, b.refused.Outcome)
 	return err
 }

@@ -26,6 +26,7 @@ type Client struct {
 	cluster   cluster
 	pool      *codec.Pool
 	known     []atomic.Int64 // for each partition, the highest ID known to be committed
+	watcher   *watcher
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc

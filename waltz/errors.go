@@ -13,7 +13,7 @@ var (
 	ErrInvalid      = errors.New("request is malformed")
 	ErrNoPartition  = errors.New("partition is out of range")
 	ErrOutOfRange   = errors.New("transaction is beyond the log's end")                // Subscribe and Fetch
-	ErrDiverged     = errors.New("log has another transaction at the high-water mark") // see SubscribeOptions.Stamp
+	ErrDiverged     = errors.New("log has another transaction at the high-water mark") // see SubscribeOptions.Stamp and Transaction.Stamp
 	ErrOtherCluster = errors.New("address belongs to another cluster")                 // see Options.ClusterKey
 	ErrTLS          = errors.New("no connection")                                      // see Options.TLS
 	ErrClosed       = errors.New("client is closed")

@@ -26,6 +26,9 @@ func (s *Subscription) run() {
 			s.fail(ErrClosed)
 			return
 		}
+		if s.stamp != 0 {
+			s.c.watcher.doubt(s.o.Partition)
+		}
 		if permanent(err) {
 			s.fail(s.describe(err))
 			return
@@ -93,6 +96,7 @@ func (s *Subscription) arrive(in *codec.Chunk) error {
 	if err := s.waitForSpace(); err != nil {
 		return err
 	}
+	s.c.watcher.see(s.o.Partition, in.HighWaterMark, in.Stamp)
 	s.mu.Lock()
 	if s.pending == nil {
 		s.pending = transactions
@@ -101,7 +105,7 @@ func (s *Subscription) arrive(in *codec.Chunk) error {
 	}
 	s.bytes += len(in.Frame)
 	s.omitted += int(in.Omitted)
-	s.mark, s.received, s.committed = in.HighWaterMark, in.HighWaterMark, max(s.committed, in.Committed)
+	s.mark, s.received, s.committed = in.HighWaterMark, in.HighWaterMark, in.Committed
 	s.stamp, s.receivedStamp = in.Stamp, in.Stamp
 	s.mu.Unlock()
 	s.c.learn(s.o.Partition, in.Committed)

@@ -102,10 +102,11 @@ func (l *link) subscribe(ctx context.Context, o *SubscribeOptions, mark ID, stam
 	return l.openStream(ctx, clientpb.Waltz_Subscribe_FullMethodName, r)
 }
 
-// readRange opens a read of the transactions from first to last.
-func (l *link) readRange(ctx context.Context, p Partition, first, last ID) (grpc.ClientStream, error) {
+// readRange opens a read of the transactions from first to last, in the history that has the stamp.
+func (l *link) readRange(ctx context.Context, p Partition, first, last ID, stamp Stamp) (grpc.ClientStream, error) {
 	return l.openStream(ctx, clientpb.Waltz_Read_FullMethodName, &clientpb.ReadRequest{
 		Partition: int32(p), ClusterKey: l.c.cluster.key, First: int64(first), Last: int64(last),
+		Seen: &clientpb.Point{Id: int64(last), Stamp: int64(stamp)},
 	})
 }
 
@@ -131,19 +132,20 @@ func (l *link) openStream(ctx context.Context, method string, request any) (grpc
 	return stream, nil
 }
 
-func (l *link) highWaterMark(ctx context.Context, p Partition) (ID, error) {
-	r, err := l.bounds(ctx, p)
-	if err != nil {
-		return None, err
-	}
-	return ID(r.GetHighWaterMark()), nil
-}
-
+// bounds asks where a partition begins and ends, and whether it still has what the client has seen.
 func (l *link) bounds(ctx context.Context, p Partition) (*clientpb.HighWaterMarkResponse, error) {
-	r, err := l.api.HighWaterMark(ctx, &clientpb.HighWaterMarkRequest{Partition: int32(p), ClusterKey: l.c.cluster.key})
+	known := l.c.known[p].Load()
+	points := l.c.watcher.seen[p].Points()
+	request := &clientpb.HighWaterMarkRequest{Partition: int32(p), ClusterKey: l.c.cluster.key}
+	for _, seen := range points {
+		request.Seen = append(request.Seen, &clientpb.Point{Id: int64(seen.ID), Stamp: int64(seen.Stamp)})
+	}
+	r, err := l.api.HighWaterMark(ctx, request)
 	if err != nil {
 		return nil, callError(err)
 	}
+	l.c.known[p].CompareAndSwap(known, r.GetHighWaterMark()) // it is lower after a loss
+	l.c.watcher.compare(p, points, xslices.Integers[ID](r.GetKept()))
 	return r, nil
 }
 

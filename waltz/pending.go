@@ -106,8 +106,8 @@ func (p *Pending) encode(to Partition, tx *Transaction, after []After) error {
 
 // Upper bounds for the parts of an encoded transaction.
 const (
-	bodyOverhead = 90 // all but data, key and locks
-	afterBytes   = 29 // one After
+	bodyOverhead = 115 // all but data, key and locks
+	afterBytes   = 29  // one After
 )
 
 func wrongAfter(a After, what string) error {
@@ -125,7 +125,7 @@ func compareLocks(a, b txn.Lock) int {
 
 // Wait waits for the answer, and returns what [Client.Append] would return. Call it exactly once.
 //
-// If a transaction that this one rests on was refused with a [*LockConflictError] or a [*StaleError],
+// If a transaction that this one rests on was refused with a [*LockConflictError], a [*StaleError] or [ErrDiverged],
 // Wait returns the same error. If that one was refused for another reason, or its context ended before
 // anything could be committed, Wait returns a [*StaleError] whose Floor is this transaction's
 // high-water mark. If it ended with an [*UnknownError], Wait goes on with it, as [Client.Resolve] does.
@@ -159,6 +159,10 @@ func (c *Client) sendIfIdle(a *attempt) {
 // took for write. Call it after Wait has returned nil. It is only a hint: a caller that keeps resting
 // transactions on each other should pause, or the other client never gets its turn.
 func (p *Pending) Contended() bool { return p.a.Contended }
+
+// Stamp returns the stamp of the committed transaction. Call it after Wait or [Client.Resolve] has
+// returned nil. It is 0 if the server is older than 0.5.0.
+func (p *Pending) Stamp() Stamp { return p.a.Stamp }
 
 // CanRest reports whether the partition's server is known to take [After]. That may be known only
 // after the first append to that server. With an older server, a transaction that rests on another

@@ -11,17 +11,11 @@ import (
 // HighWaterMark returns the ID of the last committed transaction, or [None] if there
 // is none. It includes every transaction that was acknowledged before the call.
 func (c *Client) HighWaterMark(ctx context.Context, p Partition) (ID, error) {
-	mark := None
-	err := c.retry(ctx, p, func(ctx context.Context, l *link) error {
-		var err error
-		mark, err = l.highWaterMark(ctx, p)
-		return err
-	})
+	b, err := c.bounds(ctx, p)
 	if err != nil {
 		return None, fmt.Errorf("high-water mark of partition %d: %w", p, err)
 	}
-	c.learn(p, mark)
-	return mark, nil
+	return b.HighWaterMark, nil
 }
 
 // At returns the ID of the first transaction that was committed at t or later. If

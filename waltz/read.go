@@ -18,7 +18,8 @@ import (
 // Read returns an iterator over the committed transactions from first to last, both
 // included, in order. It ends after last, or after the high-water mark at the time of
 // the call if that is lower. If a connection breaks, it resumes. If the log has discarded
-// the next transaction, the error is [ErrTrimmed].
+// the next transaction, the error is [ErrTrimmed]. If it loses its end meanwhile, the error is
+// [ErrDiverged] or [ErrOutOfRange].
 //
 // After an error the iteration ends. Transactions that came together share memory, so
 // clone the Data of one that you keep for long.
@@ -34,11 +35,11 @@ func (c *Client) read(ctx context.Context, p Partition, first, last ID, yield fu
 	if first < 0 {
 		return fmt.Errorf("%w: there is no transaction %d", ErrInvalid, first)
 	}
-	mark, err := c.HighWaterMark(ctx, p)
+	end, err := c.bounds(ctx, p)
 	if err != nil {
 		return err
 	}
-	last = min(last, mark)
+	last = min(last, end.HighWaterMark)
 	d := decoder{partition: p, last: first - 1, wanted: always}
 	stopped := false
 	keep := func(tx Committed) bool { stopped = !yield(tx, nil); return !stopped }
@@ -48,7 +49,7 @@ func (c *Client) read(ctx context.Context, p Partition, first, last ID, yield fu
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := l.readRange(ctx, p, d.last+1, last)
+		stream, err := l.readRange(ctx, p, d.last+1, last, end.Stamp)
 		if err == nil {
 			err = takeFrames(stream, &d, last, keep)
 		}
@@ -119,6 +120,7 @@ func (c *Client) fetch(ctx context.Context, p Partition, ids []ID, out []Committ
 			wrong = fmt.Errorf("%w: the server sends transaction %d, which is not the next one asked for", ErrCorrupt, tx.ID)
 			return false
 		}
+		c.watcher.see(p, tx.ID, tx.Stamp)
 		out, rest = append(out, tx), rest[1:]
 		return true
 	}

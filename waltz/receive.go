@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
@@ -99,6 +100,7 @@ func (l *link) broken(err error) {
 	out := l.lane.Out()
 	l.stream, l.trouble = nil, err
 	l.lane.Break()
+	l.c.watcher.leftLocked(func(p int) bool { return l.c.routes[p] == l })
 	l.c.wakeDoneLocked()
 	l.c.wakeSendersLocked()
 	l.c.mu.Unlock()
@@ -165,14 +167,16 @@ func (l *link) record(r *received) error {
 func (l *link) recordLocked(r *received) error {
 	for i := range r.answers.Committed {
 		a := &r.answers.Committed[i]
-		if a.Contended {
-			l.lane.Contended(a.FirstSeq, a.Count)
-		}
+		l.lane.Note(a.FirstSeq, a.Count, a.Stamp, a.Contended)
 		if err := l.lane.Committed(a.FirstSeq, a.Count, a.Partition, a.FirstID); err != nil {
 			return err
 		}
 		if a.Count > 0 {
-			l.c.learn(a.Partition, a.FirstID+ID(a.Count)-1)
+			last := txn.Point{ID: a.FirstID + ID(a.Count) - 1, Stamp: a.Stamp}
+			l.c.learn(a.Partition, last.ID)
+			if l.c.watcher.seen[a.Partition].See(last) {
+				l.c.watcher.doubtLocked(a.Partition)
+			}
 			r.changes = l.c.noteCommitLocked(a.Partition, r.changes)
 		}
 	}
@@ -184,6 +188,9 @@ func (l *link) recordLocked(r *received) error {
 		}
 		if o.Reason == monitor.MarkTooOld {
 			l.c.learn(p, o.ID)
+		}
+		if o.Reason == monitor.Diverged || o.Reason == monitor.OutOfRange {
+			l.c.watcher.doubtLocked(p)
 		}
 		if o.Reason.ForNow() {
 			l.c.router.kick()

@@ -38,6 +38,7 @@ func (c *Client) CopyRecords(ctx context.Context, p Partition, after ID, stamp S
 			if s.Partition != p || s.First != after+1 || s.LeftOut > 0 {
 				return fmt.Errorf("wrong answer from the server: it did not send transaction %d with its data", after+1)
 			}
+			c.watcher.see(p, s.Last, s.LastStamp)
 			refused, after, stamp = take(in.Frame, s), s.Last, s.LastStamp
 		}
 		return nil

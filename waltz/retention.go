@@ -82,7 +82,7 @@ func (c *Client) Retention(ctx context.Context) (Retention, error) {
 	return r, nil
 }
 
-// Bounds says which transactions a partition has. All three IDs only rise.
+// Bounds says which transactions a partition has. The IDs only rise, except at a [Loss].
 type Bounds struct {
 	// First is the first transaction that can be read. It is 0 unless the log discards, or has
 	// lost archived transactions.
@@ -92,21 +92,33 @@ type Bounds struct {
 	LocalStart ID
 	// HighWaterMark is the last committed transaction, as [Client.HighWaterMark] returns it.
 	HighWaterMark ID
+	// Stamp is the stamp of that transaction, or 0 if there is none or the server is older than 0.5.0.
+	Stamp Stamp
 }
 
 // Bounds returns which transactions a partition has. In a log that discards, First may rise before
 // the caller has read it.
 func (c *Client) Bounds(ctx context.Context, p Partition) (Bounds, error) {
+	b, err := c.bounds(ctx, p)
+	if err != nil {
+		return Bounds{}, fmt.Errorf("bounds of partition %d: %w", p, err)
+	}
+	return b, nil
+}
+
+func (c *Client) bounds(ctx context.Context, p Partition) (Bounds, error) {
 	var sent *clientpb.HighWaterMarkResponse
 	err := c.retry(ctx, p, func(ctx context.Context, l *link) (err error) {
 		sent, err = l.bounds(ctx, p)
 		return err
 	})
 	if err != nil {
-		return Bounds{}, fmt.Errorf("bounds of partition %d: %w", p, err)
+		return Bounds{}, err
 	}
 	b := Bounds{First: ID(sent.GetFirst()), LocalStart: ID(sent.GetLocalStart()), HighWaterMark: ID(sent.GetHighWaterMark())}
+	b.Stamp = Stamp(sent.GetStamp())
 	c.learn(p, b.HighWaterMark)
+	c.watcher.see(p, b.HighWaterMark, b.Stamp)
 	return b, nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // router finds out which server owns which partition. It asks again whenever somebody
@@ -191,6 +192,9 @@ func (r *router) install(d *description, routine bool) (changed bool, err error)
 	}
 	for p, mark := range d.GetCommitted() {
 		r.c.learn(Partition(p), ID(mark)) // before the first append to it is encoded
+		if p < len(d.GetStamps()) {
+			r.c.watcher.seen[p].Seed(txn.Point{ID: ID(mark), Stamp: Stamp(d.GetStamps()[p])})
+		}
 	}
 	r.c.described(d.server, int(d.GetProtocol()))
 	owned, changed := r.c.route(owners)

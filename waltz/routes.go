@@ -62,6 +62,7 @@ func (c *Client) route(owners []string) (owned int, changed bool) {
 			delete(c.tenures, p)
 		}
 	}
+	c.watcher.leftLocked(func(p int) bool { return c.routes[p] != routes[p] })
 	c.routes = routes
 	c.monitor.Route(lanes)
 	c.monitor.Release()

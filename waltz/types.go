@@ -99,6 +99,13 @@ type Transaction struct {
 	// of its view plus 1. The transaction is refused if one from Unseen on took one of its read or
 	// write locks, or has its key. Default 0: the decision knew no transaction.
 	Unseen ID
+	// Stamp is the stamp of the transaction before Unseen, or of a later one of the same history. If
+	// the log has lost what the decision knew, the append fails with [ErrDiverged].
+	//
+	// Default 0: the client takes the stamp from what it has seen itself. It can't judge a state that
+	// was lost before Dial. After a [Loss], it accepts a mark in the lost range only if that is the highest
+	// ID that it has seen since. So store the stamp with each high-water mark, and pass both.
+	Stamp Stamp
 	// Request, if it is not "", makes the append safe to repeat, also by another client or after a
 	// restart. Of all appends to a partition with the same Request and the same Unseen, at most one
 	// commits, and the others return its ID. Their content is not compared. If the server no longer

@@ -8,7 +8,7 @@
 // client.
 //
 // Each call should have the header waltz-protocol-max: the highest version of the protocol that the
-// client speaks. This file describes version 4. A client without the header is sent version 1.
+// client speaks. This file describes version 5. A client without the header is sent version 1.
 
 package clientpb
 
@@ -51,11 +51,13 @@ const (
 	Reason_REASON_MARK_TOO_OLD Reason = 12
 	// The log is damaged. If the transaction was sent with resend, it may have been committed
 	// in the damaged part.
-	Reason_REASON_CORRUPT      Reason = 13
-	Reason_REASON_OUT_OF_RANGE Reason = 14 // only for reads and subscriptions: the ID is above the log's high-water mark
-	// Only for subscriptions: the log has another transaction at the subscriber's high-water
-	// mark than the one that the subscriber has seen. The log has lost its end since then,
-	// and gave the IDs to other transactions.
+	Reason_REASON_CORRUPT Reason = 13
+	// The ID is above the log's high-water mark. For an append, that is sent_high_water_mark, because
+	// the log has lost its end: lower it to Refused.transaction_id, and send the transaction again.
+	// A client below version 5 gets INVALID for an append.
+	Reason_REASON_OUT_OF_RANGE Reason = 14
+	// The log has lost transactions that the client has seen, and may have given their IDs to others.
+	// This is final. A client below version 5 gets INVALID for an append.
 	Reason_REASON_DIVERGED Reason = 15
 	// Only for appends: the partition is not open on the server now, for example because no
 	// majority of the storages answers. Nothing was done. Send the transaction again later.
@@ -69,6 +71,9 @@ const (
 	// means that an earlier sending may have been committed in the discarded part. A client below
 	// version 4 gets CORRUPT for an append, and INVALID for other calls.
 	Reason_REASON_TRIMMED Reason = 18
+	// Only for appends: the log is sealed, and does not have the transaction. This is final. A client
+	// below version 5 gets INVALID.
+	Reason_REASON_SEALED Reason = 19
 )
 
 // Enum value maps for Reason.
@@ -93,6 +98,7 @@ var (
 		16: "REASON_NOT_OPEN",
 		17: "REASON_TOO_EARLY",
 		18: "REASON_TRIMMED",
+		19: "REASON_SEALED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":    0,
@@ -114,6 +120,7 @@ var (
 		"REASON_NOT_OPEN":       16,
 		"REASON_TOO_EARLY":      17,
 		"REASON_TRIMMED":        18,
+		"REASON_SEALED":         19,
 	}
 )
 
@@ -246,8 +253,9 @@ type DescribeResponse struct {
 	// server knows of none. Use it as Transaction.sent_high_water_mark. It may be too low:
 	// only HighWaterMark returns the exact mark. The list may be empty.
 	Committed     []int64 `protobuf:"zigzag64,6,rep,packed,name=committed,proto3" json:"committed,omitempty"`
-	Protocol      int32   `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that the server speaks; 0 means 1
-	Release       string  `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"`    // the server's release, for people
+	Protocol      int32   `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"`    // highest version of the protocol that the server speaks; 0 means 1
+	Release       string  `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"`       // the server's release, for people
+	Stamps        []int64 `protobuf:"varint,9,rep,packed,name=stamps,proto3" json:"stamps,omitempty"` // the stamp of each ID in committed, or 0; the list may be empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -336,6 +344,13 @@ func (x *DescribeResponse) GetRelease() string {
 		return x.Release
 	}
 	return ""
+}
+
+func (x *DescribeResponse) GetStamps() []int64 {
+	if x != nil {
+		return x.Stamps
+	}
+	return nil
 }
 
 type Limits struct {
@@ -486,7 +501,10 @@ type Transaction struct {
 	AfterCommitted bool `protobuf:"varint,15,opt,name=after_committed,json=afterCommitted,proto3" json:"after_committed,omitempty"`
 	// If it is not 0, the transaction waits for the reservations of other contenders, and later
 	// transactions of the stream may overtake it. Older servers ignore it.
-	Contender     uint64 `protobuf:"fixed64,16,opt,name=contender,proto3" json:"contender,omitempty"`
+	Contender uint64 `protobuf:"fixed64,16,opt,name=contender,proto3" json:"contender,omitempty"`
+	// The history that the transaction was computed from: its high-water mark with a stamp. If the log
+	// has lost a part of it, the reason is DIVERGED. Servers below version 5 ignore it.
+	Seen          *Point `protobuf:"bytes,17,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -633,6 +651,66 @@ func (x *Transaction) GetContender() uint64 {
 	return 0
 }
 
+func (x *Transaction) GetSeen() *Point {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
+// Point names the transactions from 0 to an ID, in one history of a partition.
+type Point struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            int64                  `protobuf:"zigzag64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Stamp         int64                  `protobuf:"varint,2,opt,name=stamp,proto3" json:"stamp,omitempty"` // of that transaction, or of a later one of the same history; 0: any history
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Point) Reset() {
+	*x = Point{}
+	mi := &file_clientpb_client_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Point) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Point) ProtoMessage() {}
+
+func (x *Point) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Point.ProtoReflect.Descriptor instead.
+func (*Point) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Point) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Point) GetStamp() int64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
 // After names the request on top of which a read or write lock was read. The lock passes if
 // that request is the last one that took it for write or append, and did so in the server's
 // current store session. No high-water mark counts for this lock.
@@ -647,7 +725,7 @@ type After struct {
 
 func (x *After) Reset() {
 	*x = After{}
-	mi := &file_clientpb_client_proto_msgTypes[5]
+	mi := &file_clientpb_client_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -659,7 +737,7 @@ func (x *After) String() string {
 func (*After) ProtoMessage() {}
 
 func (x *After) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[5]
+	mi := &file_clientpb_client_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -672,7 +750,7 @@ func (x *After) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use After.ProtoReflect.Descriptor instead.
 func (*After) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{5}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *After) GetLock() uint64 {
@@ -706,7 +784,7 @@ type AppendResponse struct {
 
 func (x *AppendResponse) Reset() {
 	*x = AppendResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[6]
+	mi := &file_clientpb_client_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +796,7 @@ func (x *AppendResponse) String() string {
 func (*AppendResponse) ProtoMessage() {}
 
 func (x *AppendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[6]
+	mi := &file_clientpb_client_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +809,7 @@ func (x *AppendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendResponse.ProtoReflect.Descriptor instead.
 func (*AppendResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{6}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AppendResponse) GetCommitted() []*Committed {
@@ -758,14 +836,15 @@ type Committed struct {
 	FirstId   int64                  `protobuf:"varint,4,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`
 	// Since version 3, a hint: another stream has lately lost a conflict on a write lock of each
 	// of these transactions.
-	Contended     bool `protobuf:"varint,5,opt,name=contended,proto3" json:"contended,omitempty"`
+	Contended     bool  `protobuf:"varint,5,opt,name=contended,proto3" json:"contended,omitempty"`
+	Stamp         int64 `protobuf:"varint,6,opt,name=stamp,proto3" json:"stamp,omitempty"` // of these transactions; 0 for a client or from a server below version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_clientpb_client_proto_msgTypes[7]
+	mi := &file_clientpb_client_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -777,7 +856,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[7]
+	mi := &file_clientpb_client_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -790,7 +869,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{7}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Committed) GetFirstSeq() uint64 {
@@ -828,6 +907,13 @@ func (x *Committed) GetContended() bool {
 	return false
 }
 
+func (x *Committed) GetStamp() int64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
 // A refused transaction. If the reason is UNAVAILABLE, the transaction may be committed,
 // now or later: send it again with resend. If the reason is NOT_OWNER, NOT_OPEN,
 // STORAGE_FULL or SHUTTING_DOWN, this sending did nothing: send the transaction again, with
@@ -839,7 +925,7 @@ type Refused struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Reason        Reason                 `protobuf:"varint,2,opt,name=reason,proto3,enum=waltz.client.v1.Reason" json:"reason,omitempty"`
-	TransactionId int64                  `protobuf:"varint,3,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"` // LOCK_CONFLICT: the highest ID that conflicts; STALE: the floor; MARK_TOO_OLD: the high-water mark; TRIMMED: the first readable ID
+	TransactionId int64                  `protobuf:"varint,3,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"` // LOCK_CONFLICT: the highest ID that conflicts; STALE: the floor; MARK_TOO_OLD, OUT_OF_RANGE: the high-water mark; TRIMMED: the first readable ID
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`                                   // for people: details, and what to do
 	Limit         int64                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`                                      // TOO_LARGE, TOO_MANY_LOCKS: the limit
 	unknownFields protoimpl.UnknownFields
@@ -848,7 +934,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_clientpb_client_proto_msgTypes[8]
+	mi := &file_clientpb_client_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -860,7 +946,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[8]
+	mi := &file_clientpb_client_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -873,7 +959,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{8}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Refused) GetSeq() uint64 {
@@ -928,7 +1014,7 @@ type SubscribeRequest struct {
 
 func (x *SubscribeRequest) Reset() {
 	*x = SubscribeRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[9]
+	mi := &file_clientpb_client_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1026,7 @@ func (x *SubscribeRequest) String() string {
 func (*SubscribeRequest) ProtoMessage() {}
 
 func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[9]
+	mi := &file_clientpb_client_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1039,7 @@ func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{9}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SubscribeRequest) GetPartition() int32 {
@@ -1017,7 +1103,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[10]
+	mi := &file_clientpb_client_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1115,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[10]
+	mi := &file_clientpb_client_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1128,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{10}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SubscribeResponse) GetFrame() []byte {
@@ -1089,13 +1175,14 @@ type ReadRequest struct {
 	Last          int64                  `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`                                  // last ID of the range
 	Ids           []int64                `protobuf:"varint,5,rep,packed,name=ids,proto3" json:"ids,omitempty"`                             // in ascending order; for data that a subscription has left out
 	HeadersOnly   bool                   `protobuf:"varint,6,opt,name=headers_only,json=headersOnly,proto3" json:"headers_only,omitempty"` // leave out the data
+	Seen          *Point                 `protobuf:"bytes,7,opt,name=seen,proto3" json:"seen,omitempty"`                                   // the read ends with DIVERGED if the log loses a part of it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[11]
+	mi := &file_clientpb_client_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1107,7 +1194,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[11]
+	mi := &file_clientpb_client_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1120,7 +1207,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{11}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadRequest) GetPartition() int32 {
@@ -1165,6 +1252,13 @@ func (x *ReadRequest) GetHeadersOnly() bool {
 	return false
 }
 
+func (x *ReadRequest) GetSeen() *Point {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
 type ReadResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Frame         []byte                 `protobuf:"bytes,1,opt,name=frame,proto3" json:"frame,omitempty"` // records, see internal/base/record; for ids, they may have gaps
@@ -1174,7 +1268,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[12]
+	mi := &file_clientpb_client_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1186,7 +1280,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[12]
+	mi := &file_clientpb_client_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1199,7 +1293,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{12}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadResponse) GetFrame() []byte {
@@ -1213,13 +1307,14 @@ type HighWaterMarkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
 	ClusterKey    string                 `protobuf:"bytes,2,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	Seen          []*Point               `protobuf:"bytes,3,rep,name=seen,proto3" json:"seen,omitempty"` // at most 32, to be compared with the log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HighWaterMarkRequest) Reset() {
 	*x = HighWaterMarkRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[13]
+	mi := &file_clientpb_client_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1326,7 @@ func (x *HighWaterMarkRequest) String() string {
 func (*HighWaterMarkRequest) ProtoMessage() {}
 
 func (x *HighWaterMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[13]
+	mi := &file_clientpb_client_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1339,7 @@ func (x *HighWaterMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HighWaterMarkRequest.ProtoReflect.Descriptor instead.
 func (*HighWaterMarkRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{13}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HighWaterMarkRequest) GetPartition() int32 {
@@ -1261,18 +1356,30 @@ func (x *HighWaterMarkRequest) GetClusterKey() string {
 	return ""
 }
 
+func (x *HighWaterMarkRequest) GetSeen() []*Point {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
 type HighWaterMarkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	HighWaterMark int64                  `protobuf:"zigzag64,1,opt,name=high_water_mark,json=highWaterMark,proto3" json:"high_water_mark,omitempty"`
 	First         int64                  `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`                             // the first ID that can be read; it is 0 unless the log discards
 	LocalStart    int64                  `protobuf:"varint,3,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"` // the first ID that the storage nodes have
+	Sealed        bool                   `protobuf:"varint,4,opt,name=sealed,proto3" json:"sealed,omitempty"`                           // the partition refuses all appends
+	Stamp         int64                  `protobuf:"varint,5,opt,name=stamp,proto3" json:"stamp,omitempty"`                             // of high_water_mark; 0 if it is not known
+	// For each point of seen, the ID up to which the log has it, or -1 if the log has nothing with its
+	// stamp. Servers below version 5 send none.
+	Kept          []int64 `protobuf:"zigzag64,6,rep,packed,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HighWaterMarkResponse) Reset() {
 	*x = HighWaterMarkResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[14]
+	mi := &file_clientpb_client_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1391,7 @@ func (x *HighWaterMarkResponse) String() string {
 func (*HighWaterMarkResponse) ProtoMessage() {}
 
 func (x *HighWaterMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[14]
+	mi := &file_clientpb_client_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1404,7 @@ func (x *HighWaterMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HighWaterMarkResponse.ProtoReflect.Descriptor instead.
 func (*HighWaterMarkResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{14}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HighWaterMarkResponse) GetHighWaterMark() int64 {
@@ -1321,6 +1428,27 @@ func (x *HighWaterMarkResponse) GetLocalStart() int64 {
 	return 0
 }
 
+func (x *HighWaterMarkResponse) GetSealed() bool {
+	if x != nil {
+		return x.Sealed
+	}
+	return false
+}
+
+func (x *HighWaterMarkResponse) GetStamp() int64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
+func (x *HighWaterMarkResponse) GetKept() []int64 {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
 type AtRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -1332,7 +1460,7 @@ type AtRequest struct {
 
 func (x *AtRequest) Reset() {
 	*x = AtRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[15]
+	mi := &file_clientpb_client_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1472,7 @@ func (x *AtRequest) String() string {
 func (*AtRequest) ProtoMessage() {}
 
 func (x *AtRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[15]
+	mi := &file_clientpb_client_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1485,7 @@ func (x *AtRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AtRequest.ProtoReflect.Descriptor instead.
 func (*AtRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{15}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AtRequest) GetPartition() int32 {
@@ -1390,7 +1518,7 @@ type AtResponse struct {
 
 func (x *AtResponse) Reset() {
 	*x = AtResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[16]
+	mi := &file_clientpb_client_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1530,7 @@ func (x *AtResponse) String() string {
 func (*AtResponse) ProtoMessage() {}
 
 func (x *AtResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[16]
+	mi := &file_clientpb_client_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1543,7 @@ func (x *AtResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AtResponse.ProtoReflect.Descriptor instead.
 func (*AtResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{16}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AtResponse) GetTransactionId() int64 {
@@ -1435,7 +1563,7 @@ type DeclareKindsRequest struct {
 
 func (x *DeclareKindsRequest) Reset() {
 	*x = DeclareKindsRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[17]
+	mi := &file_clientpb_client_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1575,7 @@ func (x *DeclareKindsRequest) String() string {
 func (*DeclareKindsRequest) ProtoMessage() {}
 
 func (x *DeclareKindsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[17]
+	mi := &file_clientpb_client_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1588,7 @@ func (x *DeclareKindsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareKindsRequest.ProtoReflect.Descriptor instead.
 func (*DeclareKindsRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{17}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeclareKindsRequest) GetClusterKey() string {
@@ -1485,7 +1613,7 @@ type DeclareKindsResponse struct {
 
 func (x *DeclareKindsResponse) Reset() {
 	*x = DeclareKindsResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[18]
+	mi := &file_clientpb_client_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1625,7 @@ func (x *DeclareKindsResponse) String() string {
 func (*DeclareKindsResponse) ProtoMessage() {}
 
 func (x *DeclareKindsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[18]
+	mi := &file_clientpb_client_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1638,7 @@ func (x *DeclareKindsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareKindsResponse.ProtoReflect.Descriptor instead.
 func (*DeclareKindsResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{18}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{19}
 }
 
 type KindsRequest struct {
@@ -1522,7 +1650,7 @@ type KindsRequest struct {
 
 func (x *KindsRequest) Reset() {
 	*x = KindsRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[19]
+	mi := &file_clientpb_client_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1662,7 @@ func (x *KindsRequest) String() string {
 func (*KindsRequest) ProtoMessage() {}
 
 func (x *KindsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[19]
+	mi := &file_clientpb_client_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1675,7 @@ func (x *KindsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindsRequest.ProtoReflect.Descriptor instead.
 func (*KindsRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{19}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *KindsRequest) GetClusterKey() string {
@@ -1566,7 +1694,7 @@ type KindsResponse struct {
 
 func (x *KindsResponse) Reset() {
 	*x = KindsResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[20]
+	mi := &file_clientpb_client_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1706,7 @@ func (x *KindsResponse) String() string {
 func (*KindsResponse) ProtoMessage() {}
 
 func (x *KindsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[20]
+	mi := &file_clientpb_client_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1719,7 @@ func (x *KindsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindsResponse.ProtoReflect.Descriptor instead.
 func (*KindsResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{20}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *KindsResponse) GetNames() []string {
@@ -1610,7 +1738,7 @@ type AncestorsRequest struct {
 
 func (x *AncestorsRequest) Reset() {
 	*x = AncestorsRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[21]
+	mi := &file_clientpb_client_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1750,7 @@ func (x *AncestorsRequest) String() string {
 func (*AncestorsRequest) ProtoMessage() {}
 
 func (x *AncestorsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[21]
+	mi := &file_clientpb_client_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1763,7 @@ func (x *AncestorsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AncestorsRequest.ProtoReflect.Descriptor instead.
 func (*AncestorsRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{21}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AncestorsRequest) GetClusterKey() string {
@@ -1654,7 +1782,7 @@ type AncestorsResponse struct {
 
 func (x *AncestorsResponse) Reset() {
 	*x = AncestorsResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[22]
+	mi := &file_clientpb_client_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1794,7 @@ func (x *AncestorsResponse) String() string {
 func (*AncestorsResponse) ProtoMessage() {}
 
 func (x *AncestorsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[22]
+	mi := &file_clientpb_client_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1807,7 @@ func (x *AncestorsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AncestorsResponse.ProtoReflect.Descriptor instead.
 func (*AncestorsResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{22}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AncestorsResponse) GetAncestors() []*Ancestor {
@@ -1696,13 +1824,14 @@ type Ancestor struct {
 	// For each partition, the last transaction that this log has of the ancestor, or -1.
 	Cuts          []int64 `protobuf:"zigzag64,3,rep,packed,name=cuts,proto3" json:"cuts,omitempty"`
 	Backup        string  `protobuf:"bytes,4,opt,name=backup,proto3" json:"backup,omitempty"` // address of the backup that was restored; empty if it is not known
+	Moved         bool    `protobuf:"varint,5,opt,name=moved,proto3" json:"moved,omitempty"`  // it was sealed, and the restore has lost nothing of it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Ancestor) Reset() {
 	*x = Ancestor{}
-	mi := &file_clientpb_client_proto_msgTypes[23]
+	mi := &file_clientpb_client_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1843,7 @@ func (x *Ancestor) String() string {
 func (*Ancestor) ProtoMessage() {}
 
 func (x *Ancestor) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[23]
+	mi := &file_clientpb_client_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1856,7 @@ func (x *Ancestor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
 func (*Ancestor) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{23}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Ancestor) GetClusterKey() string {
@@ -1758,6 +1887,13 @@ func (x *Ancestor) GetBackup() string {
 	return ""
 }
 
+func (x *Ancestor) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
 type RetentionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
@@ -1767,7 +1903,7 @@ type RetentionRequest struct {
 
 func (x *RetentionRequest) Reset() {
 	*x = RetentionRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[24]
+	mi := &file_clientpb_client_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1915,7 @@ func (x *RetentionRequest) String() string {
 func (*RetentionRequest) ProtoMessage() {}
 
 func (x *RetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[24]
+	mi := &file_clientpb_client_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1928,7 @@ func (x *RetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionRequest.ProtoReflect.Descriptor instead.
 func (*RetentionRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{24}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RetentionRequest) GetClusterKey() string {
@@ -1817,7 +1953,7 @@ type RetentionResponse struct {
 
 func (x *RetentionResponse) Reset() {
 	*x = RetentionResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[25]
+	mi := &file_clientpb_client_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +1965,7 @@ func (x *RetentionResponse) String() string {
 func (*RetentionResponse) ProtoMessage() {}
 
 func (x *RetentionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[25]
+	mi := &file_clientpb_client_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +1978,7 @@ func (x *RetentionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionResponse.ProtoReflect.Descriptor instead.
 func (*RetentionResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{25}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RetentionResponse) GetBytes() int64 {
@@ -1906,7 +2042,7 @@ type Hole struct {
 
 func (x *Hole) Reset() {
 	*x = Hole{}
-	mi := &file_clientpb_client_proto_msgTypes[26]
+	mi := &file_clientpb_client_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1918,7 +2054,7 @@ func (x *Hole) String() string {
 func (*Hole) ProtoMessage() {}
 
 func (x *Hole) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[26]
+	mi := &file_clientpb_client_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1931,7 +2067,7 @@ func (x *Hole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hole.ProtoReflect.Descriptor instead.
 func (*Hole) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{26}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Hole) GetPartition() int32 {
@@ -1967,7 +2103,7 @@ type EarlierArchive struct {
 
 func (x *EarlierArchive) Reset() {
 	*x = EarlierArchive{}
-	mi := &file_clientpb_client_proto_msgTypes[27]
+	mi := &file_clientpb_client_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2115,7 @@ func (x *EarlierArchive) String() string {
 func (*EarlierArchive) ProtoMessage() {}
 
 func (x *EarlierArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[27]
+	mi := &file_clientpb_client_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2128,7 @@ func (x *EarlierArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierArchive.ProtoReflect.Descriptor instead.
 func (*EarlierArchive) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{27}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *EarlierArchive) GetAddress() string {
@@ -2026,7 +2162,7 @@ type ArchiveReportRequest struct {
 
 func (x *ArchiveReportRequest) Reset() {
 	*x = ArchiveReportRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[28]
+	mi := &file_clientpb_client_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2174,7 @@ func (x *ArchiveReportRequest) String() string {
 func (*ArchiveReportRequest) ProtoMessage() {}
 
 func (x *ArchiveReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[28]
+	mi := &file_clientpb_client_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2187,7 @@ func (x *ArchiveReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveReportRequest.ProtoReflect.Descriptor instead.
 func (*ArchiveReportRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{28}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ArchiveReportRequest) GetClusterKey() string {
@@ -2077,7 +2213,7 @@ type ArchiveReportResponse struct {
 
 func (x *ArchiveReportResponse) Reset() {
 	*x = ArchiveReportResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[29]
+	mi := &file_clientpb_client_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2089,7 +2225,7 @@ func (x *ArchiveReportResponse) String() string {
 func (*ArchiveReportResponse) ProtoMessage() {}
 
 func (x *ArchiveReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[29]
+	mi := &file_clientpb_client_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2102,7 +2238,7 @@ func (x *ArchiveReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveReportResponse.ProtoReflect.Descriptor instead.
 func (*ArchiveReportResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{29}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ArchiveReportResponse) GetJson() []byte {
@@ -2127,7 +2263,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[30]
+	mi := &file_clientpb_client_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2275,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[30]
+	mi := &file_clientpb_client_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2288,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{30}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReserveRequest) GetPartition() int32 {
@@ -2208,7 +2344,7 @@ type ReserveResponse struct {
 
 func (x *ReserveResponse) Reset() {
 	*x = ReserveResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[31]
+	mi := &file_clientpb_client_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2356,7 @@ func (x *ReserveResponse) String() string {
 func (*ReserveResponse) ProtoMessage() {}
 
 func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[31]
+	mi := &file_clientpb_client_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2369,7 @@ func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveResponse.ProtoReflect.Descriptor instead.
 func (*ReserveResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{31}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReserveResponse) GetLastId() int64 {
@@ -2261,7 +2397,7 @@ type ImportIndexRequest struct {
 
 func (x *ImportIndexRequest) Reset() {
 	*x = ImportIndexRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[32]
+	mi := &file_clientpb_client_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2409,7 @@ func (x *ImportIndexRequest) String() string {
 func (*ImportIndexRequest) ProtoMessage() {}
 
 func (x *ImportIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[32]
+	mi := &file_clientpb_client_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2422,7 @@ func (x *ImportIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportIndexRequest.ProtoReflect.Descriptor instead.
 func (*ImportIndexRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{32}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ImportIndexRequest) GetClusterKey() string {
@@ -2319,7 +2455,7 @@ type ImportIndexResponse struct {
 
 func (x *ImportIndexResponse) Reset() {
 	*x = ImportIndexResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[33]
+	mi := &file_clientpb_client_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2467,7 @@ func (x *ImportIndexResponse) String() string {
 func (*ImportIndexResponse) ProtoMessage() {}
 
 func (x *ImportIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[33]
+	mi := &file_clientpb_client_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2480,7 @@ func (x *ImportIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportIndexResponse.ProtoReflect.Descriptor instead.
 func (*ImportIndexResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{33}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ImportIndexResponse) GetJson() []byte {
@@ -2354,12 +2490,116 @@ func (x *ImportIndexResponse) GetJson() []byte {
 	return nil
 }
 
+type SealRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	Partition     int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Undo          bool                   `protobuf:"varint,3,opt,name=undo,proto3" json:"undo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SealRequest) Reset() {
+	*x = SealRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SealRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SealRequest) ProtoMessage() {}
+
+func (x *SealRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
+func (*SealRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *SealRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+func (x *SealRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *SealRequest) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
+}
+
+type SealResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	HighWaterMark int64                  `protobuf:"zigzag64,1,opt,name=high_water_mark,json=highWaterMark,proto3" json:"high_water_mark,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SealResponse) Reset() {
+	*x = SealResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SealResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SealResponse) ProtoMessage() {}
+
+func (x *SealResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
+func (*SealResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *SealResponse) GetHighWaterMark() int64 {
+	if x != nil {
+		return x.HighWaterMark
+	}
+	return 0
+}
+
 var File_clientpb_client_proto protoreflect.FileDescriptor
 
 const file_clientpb_client_proto_rawDesc = "" +
 	"\n" +
 	"\x15clientpb/client.proto\x12\x0fwaltz.client.v1\"\x11\n" +
-	"\x0fDescribeRequest\"\x93\x02\n" +
+	"\x0fDescribeRequest\"\xab\x02\n" +
 	"\x10DescribeResponse\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12!\n" +
@@ -2371,7 +2611,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x06limits\x18\x05 \x01(\v2\x17.waltz.client.v1.LimitsR\x06limits\x12\x1c\n" +
 	"\tcommitted\x18\x06 \x03(\x12R\tcommitted\x12\x1a\n" +
 	"\bprotocol\x18\a \x01(\x05R\bprotocol\x12\x18\n" +
-	"\arelease\x18\b \x01(\tR\arelease\"s\n" +
+	"\arelease\x18\b \x01(\tR\arelease\x12\x16\n" +
+	"\x06stamps\x18\t \x03(\x03R\x06stamps\"s\n" +
 	"\x06Limits\x12$\n" +
 	"\x0edata_bytes_max\x18\x01 \x01(\x03R\fdataBytesMax\x12\x1b\n" +
 	"\tlocks_max\x18\x02 \x01(\x05R\blocksMax\x12&\n" +
@@ -2380,7 +2621,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\tfirst_seq\x18\x01 \x01(\x04R\bfirstSeq\x12@\n" +
 	"\ftransactions\x18\x02 \x03(\v2\x1c.waltz.client.v1.TransactionR\ftransactions\x12\x1f\n" +
 	"\vcluster_key\x18\x03 \x01(\tR\n" +
-	"clusterKey\"\xba\x04\n" +
+	"clusterKey\"\xe6\x04\n" +
 	"\vTransaction\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\"\n" +
 	"\rrequest_id_hi\x18\x02 \x01(\x06R\vrequestIdHi\x12\"\n" +
@@ -2400,20 +2641,25 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x05after\x18\r \x03(\v2\x16.waltz.client.v1.AfterR\x05after\x121\n" +
 	"\x15after_high_water_mark\x18\x0e \x01(\x12R\x12afterHighWaterMark\x12'\n" +
 	"\x0fafter_committed\x18\x0f \x01(\bR\x0eafterCommitted\x12\x1c\n" +
-	"\tcontender\x18\x10 \x01(\x06R\tcontender\"c\n" +
+	"\tcontender\x18\x10 \x01(\x06R\tcontender\x12*\n" +
+	"\x04seen\x18\x11 \x01(\v2\x16.waltz.client.v1.PointR\x04seen\"-\n" +
+	"\x05Point\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x12R\x02id\x12\x14\n" +
+	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\"c\n" +
 	"\x05After\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\x06R\x04lock\x12\"\n" +
 	"\rrequest_id_hi\x18\x02 \x01(\x06R\vrequestIdHi\x12\"\n" +
 	"\rrequest_id_lo\x18\x03 \x01(\x06R\vrequestIdLo\"~\n" +
 	"\x0eAppendResponse\x128\n" +
 	"\tcommitted\x18\x01 \x03(\v2\x1a.waltz.client.v1.CommittedR\tcommitted\x122\n" +
-	"\arefused\x18\x02 \x03(\v2\x18.waltz.client.v1.RefusedR\arefused\"\x95\x01\n" +
+	"\arefused\x18\x02 \x03(\v2\x18.waltz.client.v1.RefusedR\arefused\"\xab\x01\n" +
 	"\tCommitted\x12\x1b\n" +
 	"\tfirst_seq\x18\x01 \x01(\x04R\bfirstSeq\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x19\n" +
 	"\bfirst_id\x18\x04 \x01(\x03R\afirstId\x12\x1c\n" +
-	"\tcontended\x18\x05 \x01(\bR\tcontended\"\xa3\x01\n" +
+	"\tcontended\x18\x05 \x01(\bR\tcontended\x12\x14\n" +
+	"\x05stamp\x18\x06 \x01(\x03R\x05stamp\"\xa3\x01\n" +
 	"\aRefused\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12/\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x17.waltz.client.v1.ReasonR\x06reason\x12%\n" +
@@ -2433,7 +2679,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x0fhigh_water_mark\x18\x02 \x01(\x12R\rhighWaterMark\x12\x1c\n" +
 	"\tcommitted\x18\x03 \x01(\x12R\tcommitted\x12\x18\n" +
 	"\aomitted\x18\x04 \x01(\x03R\aomitted\x12\x14\n" +
-	"\x05stamp\x18\x05 \x01(\x03R\x05stamp\"\xab\x01\n" +
+	"\x05stamp\x18\x05 \x01(\x03R\x05stamp\"\xd7\x01\n" +
 	"\vReadRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
@@ -2441,18 +2687,23 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x10\n" +
 	"\x03ids\x18\x05 \x03(\x03R\x03ids\x12!\n" +
-	"\fheaders_only\x18\x06 \x01(\bR\vheadersOnly\"$\n" +
+	"\fheaders_only\x18\x06 \x01(\bR\vheadersOnly\x12*\n" +
+	"\x04seen\x18\a \x01(\v2\x16.waltz.client.v1.PointR\x04seen\"$\n" +
 	"\fReadResponse\x12\x14\n" +
-	"\x05frame\x18\x01 \x01(\fR\x05frame\"U\n" +
+	"\x05frame\x18\x01 \x01(\fR\x05frame\"\x81\x01\n" +
 	"\x14HighWaterMarkRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
-	"clusterKey\"v\n" +
+	"clusterKey\x12*\n" +
+	"\x04seen\x18\x03 \x03(\v2\x16.waltz.client.v1.PointR\x04seen\"\xb8\x01\n" +
 	"\x15HighWaterMarkResponse\x12&\n" +
 	"\x0fhigh_water_mark\x18\x01 \x01(\x12R\rhighWaterMark\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x03R\x05first\x12\x1f\n" +
 	"\vlocal_start\x18\x03 \x01(\x03R\n" +
-	"localStart\"c\n" +
+	"localStart\x12\x16\n" +
+	"\x06sealed\x18\x04 \x01(\bR\x06sealed\x12\x14\n" +
+	"\x05stamp\x18\x05 \x01(\x03R\x05stamp\x12\x12\n" +
+	"\x04kept\x18\x06 \x03(\x12R\x04kept\"c\n" +
 	"\tAtRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
@@ -2475,13 +2726,14 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\"L\n" +
 	"\x11AncestorsResponse\x127\n" +
-	"\tancestors\x18\x01 \x03(\v2\x19.waltz.client.v1.AncestorR\tancestors\"}\n" +
+	"\tancestors\x18\x01 \x03(\v2\x19.waltz.client.v1.AncestorR\tancestors\"\x93\x01\n" +
 	"\bAncestor\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12$\n" +
 	"\x0erestored_at_us\x18\x02 \x01(\x03R\frestoredAtUs\x12\x12\n" +
 	"\x04cuts\x18\x03 \x03(\x12R\x04cuts\x12\x16\n" +
-	"\x06backup\x18\x04 \x01(\tR\x06backup\"3\n" +
+	"\x06backup\x18\x04 \x01(\tR\x06backup\x12\x14\n" +
+	"\x05moved\x18\x05 \x01(\bR\x05moved\"3\n" +
 	"\x10RetentionRequest\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\"\xf2\x01\n" +
@@ -2527,7 +2779,14 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\fR\x04json\")\n" +
 	"\x13ImportIndexResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json*\xbf\x03\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"`\n" +
+	"\vSealRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
+	"\x04undo\x18\x03 \x01(\bR\x04undo\"6\n" +
+	"\fSealResponse\x12&\n" +
+	"\x0fhigh_water_mark\x18\x01 \x01(\x12R\rhighWaterMark*\xd2\x03\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14REASON_LOCK_CONFLICT\x10\x01\x12\x10\n" +
@@ -2548,11 +2807,12 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x0fREASON_DIVERGED\x10\x0f\x12\x13\n" +
 	"\x0fREASON_NOT_OPEN\x10\x10\x12\x14\n" +
 	"\x10REASON_TOO_EARLY\x10\x11\x12\x12\n" +
-	"\x0eREASON_TRIMMED\x10\x12*I\n" +
+	"\x0eREASON_TRIMMED\x10\x12\x12\x11\n" +
+	"\rREASON_SEALED\x10\x13*I\n" +
 	"\bDataMode\x12\x11\n" +
 	"\rDATA_MODE_ALL\x10\x00\x12\x12\n" +
 	"\x0eDATA_MODE_NONE\x10\x01\x12\x16\n" +
-	"\x12DATA_MODE_FILTERED\x10\x022\xba\b\n" +
+	"\x12DATA_MODE_FILTERED\x10\x022\xff\b\n" +
 	"\x05Waltz\x12O\n" +
 	"\bDescribe\x12 .waltz.client.v1.DescribeRequest\x1a!.waltz.client.v1.DescribeResponse\x12M\n" +
 	"\x06Append\x12\x1e.waltz.client.v1.AppendRequest\x1a\x1f.waltz.client.v1.AppendResponse(\x010\x01\x12T\n" +
@@ -2566,7 +2826,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\tRetention\x12!.waltz.client.v1.RetentionRequest\x1a\".waltz.client.v1.RetentionResponse\x12^\n" +
 	"\rArchiveReport\x12%.waltz.client.v1.ArchiveReportRequest\x1a&.waltz.client.v1.ArchiveReportResponse\x12X\n" +
 	"\vImportIndex\x12#.waltz.client.v1.ImportIndexRequest\x1a$.waltz.client.v1.ImportIndexResponse\x12N\n" +
-	"\aReserve\x12\x1f.waltz.client.v1.ReserveRequest\x1a .waltz.client.v1.ReserveResponse0\x01B+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
+	"\aReserve\x12\x1f.waltz.client.v1.ReserveRequest\x1a .waltz.client.v1.ReserveResponse0\x01\x12C\n" +
+	"\x04Seal\x12\x1c.waltz.client.v1.SealRequest\x1a\x1d.waltz.client.v1.SealResponseB+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
 
 var (
 	file_clientpb_client_proto_rawDescOnce sync.Once
@@ -2581,7 +2842,7 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_clientpb_client_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.client.v1.Reason
 	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
@@ -2590,78 +2851,86 @@ var file_clientpb_client_proto_goTypes = []any{
 	(*Limits)(nil),                // 4: waltz.client.v1.Limits
 	(*AppendRequest)(nil),         // 5: waltz.client.v1.AppendRequest
 	(*Transaction)(nil),           // 6: waltz.client.v1.Transaction
-	(*After)(nil),                 // 7: waltz.client.v1.After
-	(*AppendResponse)(nil),        // 8: waltz.client.v1.AppendResponse
-	(*Committed)(nil),             // 9: waltz.client.v1.Committed
-	(*Refused)(nil),               // 10: waltz.client.v1.Refused
-	(*SubscribeRequest)(nil),      // 11: waltz.client.v1.SubscribeRequest
-	(*SubscribeResponse)(nil),     // 12: waltz.client.v1.SubscribeResponse
-	(*ReadRequest)(nil),           // 13: waltz.client.v1.ReadRequest
-	(*ReadResponse)(nil),          // 14: waltz.client.v1.ReadResponse
-	(*HighWaterMarkRequest)(nil),  // 15: waltz.client.v1.HighWaterMarkRequest
-	(*HighWaterMarkResponse)(nil), // 16: waltz.client.v1.HighWaterMarkResponse
-	(*AtRequest)(nil),             // 17: waltz.client.v1.AtRequest
-	(*AtResponse)(nil),            // 18: waltz.client.v1.AtResponse
-	(*DeclareKindsRequest)(nil),   // 19: waltz.client.v1.DeclareKindsRequest
-	(*DeclareKindsResponse)(nil),  // 20: waltz.client.v1.DeclareKindsResponse
-	(*KindsRequest)(nil),          // 21: waltz.client.v1.KindsRequest
-	(*KindsResponse)(nil),         // 22: waltz.client.v1.KindsResponse
-	(*AncestorsRequest)(nil),      // 23: waltz.client.v1.AncestorsRequest
-	(*AncestorsResponse)(nil),     // 24: waltz.client.v1.AncestorsResponse
-	(*Ancestor)(nil),              // 25: waltz.client.v1.Ancestor
-	(*RetentionRequest)(nil),      // 26: waltz.client.v1.RetentionRequest
-	(*RetentionResponse)(nil),     // 27: waltz.client.v1.RetentionResponse
-	(*Hole)(nil),                  // 28: waltz.client.v1.Hole
-	(*EarlierArchive)(nil),        // 29: waltz.client.v1.EarlierArchive
-	(*ArchiveReportRequest)(nil),  // 30: waltz.client.v1.ArchiveReportRequest
-	(*ArchiveReportResponse)(nil), // 31: waltz.client.v1.ArchiveReportResponse
-	(*ReserveRequest)(nil),        // 32: waltz.client.v1.ReserveRequest
-	(*ReserveResponse)(nil),       // 33: waltz.client.v1.ReserveResponse
-	(*ImportIndexRequest)(nil),    // 34: waltz.client.v1.ImportIndexRequest
-	(*ImportIndexResponse)(nil),   // 35: waltz.client.v1.ImportIndexResponse
+	(*Point)(nil),                 // 7: waltz.client.v1.Point
+	(*After)(nil),                 // 8: waltz.client.v1.After
+	(*AppendResponse)(nil),        // 9: waltz.client.v1.AppendResponse
+	(*Committed)(nil),             // 10: waltz.client.v1.Committed
+	(*Refused)(nil),               // 11: waltz.client.v1.Refused
+	(*SubscribeRequest)(nil),      // 12: waltz.client.v1.SubscribeRequest
+	(*SubscribeResponse)(nil),     // 13: waltz.client.v1.SubscribeResponse
+	(*ReadRequest)(nil),           // 14: waltz.client.v1.ReadRequest
+	(*ReadResponse)(nil),          // 15: waltz.client.v1.ReadResponse
+	(*HighWaterMarkRequest)(nil),  // 16: waltz.client.v1.HighWaterMarkRequest
+	(*HighWaterMarkResponse)(nil), // 17: waltz.client.v1.HighWaterMarkResponse
+	(*AtRequest)(nil),             // 18: waltz.client.v1.AtRequest
+	(*AtResponse)(nil),            // 19: waltz.client.v1.AtResponse
+	(*DeclareKindsRequest)(nil),   // 20: waltz.client.v1.DeclareKindsRequest
+	(*DeclareKindsResponse)(nil),  // 21: waltz.client.v1.DeclareKindsResponse
+	(*KindsRequest)(nil),          // 22: waltz.client.v1.KindsRequest
+	(*KindsResponse)(nil),         // 23: waltz.client.v1.KindsResponse
+	(*AncestorsRequest)(nil),      // 24: waltz.client.v1.AncestorsRequest
+	(*AncestorsResponse)(nil),     // 25: waltz.client.v1.AncestorsResponse
+	(*Ancestor)(nil),              // 26: waltz.client.v1.Ancestor
+	(*RetentionRequest)(nil),      // 27: waltz.client.v1.RetentionRequest
+	(*RetentionResponse)(nil),     // 28: waltz.client.v1.RetentionResponse
+	(*Hole)(nil),                  // 29: waltz.client.v1.Hole
+	(*EarlierArchive)(nil),        // 30: waltz.client.v1.EarlierArchive
+	(*ArchiveReportRequest)(nil),  // 31: waltz.client.v1.ArchiveReportRequest
+	(*ArchiveReportResponse)(nil), // 32: waltz.client.v1.ArchiveReportResponse
+	(*ReserveRequest)(nil),        // 33: waltz.client.v1.ReserveRequest
+	(*ReserveResponse)(nil),       // 34: waltz.client.v1.ReserveResponse
+	(*ImportIndexRequest)(nil),    // 35: waltz.client.v1.ImportIndexRequest
+	(*ImportIndexResponse)(nil),   // 36: waltz.client.v1.ImportIndexResponse
+	(*SealRequest)(nil),           // 37: waltz.client.v1.SealRequest
+	(*SealResponse)(nil),          // 38: waltz.client.v1.SealResponse
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
 	6,  // 1: waltz.client.v1.AppendRequest.transactions:type_name -> waltz.client.v1.Transaction
-	7,  // 2: waltz.client.v1.Transaction.after:type_name -> waltz.client.v1.After
-	9,  // 3: waltz.client.v1.AppendResponse.committed:type_name -> waltz.client.v1.Committed
-	10, // 4: waltz.client.v1.AppendResponse.refused:type_name -> waltz.client.v1.Refused
-	0,  // 5: waltz.client.v1.Refused.reason:type_name -> waltz.client.v1.Reason
-	1,  // 6: waltz.client.v1.SubscribeRequest.data:type_name -> waltz.client.v1.DataMode
-	25, // 7: waltz.client.v1.AncestorsResponse.ancestors:type_name -> waltz.client.v1.Ancestor
-	29, // 8: waltz.client.v1.RetentionResponse.earlier:type_name -> waltz.client.v1.EarlierArchive
-	28, // 9: waltz.client.v1.RetentionResponse.holes:type_name -> waltz.client.v1.Hole
-	2,  // 10: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
-	5,  // 11: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
-	11, // 12: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
-	13, // 13: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
-	15, // 14: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
-	17, // 15: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
-	19, // 16: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
-	21, // 17: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
-	23, // 18: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
-	26, // 19: waltz.client.v1.Waltz.Retention:input_type -> waltz.client.v1.RetentionRequest
-	30, // 20: waltz.client.v1.Waltz.ArchiveReport:input_type -> waltz.client.v1.ArchiveReportRequest
-	34, // 21: waltz.client.v1.Waltz.ImportIndex:input_type -> waltz.client.v1.ImportIndexRequest
-	32, // 22: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
-	3,  // 23: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	8,  // 24: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	12, // 25: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	14, // 26: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	16, // 27: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	18, // 28: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	20, // 29: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
-	22, // 30: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
-	24, // 31: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
-	27, // 32: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
-	31, // 33: waltz.client.v1.Waltz.ArchiveReport:output_type -> waltz.client.v1.ArchiveReportResponse
-	35, // 34: waltz.client.v1.Waltz.ImportIndex:output_type -> waltz.client.v1.ImportIndexResponse
-	33, // 35: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
-	23, // [23:36] is the sub-list for method output_type
-	10, // [10:23] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	8,  // 2: waltz.client.v1.Transaction.after:type_name -> waltz.client.v1.After
+	7,  // 3: waltz.client.v1.Transaction.seen:type_name -> waltz.client.v1.Point
+	10, // 4: waltz.client.v1.AppendResponse.committed:type_name -> waltz.client.v1.Committed
+	11, // 5: waltz.client.v1.AppendResponse.refused:type_name -> waltz.client.v1.Refused
+	0,  // 6: waltz.client.v1.Refused.reason:type_name -> waltz.client.v1.Reason
+	1,  // 7: waltz.client.v1.SubscribeRequest.data:type_name -> waltz.client.v1.DataMode
+	7,  // 8: waltz.client.v1.ReadRequest.seen:type_name -> waltz.client.v1.Point
+	7,  // 9: waltz.client.v1.HighWaterMarkRequest.seen:type_name -> waltz.client.v1.Point
+	26, // 10: waltz.client.v1.AncestorsResponse.ancestors:type_name -> waltz.client.v1.Ancestor
+	30, // 11: waltz.client.v1.RetentionResponse.earlier:type_name -> waltz.client.v1.EarlierArchive
+	29, // 12: waltz.client.v1.RetentionResponse.holes:type_name -> waltz.client.v1.Hole
+	2,  // 13: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
+	5,  // 14: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
+	12, // 15: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
+	14, // 16: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
+	16, // 17: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
+	18, // 18: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
+	20, // 19: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
+	22, // 20: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
+	24, // 21: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
+	27, // 22: waltz.client.v1.Waltz.Retention:input_type -> waltz.client.v1.RetentionRequest
+	31, // 23: waltz.client.v1.Waltz.ArchiveReport:input_type -> waltz.client.v1.ArchiveReportRequest
+	35, // 24: waltz.client.v1.Waltz.ImportIndex:input_type -> waltz.client.v1.ImportIndexRequest
+	33, // 25: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
+	37, // 26: waltz.client.v1.Waltz.Seal:input_type -> waltz.client.v1.SealRequest
+	3,  // 27: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	9,  // 28: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	13, // 29: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	15, // 30: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	17, // 31: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	19, // 32: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	21, // 33: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	23, // 34: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	25, // 35: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
+	28, // 36: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
+	32, // 37: waltz.client.v1.Waltz.ArchiveReport:output_type -> waltz.client.v1.ArchiveReportResponse
+	36, // 38: waltz.client.v1.Waltz.ImportIndex:output_type -> waltz.client.v1.ImportIndexResponse
+	34, // 39: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
+	38, // 40: waltz.client.v1.Waltz.Seal:output_type -> waltz.client.v1.SealResponse
+	27, // [27:41] is the sub-list for method output_type
+	13, // [13:27] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_clientpb_client_proto_init() }
@@ -2675,7 +2944,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -8,7 +8,7 @@
 // client.
 //
 // Each call should have the header waltz-protocol-max: the highest version of the protocol that the
-// client speaks. This file describes version 4. A client without the header is sent version 1.
+// client speaks. This file describes version 5. A client without the header is sent version 1.
 
 package clientpb
 
@@ -38,6 +38,7 @@ const (
 	Waltz_ArchiveReport_FullMethodName = "/waltz.client.v1.Waltz/ArchiveReport"
 	Waltz_ImportIndex_FullMethodName   = "/waltz.client.v1.Waltz/ImportIndex"
 	Waltz_Reserve_FullMethodName       = "/waltz.client.v1.Waltz/Reserve"
+	Waltz_Seal_FullMethodName          = "/waltz.client.v1.Waltz/Seal"
 )
 
 // WaltzClient is the client API for Waltz service.
@@ -90,6 +91,9 @@ type WaltzClient interface {
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
 	// after one second. Older servers answer with gRPC's status UNIMPLEMENTED.
 	Reserve(ctx context.Context, in *ReserveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReserveResponse], error)
+	// Seal seals the log, or undoes that. It succeeds when the partition follows, and is refused as
+	// UNAVAILABLE until then. Call it for each partition. Older servers answer with gRPC's status UNIMPLEMENTED.
+	Seal(ctx context.Context, in *SealRequest, opts ...grpc.CallOption) (*SealResponse, error)
 }
 
 type waltzClient struct {
@@ -260,6 +264,16 @@ func (c *waltzClient) Reserve(ctx context.Context, in *ReserveRequest, opts ...g
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Waltz_ReserveClient = grpc.ServerStreamingClient[ReserveResponse]
 
+func (c *waltzClient) Seal(ctx context.Context, in *SealRequest, opts ...grpc.CallOption) (*SealResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SealResponse)
+	err := c.cc.Invoke(ctx, Waltz_Seal_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // WaltzServer is the server API for Waltz service.
 // All implementations must embed UnimplementedWaltzServer
 // for forward compatibility.
@@ -310,6 +324,9 @@ type WaltzServer interface {
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
 	// after one second. Older servers answer with gRPC's status UNIMPLEMENTED.
 	Reserve(*ReserveRequest, grpc.ServerStreamingServer[ReserveResponse]) error
+	// Seal seals the log, or undoes that. It succeeds when the partition follows, and is refused as
+	// UNAVAILABLE until then. Call it for each partition. Older servers answer with gRPC's status UNIMPLEMENTED.
+	Seal(context.Context, *SealRequest) (*SealResponse, error)
 	mustEmbedUnimplementedWaltzServer()
 }
 
@@ -358,6 +375,9 @@ func (UnimplementedWaltzServer) ImportIndex(context.Context, *ImportIndexRequest
 }
 func (UnimplementedWaltzServer) Reserve(*ReserveRequest, grpc.ServerStreamingServer[ReserveResponse]) error {
 	return status.Error(codes.Unimplemented, "method Reserve not implemented")
+}
+func (UnimplementedWaltzServer) Seal(context.Context, *SealRequest) (*SealResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Seal not implemented")
 }
 func (UnimplementedWaltzServer) mustEmbedUnimplementedWaltzServer() {}
 func (UnimplementedWaltzServer) testEmbeddedByValue()               {}
@@ -582,6 +602,24 @@ func _Waltz_Reserve_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Waltz_ReserveServer = grpc.ServerStreamingServer[ReserveResponse]
 
+func _Waltz_Seal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SealRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaltzServer).Seal(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waltz_Seal_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaltzServer).Seal(ctx, req.(*SealRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Waltz_ServiceDesc is the grpc.ServiceDesc for Waltz service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -624,6 +662,10 @@ var Waltz_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ImportIndex",
 			Handler:    _Waltz_ImportIndex_Handler,
+		},
+		{
+			MethodName: "Seal",
+			Handler:    _Waltz_Seal_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

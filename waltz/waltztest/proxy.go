@@ -317,7 +317,7 @@ func (r *relay) answer(ctx context.Context) error {
 				}
 				out.Committed = append(out.Committed, &clientpb.Committed{
 					FirstSeq: f.downSeq, Count: 1, Partition: c.GetPartition(), FirstId: c.GetFirstId() + int64(i),
-					Contended: c.GetContended(),
+					Contended: c.GetContended(), Stamp: c.GetStamp(),
 				})
 			}
 		}

@@ -136,7 +136,21 @@ type Attempt struct {
 
 	After          []After // locks for which ClientHWM does not count
 	AfterCommitted bool    // the requests of After are committed, at or below SentHWM
+
+	Seen     Point // the history that it was computed from
+	Diverged bool  // the server has found that its log lacks a part of Seen
 }
+
+// Point names the transactions from 0 to ID in one history of a partition. A log that loses its end
+// begins another history. Stamp is that of transaction ID, or of a later one of the same history.
+// With the stamp 0, a point fits every history.
+type Point struct {
+	ID    ID
+	Stamp SessionID
+}
+
+// PointsMax is how many points a client may compare with the log in one call.
+const PointsMax = 32
 
 // Floor returns an ID that the attempt is certainly above, if it is in the log. All
 // transactions up to this ID were committed before the client first sent the attempt.

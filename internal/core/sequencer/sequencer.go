@@ -66,6 +66,7 @@ const (
 	TooLarge     // its data exceeds DataBytesMax
 	TooManyLocks // its locks exceed LocksMax
 	TooEarly     // it rests on a request that is not there, but may still come
+	Diverged     // it was computed from transactions that the log has lost
 )
 
 // Sequencer orders the transactions of one partition. Use New to make one, and Open before
@@ -152,6 +153,9 @@ func (s *Sequencer) Take(from Client, seq uint64, a *txn.Attempt, searched txn.I
 			return Forgotten
 		}
 		return MarkTooOld
+	}
+	if a.Diverged { // only now, because a server that ignores stamps may have committed it (I8)
+		return Diverged
 	}
 	if refused := s.excessive(a); refused != 0 {
 		return refused

@@ -79,7 +79,7 @@ func (l *Leader) consider(m PartitionState, draw txn.SessionID) {
 	}
 	known, old := m.Compare(l.told[:l.compared])
 	switch {
-	case known || l.unasked:
+	case known || l.unasked || l.trusted && len(l.told) > 0:
 		l.claim(m, l.highest(m)+1+draw)
 	case l.compared < len(l.told): // more storages have answered in the meantime
 		l.phase = asking
@@ -111,7 +111,9 @@ func (l *Leader) openAsked(r *replica, t Told) {
 		l.end(l.m.old(r.storage, "installed", t.Installed)) // impossible in this session: no log was chosen yet
 	case t.Promised > l.session:
 		l.end(fmt.Errorf("%w: storage %s has promised session %d", ErrFenced, r.storage, t.Promised))
-	case l.phase == choosing && !l.m.Gave(t.Promised) && !l.fenced():
+	case l.sole(r) && t.Installed < l.session:
+		l.end(fmt.Errorf("%w: storage %s does not know session %d", ErrRolledBack, r.storage, l.session))
+	case l.phase == choosing && !l.m.Gave(t.Promised) && !l.fenced() && !l.trusted:
 		r.waits = &t
 	default:
 		r.waits = nil

@@ -21,6 +21,9 @@ var (
 	// ErrSourceLost: the replica with the chosen log failed before the session was open.
 	// There is only one choice for each session (rule 2), so claim a new number.
 	ErrSourceLost = errors.New("replica with the chosen log was lost")
+	// ErrRolledBack: the only member has lost what it had acknowledged in this session, for example
+	// in a failover of its database. The next session gives the lost IDs a new stamp.
+	ErrRolledBack = errors.New("the only replica has lost what it had acknowledged")
 	// ErrNoMajority: every replica has answered, and too few can take part, because their
 	// disks were wiped or set back, for example. An operator must decide what to do.
 	ErrNoMajority = errors.New("no majority of members has kept its log")

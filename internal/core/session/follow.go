@@ -126,6 +126,10 @@ func (l *Leader) promised(e Promised) {
 	if r == nil || r.step != opening || e.Promise.Promised != l.session {
 		return
 	}
+	if l.sole(r) && (e.Promise.Last < l.committed || e.Promise.Installed < l.session) {
+		l.end(fmt.Errorf("%w: storage %s ends at %d, and %d was committed", ErrRolledBack, r.storage, e.Promise.Last, l.committed))
+		return
+	}
 	r.promise, r.last, r.step = e.Promise, e.Promise.Last, promised
 	r.start = e.Promise.Start
 	r.floor = l.committed // None until the session is open
@@ -136,6 +140,12 @@ func (l *Leader) promised(e Promised) {
 		l.bringIn(r)
 	}
 	l.openWaiting()
+}
+
+// sole reports whether a replica is the only member of the open session. No other one can give it
+// what it has lost.
+func (l *Leader) sole(r *replica) bool {
+	return l.phase == open && len(l.m.Members) == 1 && l.m.Members[0].Storage == r.storage
 }
 
 // choose chooses the session's log as soon as a majority of the members has voted. It is

@@ -37,6 +37,7 @@ type Leader struct {
 	m          PartitionState // as last read or written
 	session    txn.SessionID
 	replicas   []*replica
+	trusted    bool           // TrustM was called
 	keep       bool           // Keep was called
 	prepared   []string       // the target that Keep named
 	changing   bool           // a ChangeM or LoadM is unanswered
@@ -83,6 +84,11 @@ func NewLeader(p txn.Partition, generation int64, storages []string) (*Leader, [
 // exception is the prepared target, for which an earlier session emitted [Switchable]: if
 // M still has that target, the session opens on it. Call Keep before the first Step.
 func (l *Leader) Keep(prepared []string) { l.keep, l.prepared = true, slices.Clone(prepared) }
+
+// TrustM says that M is in the same database as the only replica, so it is never an old copy. If the
+// replica knows a session that M does not, a failover has lost the claim, and that session has never
+// opened. Call TrustM before the first Step.
+func (l *Leader) TrustM() { l.trusted = true }
 
 // Session returns the claimed session number.
 func (l *Leader) Session() txn.SessionID { return l.session }

@@ -22,7 +22,9 @@ const (
 	First    = 1
 	Chains   = 3 // appends may rest on appends in flight
 	Trims    = 4 // a partition may have a local start above 0
-	Protocol = 4
+	Stamps   = 5 // appends and their answers have stamps
+	Seals    = 5 // a log may be sealed
+	Protocol = 5
 )
 
 // Header is the gRPC header with the highest version that the caller speaks.

@@ -14,6 +14,7 @@ type Committed struct {
 	Count     uint32
 	Partition txn.Partition
 	FirstID   txn.ID
+	Stamp     txn.SessionID
 	Contended bool // another client has lately lost on a lock of each
 }
 
@@ -33,7 +34,7 @@ type Answers struct {
 func (a *Answers) Commit(c Committed) {
 	if n := len(a.Committed); n > 0 {
 		last := &a.Committed[n-1]
-		if last.Partition == c.Partition && last.Contended == c.Contended &&
+		if last.Partition == c.Partition && last.Contended == c.Contended && last.Stamp == c.Stamp &&
 			last.FirstSeq+uint64(last.Count) == c.FirstSeq && last.FirstID+txn.ID(last.Count) == c.FirstID {
 			last.Count += c.Count
 			return
@@ -59,8 +60,8 @@ func (a *Answers) Reset() {
 
 // MarshalWire encodes an AppendResponse.
 func (a *Answers) MarshalWire() (mem.BufferSlice, error) {
-	b := make([]byte, 0, 32*len(a.Committed)+128*len(a.Refused))
-	var tmp []byte
+	b := make([]byte, 0, 40*len(a.Committed)+128*len(a.Refused))
+	tmp := make([]byte, 0, 64)
 	for i := range a.Committed {
 		tmp = a.Committed[i].append(tmp[:0])
 		b = AppendBytes(b, 1, tmp)
@@ -77,7 +78,8 @@ func (c *Committed) append(b []byte) []byte {
 	b = AppendVarint(b, 2, uint64(c.Count))
 	b = AppendVarint(b, 3, uint64(c.Partition))
 	b = AppendVarint(b, 4, uint64(c.FirstID))
-	return AppendVarint(b, 5, protowire.EncodeBool(c.Contended))
+	b = AppendVarint(b, 5, protowire.EncodeBool(c.Contended))
+	return AppendVarint(b, 6, uint64(c.Stamp))
 }
 
 func (r *Refused) append(b []byte) []byte {

@@ -93,9 +93,9 @@ func TestAnswersMatchTheContract(t *testing.T) {
 		var a Answers
 		want := &clientpb.AppendResponse{}
 		for range rapid.IntRange(0, 5).Draw(t, "committed") {
-			c := Committed{rapid.Uint64().Draw(t, "seq"), rapid.Uint32Min(1).Draw(t, "count"), txn.Partition(rapid.Int32Min(0).Draw(t, "partition")), txn.ID(rapid.Int64Min(0).Draw(t, "id")), rapid.Bool().Draw(t, "contended")}
+			c := Committed{rapid.Uint64().Draw(t, "seq"), rapid.Uint32Min(1).Draw(t, "count"), txn.Partition(rapid.Int32Min(0).Draw(t, "partition")), txn.ID(rapid.Int64Min(0).Draw(t, "id")), txn.SessionID(rapid.Int64().Draw(t, "stamp")), rapid.Bool().Draw(t, "contended")}
 			a.Committed = append(a.Committed, c)
-			want.Committed = append(want.Committed, &clientpb.Committed{FirstSeq: c.FirstSeq, Count: c.Count, Partition: int32(c.Partition), FirstId: int64(c.FirstID), Contended: c.Contended})
+			want.Committed = append(want.Committed, &clientpb.Committed{FirstSeq: c.FirstSeq, Count: c.Count, Partition: int32(c.Partition), FirstId: int64(c.FirstID), Contended: c.Contended, Stamp: int64(c.Stamp)})
 		}
 		for range rapid.IntRange(0, 5).Draw(t, "refused") {
 			e := Error{Reason(rapid.Int32Range(1, 14).Draw(t, "reason")), txn.ID(rapid.Int64().Draw(t, "id")), rapid.Int64().Draw(t, "limit"), rapid.String().Draw(t, "message")}

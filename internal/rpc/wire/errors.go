@@ -82,6 +82,9 @@ func (r Reason) For(protocol int) Reason {
 	if r == Trimmed && protocol < trimmedSince {
 		return Corrupt // the only final reason after which all clients report the outcome as unknown
 	}
+	if (r == Diverged || r == OutOfRange) && protocol < 5 {
+		return Invalid
+	}
 	if r == TooEarly && protocol < 3 {
 		r = NotOpen
 	}

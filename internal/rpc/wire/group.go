@@ -175,8 +175,29 @@ func (g *AppendGroup) decodeField(a *Attempt, num protowire.Number, v Value) (er
 	case 16:
 		n, err = v.Fixed64()
 		a.Contender = txn.Contender(n)
+	case 17:
+		err = decodePoint(&a.Seen, v)
 	}
 	return err
+}
+
+func decodePoint(p *txn.Point, v Value) error {
+	b, err := v.Bytes()
+	if err != nil {
+		return err
+	}
+	return Fields(b, func(num protowire.Number, v Value) (err error) {
+		var n uint64
+		switch num {
+		case 1:
+			n, err = v.Uint64()
+			p.ID = txn.ID(protowire.DecodeZigZag(n))
+		case 2:
+			n, err = v.Uint64()
+			p.Stamp = txn.SessionID(n)
+		}
+		return err
+	})
 }
 
 func (g *AppendGroup) decodeAfter(v Value) error {

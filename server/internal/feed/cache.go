@@ -52,7 +52,7 @@ type Tail struct {
 	stale     int                // entries of cache.order whose frames are already dropped
 	committed txn.ID
 	open      bool
-	cuts      int   // how often a forced recovery has cut the end of the log
+	cuts      int   // how often the log has lost its end
 	refusal   error // why subscribers must not wait for more; nil if they may
 	watchers  map[chan struct{}]struct{}
 }
@@ -104,6 +104,23 @@ func (t *Tail) Lost() {
 	t.cache.mu.Lock()
 	defer t.cache.mu.Unlock()
 	t.open = false
+}
+
+// Drop empties the tail, so that subscribers get only what the log still has.
+func (t *Tail) Drop() {
+	t.cache.mu.Lock()
+	defer t.cache.mu.Unlock()
+	t.dropFrames()
+}
+
+// Cut says that the log has lost its end, even if it has grown again since. It ends all subscriptions.
+// Open must follow.
+func (t *Tail) Cut() {
+	t.cache.mu.Lock()
+	defer t.cache.mu.Unlock()
+	t.dropFrames()
+	t.committed = txn.None
+	t.cuts++
 }
 
 func (t *Tail) dropFrames() {

@@ -110,6 +110,12 @@ func (t *Tail) Subscribe(log Log, stats Stats, o Options) *Subscription {
 func (s *Subscription) Run(ctx context.Context, send func(*wire.Fed) error) error {
 	s.changed = s.tail.watch()
 	defer s.tail.unwatch(s.changed)
+	// A subscriber may have gone back together with the log, before the session has noticed that.
+	if c, _, _ := s.tail.read(s.next, 1); len(c.frames) > 0 {
+		if err := patiently(ctx, func() error { return s.log.Confirm(ctx) }); err != nil {
+			return err
+		}
+	}
 	if err := s.reach(ctx); err != nil {
 		return err
 	}

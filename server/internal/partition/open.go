@@ -48,6 +48,11 @@ func (o *owner) open(ctx context.Context) error {
 	o.seq.Open(session.ID(), session.High(), session.StampAt(session.High()), session.HighTime())
 	p.counters.inFlight.Store(0)
 	p.start.Store(int64(session.Start()))
+	if inherited(session).lacks(o.published) {
+		p.o.Logger.Error("the log has lost committed transactions", "partition", p.o.Partition, "last_lost", o.published.ID)
+		p.o.Tail.Cut()
+	}
+	o.published = inherited(session).End()
 	p.o.Tail.Open(session.High())
 	p.closed.Store(nil)
 	p.inbox.open()
@@ -84,6 +89,7 @@ func (o *owner) lost(cause error) error {
 	p.stalled.Store(false)
 	p.session.Store(nil)
 	p.o.Tail.Lost()
+	p.o.Tail.Drop() // the storages may have lost what it has
 	p.counters.losses.Add(1)
 	p.keepOut(refusal(p.o.Partition, cause))
 	p.closeSession(o.session)

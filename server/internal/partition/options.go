@@ -82,9 +82,10 @@ type Group struct {
 	Attempts []wire.Attempt
 	Owner    *wire.AppendGroup // released when the attempts have been copied; may be nil
 
-	searchedBefore txn.ID // the log was searched, and does not have them below this ID
-	weight         int64  // room that it takes in the inbox
-	encoded        int    // upper limit for the size of its records
+	searchedBefore txn.ID        // the log was searched, and does not have them below this ID
+	searchedIn     txn.SessionID // the session in which that search began
+	weight         int64         // room that it takes in the inbox
+	encoded        int           // upper limit for the size of its records
 }
 
 // afterBytes is the memory that one [txn.After] takes.

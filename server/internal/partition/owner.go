@@ -20,9 +20,11 @@ type owner struct {
 	doubter  *doubter
 	reserved *reservations.Queue
 
-	session Session
-	commits *commitPoint
-	unknown wire.Error // what clients are told whose attempts may be committed
+	session    Session
+	commits    *commitPoint
+	published  txn.Point   // the end of the tail
+	remembered []txn.Point // the end of each frame that the sequencer was last filled from
+	unknown    wire.Error  // what clients are told whose attempts may be committed
 
 	saidAhead time.Time // when it was last logged that the partition's clock is ahead
 
@@ -165,13 +167,16 @@ func (o *owner) group(g *Group) {
 // take hands an attempt to the sequencer. It returns a refusal if the attempt is refused at
 // once.
 func (o *owner) take(g *Group, a *wire.Attempt) *wire.Error {
+	a.Diverged = a.Seen.Stamp != o.session.ID() && inherited(o.session).lacks(a.Seen)
+	if g.searchedIn != o.session.ID() {
+		g.searchedBefore = 0 // that may have been another history
+	}
 	switch o.seq.Take(g.From, a.Seq, &a.Attempt, g.searchedBefore) {
-	case sequencer.Beyond:
-		return o.doubter.add(doubt{from: g.From, seq: a.Seq, session: o.session, why: wire.Refuse(wire.Invalid,
-			"high-water mark %d is beyond the end of the log, %d: is it another log?", a.Floor(), o.seq.Next()-1)})
+	case sequencer.Beyond, sequencer.Diverged:
+		return o.doubter.add(doubt{from: g.From, seq: a.Seq, session: o.session, why: o.misfit(a)})
 	case sequencer.Forgotten:
 		o.p.counters.searches.Add(1)
-		return o.searcher.begin(search{from: g.From, attempt: a.Clone(), next: max(a.Floor()+1, g.searchedBefore), bytes: len(a.Data)})
+		return o.searcher.begin(search{from: g.From, session: o.session.ID(), attempt: a.Clone(), next: max(a.Floor()+1, g.searchedBefore), bytes: len(a.Data)})
 	case sequencer.MarkTooOld:
 		return &wire.Error{
 			Reason: wire.MarkTooOld, TransactionID: o.seq.Committed(),
@@ -185,6 +190,30 @@ func (o *owner) take(g *Group, a *wire.Attempt) *wire.Error {
 		return &wire.Error{Reason: wire.TooEarly}
 	}
 	return nil
+}
+
+// misfit returns the refusal of an attempt that names a transaction which the log lacks.
+func (o *owner) misfit(a *wire.Attempt) *wire.Error {
+	why := wire.Refuse(wire.Invalid, "high-water mark %d is beyond the end of the log, %d: is it another log?", a.Floor(), o.seq.Next()-1)
+	switch {
+	case a.Diverged:
+		return o.p.diverged(a.Seen.ID)
+	case a.ClientHWM >= o.seq.Next():
+		return why
+	case a.AfterCommitted:
+		return o.p.diverged(a.SentHWM)
+	}
+	why.Reason = wire.OutOfRange // the decision does not depend on what is missing
+	why.TransactionID = o.seq.Committed()
+	return why
+}
+
+// stampAt returns the stamp of a committed transaction.
+func (o *owner) stampAt(id txn.ID) txn.SessionID {
+	if id > o.session.High() {
+		return o.session.ID()
+	}
+	return o.session.StampAt(id)
 }
 
 // malformed returns a refusal if no server would ever accept the attempt.
@@ -209,6 +238,7 @@ func limited(r wire.Reason, limit int, format string, args ...any) *wire.Error {
 // Publish implements [sequencer.Owner].
 func (o *owner) Publish(f *sequencer.Frame) {
 	o.p.o.Tail.Publish(f.Records, f.First, f.Last)
+	o.published = txn.Point{ID: f.Last, Stamp: o.session.ID()}
 	began := o.p.created.Add(time.Duration(f.Begun))
 	o.p.counters.committed(f, o.seq.InFlight(), o.p.o.Now().Sub(began))
 }
@@ -223,6 +253,7 @@ func (o *owner) Answer(a sequencer.Answer) {
 	case sequencer.Committed, sequencer.Contended:
 		to.Committed(wire.Committed{
 			FirstSeq: a.Seq, Count: a.Count, Partition: o.p.o.Partition, FirstID: a.ID, Contended: a.Outcome == sequencer.Contended,
+			Stamp: o.stampAt(a.ID),
 		})
 	case sequencer.Conflict:
 		o.refuse(to, a.Seq, wire.Error{Reason: wire.LockConflict, TransactionID: a.ID})

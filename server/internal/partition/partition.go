@@ -84,10 +84,11 @@ func (p *Partition) Submit(ctx context.Context, g Group) error {
 // before the call, even by another server. So it asks the storages whether another
 // session has taken over.
 func (p *Partition) HighWaterMark(ctx context.Context) (txn.ID, error) {
-	if err := p.Confirm(ctx); err != nil {
+	h, err := p.LatestPrefix(ctx)
+	if err != nil {
 		return txn.None, err
 	}
-	return p.Committed()
+	return h.high, nil
 }
 
 // Committed returns the last ID that this server knows to be committed. If another server

@@ -21,7 +21,8 @@ import (
 // to read.
 func (o *owner) remember(ctx context.Context, session Session) error {
 	last, stamp := o.seq.Last()
-	if last > session.High() || session.StampAt(last) != stamp {
+	mixed := slices.ContainsFunc(o.remembered, inherited(session).lacks) // the history may change while it is read ahead
+	if last > session.High() || session.StampAt(last) != stamp || mixed {
 		last = txn.None
 	}
 	return o.rememberAfter(ctx, session, last, session.High())
@@ -63,6 +64,7 @@ func (o *owner) rememberAfter(ctx context.Context, reader Reader, last, high txn
 	for _, d := range slices.Backward(t.digests) {
 		o.seq.Remember(d)
 	}
+	o.remembered = t.ends
 	o.reportDamage(&t.lost)
 	return nil
 }

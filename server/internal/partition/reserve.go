@@ -85,7 +85,7 @@ func (o *owner) hold(g *Group, a *wire.Attempt) bool {
 	if !o.reserved.Excludes(a.Contender, a.Locks) {
 		return false
 	}
-	alone := &Group{From: g.From, Attempts: []wire.Attempt{a.Clone()}, searchedBefore: g.searchedBefore}
+	alone := &Group{From: g.From, Attempts: []wire.Attempt{a.Clone()}, searchedBefore: g.searchedBefore, searchedIn: g.searchedIn}
 	alone.size(int64(o.p.o.InboxBytesMax))
 	held := &alone.Attempts[0]
 	return o.reserved.Hold(&reservations.Attempt{

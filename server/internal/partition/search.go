@@ -19,7 +19,8 @@ type search struct {
 	from    Answerer
 	attempt wire.Attempt // a copy that belongs to the search
 	next    txn.ID
-	gap     gap // the last one that may have this attempt
+	session txn.SessionID // in which it began
+	gap     gap           // the last one that may have this attempt
 	bytes   int
 }
 
@@ -129,10 +130,10 @@ func (s *searcher) run() {
 // pass reads the log once for all attempts of a batch, and answers each or passes it on.
 func (s *searcher) pass(ctx context.Context, batch []search) {
 	next := batch[0].next
-	found := make(map[txn.RequestID]txn.ID, len(batch))
+	found := make(map[txn.RequestID]txn.Point, len(batch))
 	for i := range batch {
 		next = min(next, batch[i].next)
-		found[batch[i].attempt.Request] = txn.None
+		found[batch[i].attempt.Request] = txn.Point{ID: txn.None}
 	}
 	waited := func() bool {
 		return slices.ContainsFunc(batch, func(one search) bool { return one.from.Waits() })
@@ -156,7 +157,7 @@ var errNobodyWaits = errors.New("nobody waits for the answer")
 
 // scan looks for requests from transaction next to the high-water mark, as long as
 // anybody waits for an answer.
-func (s *searcher) scan(ctx context.Context, next txn.ID, found map[txn.RequestID]txn.ID, waited func() bool) scanned {
+func (s *searcher) scan(ctx context.Context, next txn.ID, found map[txn.RequestID]txn.Point, waited func() bool) scanned {
 	seen := scanned{end: next}
 	for seen.err == nil {
 		hwm, err := s.p.Committed()
@@ -188,10 +189,10 @@ func (s *searcher) scan(ctx context.Context, next txn.ID, found map[txn.RequestI
 	return seen
 }
 
-func (s *scanned) look(frame record.Frame, found map[txn.RequestID]txn.ID) {
+func (s *scanned) look(frame record.Frame, found map[txn.RequestID]txn.Point) {
 	for r := range frame.Trusted() {
 		if _, wanted := found[r.Request]; wanted {
-			found[r.Request] = r.ID
+			found[r.Request] = txn.Point{ID: r.ID, Stamp: r.Stamp}
 		}
 		s.end = r.ID + 1
 	}
@@ -229,14 +230,14 @@ func (s *scanned) passCold(p *Partition, err error) {
 // conclude ends the search for one attempt, or passes the attempt on to the next search.
 // If the attempt was found, it is answered. If it is certainly not in the log, it goes
 // back to the owner. If the log can't tell, it is refused.
-func (s *searcher) conclude(one *search, id txn.ID, seen scanned) {
+func (s *searcher) conclude(one *search, found txn.Point, seen scanned) {
 	p, seq := s.p, one.attempt.Seq
 	if seen.gap.why != nil && seen.gap.last >= one.next {
 		one.gap = seen.gap
 	}
 	switch {
-	case id != txn.None:
-		one.from.Committed(wire.Committed{FirstSeq: seq, Count: 1, Partition: p.o.Partition, FirstID: id})
+	case found.ID != txn.None:
+		one.from.Committed(wire.Committed{FirstSeq: seq, Count: 1, Partition: p.o.Partition, FirstID: found.ID, Stamp: found.Stamp})
 	case seen.more:
 		to := s.further
 		if one.next >= seen.end {
@@ -251,7 +252,7 @@ func (s *searcher) conclude(one *search, id txn.ID, seen scanned) {
 	case seen.err != nil:
 		one.refuse(p, *refusal(p.o.Partition, seen.err))
 	default:
-		g := Group{From: one.from, Attempts: []wire.Attempt{one.attempt}, searchedBefore: seen.end}
+		g := Group{From: one.from, Attempts: []wire.Attempt{one.attempt}, searchedBefore: seen.end, searchedIn: one.session}
 		g.size(p.inbox.bytesMax)
 		g.weight = 0 // searches have a limit of their own, and must not wait for room
 		if why := p.inbox.add(g); why != nil {

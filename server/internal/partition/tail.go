@@ -41,6 +41,7 @@ type tail struct {
 	digests []*sequencer.Digest // newest first
 	next    txn.ID              // the first transaction that was read
 	lost    damagedTail
+	ends    []txn.Point // of each frame
 }
 
 // errTailTooLong ends a step whose transactions are larger than those of the step before.
@@ -78,6 +79,8 @@ func (t *tail) step(ctx context.Context, d *sequencer.Digest, last txn.ID) error
 	for next := d.First; next <= last; {
 		err := readAhead(ctx, t.reader, next, last, func(frame record.Frame) error {
 			d.Add(frame)
+			end, _ := frame.End()
+			t.ends = append(t.ends, txn.Point{ID: end.ID, Stamp: end.Stamp})
 			next = d.First + txn.ID(d.Len())
 			size := stored(frame)
 			t.left -= size

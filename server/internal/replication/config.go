@@ -151,3 +151,12 @@ func (c Config) withDefaults() (Config, error) {
 	c.Logger = c.Logger.With("partition", int(c.Partition))
 	return c, m.Err("options")
 }
+
+// HoldsMetadata reports whether there is only one storage, and its database has the metadata, too.
+// Such a storage has a method HoldsMetadata. After a failover, both may have gone back together.
+func HoldsMetadata(storages map[string]Storage) (holds bool) {
+	for _, s := range storages {
+		_, holds = s.(interface{ HoldsMetadata() })
+	}
+	return holds && len(storages) == 1
+}

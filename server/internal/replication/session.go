@@ -146,6 +146,9 @@ func (s *Session) open(ctx context.Context) error {
 	s.mu.Lock()
 	leader, first := session.NewLeader(s.c.Partition, s.c.Generation, storages)
 	leader.Keep(s.c.Prepared)
+	if HoldsMetadata(s.c.Storages) {
+		leader.TrustM()
+	}
 	s.mu.leader = leader
 	s.goDo(s.watchM)
 	s.stepLater(s.c.AskMax, session.Waited{}) // a storage that is away or slow can't delay the opening for longer

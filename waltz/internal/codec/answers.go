@@ -14,6 +14,7 @@ type Committed struct {
 	Partition txn.Partition
 	FirstID   txn.ID
 	Contended bool
+	Stamp     txn.SessionID
 }
 
 // Refused is one refused transaction.
@@ -56,6 +57,8 @@ func (a *Answers) decodeCommitted(b []byte) error {
 			c.FirstID = txn.ID(value)
 		case 5:
 			c.Contended = value != 0
+		case 6:
+			c.Stamp = txn.SessionID(value)
 		}
 		return nil
 	})

@@ -96,9 +96,10 @@ func TestAnswersAreProtobuf(t *testing.T) {
 			m := &clientpb.Committed{
 				FirstSeq: rapid.Uint64().Draw(t, "seq"), Count: rapid.Uint32().Draw(t, "count"),
 				Partition: rapid.Int32().Draw(t, "partition"), FirstId: rapid.Int64().Draw(t, "id"), Contended: rapid.Bool().Draw(t, "contended"),
+				Stamp: rapid.Int64().Draw(t, "stamp"),
 			}
 			in.Committed = append(in.Committed, m)
-			want.Committed = append(want.Committed, Committed{m.FirstSeq, m.Count, txn.Partition(m.Partition), txn.ID(m.FirstId), m.Contended})
+			want.Committed = append(want.Committed, Committed{m.FirstSeq, m.Count, txn.Partition(m.Partition), txn.ID(m.FirstId), m.Contended, txn.SessionID(m.Stamp)})
 		}
 		for range rapid.IntRange(0, 4).Draw(t, "refused") {
 			m := &clientpb.Refused{

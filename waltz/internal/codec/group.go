@@ -29,6 +29,10 @@ const (
 	tagAfterHWM       = 14<<3 | byte(protowire.VarintType)
 	tagAfterCommitted = 15<<3 | byte(protowire.VarintType)
 	fieldContender    = 16 // its tag has two bytes
+	fieldSeen         = 17
+
+	tagPointID    = 1<<3 | byte(protowire.VarintType)
+	tagPointStamp = 2<<3 | byte(protowire.VarintType)
 
 	tagAfterLock = 1<<3 | byte(protowire.Fixed64Type) // the request ID has the same tags as in Transaction
 )
@@ -50,6 +54,7 @@ type Transaction struct {
 	Data      []byte
 	After     []txn.After
 	Contender txn.Contender
+	Seen      txn.Point
 }
 
 // AppendBody appends the encoded transaction to dst. [Group.Add] adds the remaining
@@ -74,10 +79,23 @@ func AppendBody(dst []byte, t *Transaction) []byte {
 		dst = protowire.AppendTag(dst, fieldContender, protowire.Fixed64Type)
 		dst = protowire.AppendFixed64(dst, uint64(t.Contender))
 	}
+	if t.Seen.Stamp != 0 {
+		dst = appendSeen(dst, t.Seen)
+	}
 	if len(t.After) > 0 {
 		dst = appendAfter(dst, t)
 	}
 	return dst
+}
+
+// SeenBytes is an upper bound for the encoded Transaction.Seen.
+const SeenBytes = 3 + 2*11
+
+func appendSeen(dst []byte, p txn.Point) []byte {
+	point := make([]byte, 0, SeenBytes)
+	point = protowire.AppendVarint(append(point, tagPointID), protowire.EncodeZigZag(int64(p.ID)))
+	point = protowire.AppendVarint(append(point, tagPointStamp), uint64(p.Stamp))
+	return protowire.AppendBytes(protowire.AppendTag(dst, fieldSeen, protowire.BytesType), point)
 }
 
 func appendRequest(dst []byte, r *txn.RequestID) []byte {

@@ -40,7 +40,7 @@ const (
 	ShuttingDown
 	MarkTooOld // SentMark is too old; the answer has an ID that is recent enough
 	Corrupt    // the log is damaged where the transaction may have been committed
-	OutOfRange
+	OutOfRange // the log has lost SentMark; the answer has its end
 	Diverged
 	NotOpen
 	TooEarly // the server lacks an attempt that this one rests on
@@ -68,7 +68,7 @@ func (r Reason) harmless() bool { return r != Unavailable && r.known() }
 // only if the log does not have the request ID, or can't have it.
 func (r Reason) settles() bool {
 	switch r {
-	case Accepted, LockConflict, Stale, TooLarge, TooManyLocks, Invalid:
+	case Accepted, LockConflict, Stale, TooLarge, TooManyLocks, Invalid, Diverged:
 		return true
 	}
 	return false
@@ -88,7 +88,7 @@ type Outcome struct {
 type Attempt struct {
 	Partition txn.Partition
 	Body      []byte // the encoded transaction with its request ID
-	SentMark  txn.ID // the transaction's own ID will be above this one; the monitor may raise it
+	SentMark  txn.ID // the transaction's own ID will be above this one; the monitor may change it
 	Shell     any    // for the caller, to find its own data
 	Chain     *Chain // nil if it rests on none, and none may rest on it
 
@@ -97,7 +97,8 @@ type Attempt struct {
 	Outcome Outcome // valid when Answered
 	Trouble Outcome // last refusal for now, or the Undecided answer; Accepted if none
 
-	Contended bool // the hint of the answer that it is committed
+	Contended bool          // the hint of the answer that it is committed
+	Stamp     txn.SessionID // from the same answer
 
 	abandoned  bool   // nobody waits for the answer
 	admitted   bool   // counts for the limits

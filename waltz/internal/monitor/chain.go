@@ -90,7 +90,7 @@ func (a *Attempt) doom() (o Outcome, doomed bool) {
 		case base.State != Answered || reason == Accepted:
 		case base.Undecided():
 			o, doomed = base.Outcome, true
-		case reason == LockConflict || reason == Stale:
+		case reason == LockConflict || reason == Stale || reason == Diverged:
 			return base.Outcome, true
 		default:
 			return a.unfounded(), true
@@ -210,13 +210,14 @@ func (l *Lane) tooEarly(seq uint64, a *Attempt) {
 	}
 }
 
-// Contended notes the hint of an answer. Call it before Committed, which checks the numbers.
-func (l *Lane) Contended(first uint64, count uint32) {
+// Note notes the stamp and the hint of an answer. Call it before Committed, which checks the numbers.
+func (l *Lane) Note(first uint64, count uint32, stamp txn.SessionID, contended bool) {
 	for i := range uint64(count) {
 		a, err := l.unanswered(first + i)
 		if err != nil {
 			return
 		}
-		a.Contended = true
+		a.Stamp = stamp
+		a.Contended = contended
 	}
 }

@@ -174,6 +174,9 @@ func (l *Lane) Refused(seq uint64, o Outcome) (txn.Partition, error) {
 		l.tooEarly(seq, a)
 	case o.Reason == MarkTooOld && !a.Unsure && o.ID > a.SentMark:
 		l.sendWithMark(seq, a, o.ID)
+	case o.Reason == OutOfRange && o.ID < a.SentMark:
+		l.monitor.recent[p] = o.ID
+		l.sendWithMark(seq, a, o.ID)
 	case o.Reason.ForNow(), o.Reason == MarkTooOld:
 		l.park(seq, a, o)
 	default:
@@ -221,11 +224,11 @@ func (l *Lane) answer(seq uint64, a *Attempt, o Outcome) {
 	l.monitor.answer(a, o)
 }
 
-// sendWithMark sends an attempt again with a newer SentMark, as if for the first time.
-// The server has done nothing, and no answer to an earlier send is missing.
+// sendWithMark sends an attempt again with another SentMark. The server has done nothing, and no
+// earlier send was committed at or below that mark.
 func (l *Lane) sendWithMark(seq uint64, a *Attempt, mark txn.ID) {
 	if !a.doubted {
-		l.doubt(a.Partition, mark)
+		l.doubt(a.Partition, max(mark, a.SentMark+1))
 	}
 	l.clear(seq)
 	a.SentMark = mark

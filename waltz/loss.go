@@ -1,0 +1,102 @@
+package waltz
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/waltz/internal/witness"
+)
+
+// Loss says that the log no longer has transactions that a client has seen as committed. Its
+// database has failed over to a standby that lacked them, or its folder was set back, for example.
+type Loss struct {
+	Partition Partition
+	ID        ID    // the last lost transaction that the client has seen
+	Stamp     Stamp // of that transaction
+	Kept      ID    // the transactions up to this one have survived, perhaps more; may be None
+}
+
+// Losses returns the losses that the client has noticed, the oldest first, and a channel that is
+// closed at the next one. The client also logs them.
+//
+// It compares what it has seen with the log after a broken stream or a change of the store session,
+// and in each call of [Client.HighWaterMark]. Servers before 0.5.0 can't tell.
+func (c *Client) Losses() (all []Loss, more <-chan struct{}) {
+	c.watcher.mu.Lock()
+	defer c.watcher.mu.Unlock()
+	return slices.Clip(c.watcher.losses), c.watcher.more
+}
+
+// watcher compares what the client has seen with the log.
+type watcher struct {
+	c      *Client
+	seen   []witness.Partition
+	doubts []atomic.Int64 // by partition: requests for a comparison; a goroutine runs while there are any
+
+	mu     sync.Mutex
+	losses []Loss
+	more   chan struct{}
+}
+
+func newWatcher(c *Client, partitions int) *watcher {
+	return &watcher{c: c, seen: make([]witness.Partition, partitions), doubts: make([]atomic.Int64, partitions), more: make(chan struct{})}
+}
+
+// see notes a committed transaction. Call it before the application learns of the transaction.
+func (w *watcher) see(p Partition, id ID, stamp Stamp) {
+	if w.seen[p].See(txn.Point{ID: id, Stamp: stamp}) {
+		w.doubt(p)
+	}
+}
+
+// doubt compares a partition in the background, as soon as it has an owner.
+func (w *watcher) doubt(p Partition) {
+	w.c.mu.Lock()
+	defer w.c.mu.Unlock()
+	w.doubtLocked(p)
+}
+
+// doubtLocked is doubt for a caller that holds Client.mu.
+func (w *watcher) doubtLocked(p Partition) {
+	if w.c.closed || w.doubts[p].Add(1) > 1 {
+		return
+	}
+	w.c.tasks.Go(func() {
+		for n := w.doubts[p].Load(); n > 0; n = w.doubts[p].Add(-n) {
+			_ = w.c.retry(w.c.ctx, p, func(ctx context.Context, l *link) error { // the application's calls get the same error
+				_, err := l.bounds(ctx, p)
+				return err
+			})
+		}
+	})
+}
+
+// leftLocked doubts the used partitions of a server whose stream has ended, and those that have moved.
+func (w *watcher) leftLocked(left func(p int) bool) {
+	for p := range w.seen {
+		if left(p) && w.seen[p].Used() {
+			w.doubtLocked(Partition(p))
+		}
+	}
+}
+
+// compare reports a loss if the log has not kept all points.
+func (w *watcher) compare(p Partition, points []txn.Point, kept []ID) {
+	if len(kept) != len(points) {
+		return // an older server
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	lost, survived := w.seen[p].Compare(points, kept)
+	if lost.ID == None {
+		return
+	}
+	w.c.log.Error("the log has lost committed transactions that this client has seen: check what was derived from them",
+		"partition", p, "from", survived+1, "to", lost.ID, "stamp", lost.Stamp)
+	w.losses = append(w.losses, Loss{Partition: p, ID: lost.ID, Stamp: lost.Stamp, Kept: survived})
+	close(w.more)
+	w.more = make(chan struct{})
+}

@@ -143,11 +143,14 @@ func (c *Client) encode(a *attempt, p Partition, tx *Transaction, after []txn.Af
 		a.request, a.SentMark = newRequestID(), max(ID(c.known[p].Load()), tx.Unseen-1)
 	}
 	seen := txn.Point{ID: tx.Unseen - 1, Stamp: tx.Stamp}
+	if tx.Newest > 0 || tx.Stamp != 0 { // an empty state has no stamp
+		seen.ID = max(seen.ID, tx.Newest)
+	}
 	a.guess = txn.Point{}
-	if tx.Stamp == 0 && tx.Unseen > 0 {
-		seen = c.watcher.seen[p].PointOf(tx.Unseen - 1)
+	if mark := seen.ID; tx.Stamp == 0 && mark != None {
+		seen = c.watcher.seen[p].PointOf(mark)
 		if len(after) == 0 { // otherwise a refusal may concern a base
-			a.guess = txn.Point{ID: tx.Unseen - 1, Stamp: seen.Stamp}
+			a.guess = txn.Point{ID: mark, Stamp: seen.Stamp}
 		}
 	}
 	a.Body = codec.AppendBody(a.Body[:0], &codec.Transaction{

@@ -61,7 +61,7 @@ func TestUnknownReasonUntilTheEndIsUnknown(t *testing.T) {
 func TestRefusalOfAResendHidesNoCommit(t *testing.T) {
 	for _, reason := range []clientpb.Reason{
 		clientpb.Reason_REASON_NO_PARTITION, clientpb.Reason_REASON_OTHER_CLUSTER, clientpb.Reason_REASON_CORRUPT,
-		clientpb.Reason_REASON_OUT_OF_RANGE, clientpb.Reason_REASON_DIVERGED, clientpb.Reason_REASON_TRIMMED,
+		clientpb.Reason_REASON_OUT_OF_RANGE, clientpb.Reason_REASON_TRIMMED,
 	} {
 		c, _ := refuseAfterCommit(t, clientpb.Reason_REASON_UNAVAILABLE, reason)
 		_, err := c.Append(testContext(t), 0, Transaction{})

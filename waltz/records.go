@@ -53,6 +53,12 @@ func (c *Client) CopyRecords(ctx context.Context, p Partition, after ID, stamp S
 // Unlike that of [Client.HighWaterMark], a mark is not confirmed by the storage nodes, and may be too low
 // during a failover. Partitions whose owner does not answer before ctx ends are missing.
 func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
+	marks, _ := c.ReportedEnds(ctx)
+	return marks
+}
+
+// ReportedEnds is [Client.ReportedHighWaterMarks] with the stamps of the marks, as far as the servers tell them.
+func (c *Client) ReportedEnds(ctx context.Context) (map[Partition]ID, map[Partition]Stamp) {
 	owned := map[*link][]Partition{}
 	c.mu.Lock()
 	for p, l := range c.routes {
@@ -62,9 +68,10 @@ func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
 	}
 	c.mu.Unlock()
 	var (
-		calls sync.WaitGroup
-		mu    sync.Mutex
-		marks = map[Partition]ID{}
+		calls  sync.WaitGroup
+		mu     sync.Mutex
+		marks  = map[Partition]ID{}
+		stamps = map[Partition]Stamp{}
 	)
 	for l, partitions := range owned {
 		calls.Go(func() {
@@ -78,6 +85,10 @@ func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
 				if owners := d.GetOwners(); int(p) < len(d.GetCommitted()) && (len(owners) == 0 || owners[p] == l.addr) {
 					marks[p] = ID(d.GetCommitted()[p])
 				}
+				if mark, known := marks[p]; known && int(p) < len(d.GetStamps()) {
+					stamps[p] = Stamp(d.GetStamps()[p])
+					c.watcher.see(p, mark, stamps[p])
+				}
 			}
 		})
 	}
@@ -85,5 +96,5 @@ func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
 	if len(marks) < c.Partitions() {
 		c.router.kick() // the others may have moved, or have got an owner
 	}
-	return marks
+	return marks, stamps
 }

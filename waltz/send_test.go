@@ -28,8 +28,8 @@ func TestSendFailsAfterTheNextStreamOpened(t *testing.T) {
 	c := &Client{
 		log: slog.New(slog.DiscardHandler), pool: codec.NewPool(), known: make([]atomic.Int64, 1), cluster: cluster{partitions: 1},
 		monitor: monitor.New(1, monitor.Limits{Attempts: 10, Bytes: 1 << 20}),
-	c.watcher = newWatcher(c, 1)
 	}
+	c.watcher = newWatcher(c, 1)
 	l := &link{c: c, lane: c.monitor.NewLane(), demand: make(chan struct{}, 1), work: make(chan struct{}, 1)}
 	c.links, c.routes = map[string]*link{"": l}, []*link{l}
 	c.monitor.Route([]*monitor.Lane{l.lane})

@@ -106,6 +106,9 @@ type Transaction struct {
 	// was lost before Dial. After a [Loss], it accepts a mark in the lost range only if that is the highest
 	// ID that it has seen since. So store the stamp with each high-water mark, and pass both.
 	Stamp Stamp
+	// Newest is for a decision that has read several states of one history. Unseen follows the oldest.
+	// Newest is the high-water mark of the newest, and Stamp belongs to it. Default: the one before Unseen.
+	Newest ID
 	// Request, if it is not "", makes the append safe to repeat, also by another client or after a
 	// restart. Of all appends to a partition with the same Request and the same Unseen, at most one
 	// commits, and the others return its ID. Their content is not compared. If the server no longer

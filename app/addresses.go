@@ -23,6 +23,7 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -33,7 +34,7 @@ var errNoAddress = errors.New("an address is missing")
 func sharedFolder() embedded.Options { return embedded.Options{Sharing: embedded.Shared} }
 
 // complete adds the edition, the missing addresses and the schemes to the options of a service.
-func complete(o service.Options, getenv func(string) string, inFolder embedded.Options) (_ service.Options, err error) {
+func complete(o service.Options, getenv func(string) string, inFolder embedded.Options, inDatabase pglog.Options) (_ service.Options, err error) {
 	if o.Edition == edition.First {
 		return o, errors.New("package app has no edition 1: remove Options.Edition, or use service.Open")
 	}
@@ -51,7 +52,7 @@ func complete(o service.Options, getenv func(string) string, inFolder embedded.O
 	}
 	o.Log = withTLS(o.Log, getenv)
 	inFolder.Edition = o.Edition
-	builtIn, err := schemes.For(o.Log, waltz.TLS{}, inFolder, cmp.Or(inFolder.Logger, o.Logger))
+	builtIn, err := schemes.For(o.Log, waltz.TLS{}, inFolder, inDatabase, cmp.Or(inFolder.Logger, o.Logger))
 	o.Schemes = slices.Concat(builtIn, o.Schemes) // the last scheme with a name counts
 	return o, err
 }
@@ -59,7 +60,7 @@ func complete(o service.Options, getenv func(string) string, inFolder embedded.O
 func checkAddresses(o service.Options) error {
 	var missing []string
 	if o.Log == "" {
-		missing = append(missing, "WALTZ_LOG to the log (zk://…, waltz://… or file:///…)")
+		missing = append(missing, "WALTZ_LOG to the log (postgres://…, zk://…, waltz://… or file:///…)")
 	}
 	if o.Database == nil {
 		missing = append(missing, "WALTZ_DB to the database (postgres://…, mysql://… or sqlite://…)")
@@ -97,7 +98,7 @@ func isRemote(address string) bool {
 // withTLS adds the TLS files of the environment to an address that names none.
 func withTLS(address string, getenv func(string) string) string {
 	named, _, _ := secure.FromAddress(address) // waltz.Dial reports the error
-	if named != (waltz.TLS{}) || !isRemote(address) {
+	if named != (waltz.TLS{}) || !isRemote(address) && !postgres.IsURL(address) {
 		return address
 	}
 	for _, name := range secure.Names {

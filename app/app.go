@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/pglog"
 )
 
 // Main runs the command that the command line names, and ends the process. Without a command, Main serves HTTP
@@ -33,13 +34,16 @@ func Open(ctx context.Context, o service.Options, all ...service.Event) (*servic
 	if err != nil {
 		return nil, err
 	}
+	if err := checkDatabaseLog(ctx, o, all, timeoutDefault); err != nil {
+		return nil, err
+	}
 	return service.Open(ctx, o, all...)
 }
 
 // Options completes the options of a service as [Main] does: with the edition, every scheme of logs, and the
 // addresses in WALTZ_LOG and WALTZ_DB, unless o has them. Use the result for service.Plan, service.Verify and service.Migrate.
 func Options(o service.Options) (service.Options, error) {
-	return complete(o, os.Getenv, sharedFolder())
+	return complete(o, os.Getenv, sharedFolder(), pglog.Options{})
 }
 
 // NewSandbox returns a sandbox that has the rules of [Main].

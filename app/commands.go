@@ -6,14 +6,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/terminal"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -25,6 +28,9 @@ func (p *program) plan(ctx context.Context) error {
 	if missing, is := errors.AsType[*embedded.NoLogError](err); is {
 		o.Logger.Warn("the folder has no log, so the first start creates an empty log", "dir", missing.Dir)
 		plan, err = planOnEmptyLog(ctx, o, p.events)
+	} else if lacksLog(err) {
+		o.Logger.Warn("the database has no log, so the first start creates an empty log", "log", safeurl.Show(o.Log))
+		plan, err = planOnEmptyLog(ctx, o, p.events)
 	}
 	if err != nil {
 		return err
@@ -35,31 +41,34 @@ func (p *program) plan(ctx context.Context) error {
 	return errors.New("this build can't be deployed as it is: do what the plan says, and run plan again")
 }
 
-// planOnEmptyLog plans with a temporary log in the place of a folder's.
+// planOnEmptyLog plans with a log in memory instead of the log that does not exist yet.
 func planOnEmptyLog(ctx context.Context, o service.Options, all []service.Event) (*service.DeployPlan, error) {
-	dir, err := os.MkdirTemp("", "waltz-plan")
-	if err != nil {
-		return nil, err
-	}
-	_, parameters, _ := strings.Cut(o.Log, "?")
-	o.Log = folderAddress(dir) + "?" + parameters
-	o.Schemes = slices.Concat(o.Schemes, []waltz.Scheme{embedded.Scheme})
-	plan, err := service.Plan(ctx, o, all...)
-	return plan, errors.Join(err, os.RemoveAll(dir))
+	kept := withoutParameters(o.Log, func(name string) bool { return name != "partitions" && name != "locks-max" })
+	_, parameters, _ := strings.Cut(kept, "?")
+	o.Log = folderAddress(filepath.Join(os.TempDir(), "waltz-plan")) + "?" + parameters
+	inMemory := embedded.Options{FS: vfs.NewMem()}
+	inMemory.Storage.JournalFileBytes = 1 << 20
+	o.Schemes = []waltz.Scheme{embedded.NewScheme(inMemory)}
+	return service.Plan(ctx, o, all...)
 }
 
-// withoutStoredSettings removes those parameters from a folder's address that would change the log or its archive.
+// withoutStoredSettings removes those parameters from an address that would change the log or its archive.
 func withoutStoredSettings(address string) string {
-	u, err := url.Parse(address)
-	if err != nil || u.Scheme != embedded.Scheme.Name {
+	if !strings.HasPrefix(strings.ToLower(address), "file:") && !postgres.IsURL(address) {
 		return address
 	}
-	parameters := u.Query()
-	for _, name := range []string{"retention", "archive", "prune-after", "listen"} {
-		parameters.Del(name)
-	}
-	u.RawQuery = parameters.Encode()
-	return u.String()
+	return withoutParameters(address, func(name string) bool {
+		return slices.Contains([]string{"retention", "archive", "prune-after", "listen", "advertise"}, name)
+	})
+}
+
+func withoutParameters(address string, unwanted func(name string) bool) string {
+	place, query, _ := strings.Cut(address, "?")
+	kept := slices.DeleteFunc(strings.Split(query, "&"), func(parameter string) bool {
+		name, _, _ := strings.Cut(parameter, "=")
+		return unwanted(name)
+	})
+	return strings.TrimSuffix(place+"?"+strings.Join(kept, "&"), "?")
 }
 
 func (p *program) verify(ctx context.Context) error {

@@ -8,7 +8,7 @@
 // The program takes its addresses from the environment, so it runs on every log and database without an edit:
 //
 //	./seats dev                                       # with a log and SQLite in ./seats-data
-//	WALTZ_LOG=zk://… WALTZ_DB=postgres://… ./seats    # in production
+//	WALTZ_LOG=$PG WALTZ_DB=$PG ./seats                # in production, with PG=postgres://…
 //	./seats plan                                      # what would this build do?
 //	./seats verify                                    # do all rows equal a replay of the log?
 //	./seats migrate                                   # as the owner of the tables

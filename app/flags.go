@@ -26,7 +26,7 @@ Commands:
 
 Examples:
   %[1]s dev
-  export WALTZ_LOG=zk://zk1:2181/waltz WALTZ_DB=postgres://app@db/app
+  export WALTZ_LOG=postgres://app@db/app WALTZ_DB=postgres://app@db/app
   %[1]s plan && %[1]s --listen :8080 --metrics-listen :9090
 
 The exit code is 1 if plan refuses the build, if verify finds a difference, and after an error.
@@ -34,6 +34,9 @@ It is 2 after a mistake in the command line.
 
 Flags:
 `
+
+// timeoutDefault is how long a start waits for the log.
+const timeoutDefault = 30 * time.Second
 
 // The commands.
 const (
@@ -64,14 +67,14 @@ func newCommandLine(own *flag.FlagSet) (*commandLine, error) {
 	set := flag.NewFlagSet("", flag.ContinueOnError)
 	set.SetOutput(io.Discard)
 	c := &commandLine{set: set}
-	set.StringVar(&c.log, "log", "", "`address` of the log: zk://…, waltz://… or file:///…; or set WALTZ_LOG")
+	set.StringVar(&c.log, "log", "", "`address` of the log: postgres://…, zk://…, waltz://… or file:///…; or set WALTZ_LOG")
 	set.StringVar(&c.db, "db", "", "`address` of the database: postgres://…, mysql://… or sqlite://…; or set WALTZ_DB")
 	set.StringVar(&c.dir, "dir", "", "`folder` with the log and the database of dev, which by default uses NAME-data")
 	set.StringVar(&c.listen, "listen", "127.0.0.1:8080", "`address` for the routes and /readyz; or set WALTZ_LISTEN")
 	set.StringVar(&c.metricsListen, "metrics-listen", "", "`address` for /metrics, /healthz and /readyz; or set WALTZ_METRICS_LISTEN")
 	set.StringVar(&c.output, "output", "text", "`format` of a command's result: text or json")
 	set.TextVar(&c.logLevel, "log-level", slog.LevelInfo, "`level` of the log output: debug, info, warn or error; or set WALTZ_LOG_LEVEL")
-	set.DurationVar(&c.timeout, "timeout", 30*time.Second, "`time` to wait for the log at the start, such as 10s; or set WALTZ_TIMEOUT")
+	set.DurationVar(&c.timeout, "timeout", timeoutDefault, "`time` to wait for the log at the start, such as 10s; or set WALTZ_TIMEOUT")
 	set.BoolVar(&c.holdReactions, "hold-reactions", false, "run no reactions in this instance; or set WALTZ_HOLD_REACTIONS=true")
 	set.BoolVar(&c.version, "version", false, "print the versions of the service and of Waltz")
 	var taken error

@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/text/terminal"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -31,9 +32,10 @@ type program struct {
 	stdout, stderr io.Writer
 	disk           vfs.FS // of a log in a folder; nil means that of the operating system
 
-	line   *commandLine
-	logger *slog.Logger // for the program's own lines; the service's may be quieter
-	folder *folderLog
+	line     *commandLine
+	logger   *slog.Logger // for the program's own lines; the service's may be quieter
+	folder   *folderLog
+	database schemes.Served
 }
 
 // main runs a command line, and returns the exit code.
@@ -75,7 +77,7 @@ func (p *program) run(ctx context.Context, args []string) (err error) {
 	if p.line.command == commandServe || p.line.command == commandDev {
 		return p.serve(ctx)
 	}
-	if err := reachLog(ctx, p.options, p.line.timeout); err != nil {
+	if err := p.checkLog(ctx); err != nil {
 		return err
 	}
 	switch p.line.command {
@@ -85,6 +87,14 @@ func (p *program) run(ctx context.Context, args []string) (err error) {
 		return p.verify(ctx)
 	}
 	return p.migrate(ctx)
+}
+
+// checkLog returns an error if the log does not answer in time, or is gone.
+func (p *program) checkLog(ctx context.Context) error {
+	if err := reachLog(ctx, p.options, p.line.timeout); err != nil {
+		return err
+	}
+	return checkDatabaseLog(ctx, p.options, p.events, p.line.timeout)
 }
 
 func (p *program) devFolder() string { return cmp.Or(p.line.dir, p.options.Name+"-data") }
@@ -116,8 +126,11 @@ func (p *program) configure() (err error) {
 		}
 	}
 	inFolder := sharedFolder()
+	inDatabase := pglog.Options{Opened: p.database.Opened}
+	inDatabase.Guest = p.line.command != commandServe && p.line.command != commandDev
 	if p.line.command == commandPlan || p.line.command == commandVerify {
 		inFolder = schemes.ExistingFolder()
+		inDatabase.Existing = true
 	}
 	p.folder = newFolderLog()
 	inFolder.Opened = p.folder.opened
@@ -130,6 +143,6 @@ func (p *program) configure() (err error) {
 			o.Logger = inFolder.Logger
 		}
 	}
-	p.options, err = complete(o, p.getenv, inFolder)
+	p.options, err = complete(o, p.getenv, inFolder, inDatabase)
 	return err
 }

@@ -46,7 +46,7 @@ func (p *program) listenAndServe(ctx context.Context) error {
 		return err
 	}
 	defer monitor.stop()
-	monitor.registry.MustRegister(p.folder)
+	monitor.registry.MustRegister(p.folder, &p.database)
 
 	s, err := p.open(ctx)
 	if ctx.Err() != nil && s == nil {
@@ -62,7 +62,7 @@ func (p *program) listenAndServe(ctx context.Context) error {
 }
 
 func (p *program) open(ctx context.Context) (*service.Service, error) {
-	if err := reachLog(ctx, p.options, p.line.timeout); err != nil {
+	if err := p.checkLog(ctx); err != nil {
 		return nil, err
 	}
 	s, err := service.Open(ctx, p.options, p.events...)

@@ -75,7 +75,7 @@ func (l linter) checkAddresses() {
 		}
 	}
 	if log.Value != "" && !strings.Contains(log.Value, "://") {
-		l.list.Add(log.At, yamlfile.CodeType, "the address of a log begins with waltz:// or file:///")
+		l.list.Add(log.At, yamlfile.CodeType, "the address of a log begins with postgres://, waltz://, zk:// or file:///")
 	}
 }
 

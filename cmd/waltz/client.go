@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/schemes"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -21,7 +22,7 @@ func logFlags(cmd *command) {
 }
 
 func optionalLogFlags(cmd *command) {
-	cmd.Flags().StringVar(&cmd.log, "log", "", "address of the log: zk://host:port,.../path, waltz://host:port,... or file:///dir")
+	cmd.Flags().StringVar(&cmd.log, "log", "", "address of the log: postgres://user@host/db, zk://host:port,.../path, waltz://host:port,... or file:///dir")
 	cmd.Flags().StringVar(&cmd.cluster, "cluster", "", "fail unless the log has this cluster key")
 	cmd.Flags().DurationVar(&cmd.timeout, "timeout", 10*time.Second, "how long to wait for the log to answer")
 	tlsFlags(cmd)
@@ -38,19 +39,35 @@ func dial(ctx context.Context, cmd *invocation, more ...grpc.DialOption) (*waltz
 	return c, err
 }
 
-// dialLog connects to an existing log. If clusterKey is set, the log must have it.
+// dialLog connects to a log, which must exist unless the command creates one in PostgreSQL.
+// If clusterKey is set, the log must have it.
 func dialLog(ctx context.Context, cmd *invocation, addr, clusterKey string, more ...grpc.DialOption) (*waltz.Client, error) {
 	return dialWith(ctx, cmd, addr, clusterKey, schemes.ExistingFolder(), more...)
 }
 
 // dialWith is [dialLog] with the options for a log in a folder.
 func dialWith(ctx context.Context, cmd *invocation, addr, clusterKey string, inFolder embedded.Options, more ...grpc.DialOption) (*waltz.Client, error) {
+	all, err := logSchemes(cmd, addr, inFolder)
+	if err != nil {
+		return nil, err
+	}
+	return waltz.Dial(ctx, addr, waltz.Options{Schemes: all, ClusterKey: clusterKey, TLS: cmd.tls, GRPC: more, Logger: cmd.logger})
+}
+
+// logSchemes returns the schemes for an address. A command that would create a log in a folder also creates
+// one in PostgreSQL, unless --cluster names a certain log.
+func logSchemes(cmd *invocation, addr string, inFolder embedded.Options) ([]waltz.Scheme, error) {
 	inFolder.Edition = cmp.Or(cmd.process.edition, edition.Latest) // a short command begins no check before its time
-	all, err := schemes.For(addr, cmd.tls, inFolder, cmd.logger)
+	creates := cmd.createsLog || inFolder.Mode != embedded.OpenExisting
+	inDatabase := pglog.Options{Existing: !creates || cmd.cluster != "", Guest: cmd.served == nil}
+	if cmd.served != nil {
+		inDatabase.Opened = cmd.served.Opened
+	}
+	all, err := schemes.For(addr, cmd.tls, inFolder, inDatabase, cmd.logger)
 	if err != nil {
 		return nil, usagef("%w", err)
 	}
-	return waltz.Dial(ctx, addr, waltz.Options{Schemes: all, ClusterKey: clusterKey, TLS: cmd.tls, GRPC: more, Logger: cmd.logger})
+	return all, nil
 }
 
 // onLog connects to the log that the flags name, calls do, and closes the connection.

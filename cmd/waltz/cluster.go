@@ -34,7 +34,7 @@ func newCluster() *command {
 Name the cluster by its metadata in ZooKeeper (--zk), or by one of its servers (--server).
 Metadata in a folder belongs to the running server. So name that server, or, if none runs,
 the folder (--metadata). --log and the variable WALTZ_LOG take the address that clients
-use: zk://... or waltz://....
+use: zk://... or waltz://.... A log in PostgreSQL has no cluster: see waltz status.
 
 If ZooKeeper wants a user, set the environment variable WALTZ_ZK_AUTH to user:password.`,
 		Example: `  waltz cluster create --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --partitions 16 --storage s1=10.0.0.1:7272/rack1 --storage s2=10.0.0.2:7272/rack2 --storage s3=10.0.0.3:7272/rack3

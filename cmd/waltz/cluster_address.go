@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -48,6 +49,8 @@ func loadClusterAddress(ctx context.Context, cmd *invocation) error {
 	}
 	servers, direct := strings.CutPrefix(address, "waltz://")
 	switch {
+	case pgaddress.IsURL(address):
+		return noClusterInDatabase(cmd, "log")
 	case isShared(address):
 		return f.Set("zk", address)
 	case !cmd.has("server"):
@@ -56,6 +59,33 @@ func loadClusterAddress(ctx context.Context, cmd *invocation) error {
 		return f.Set("server", firstListening(ctx, strings.Split(strings.TrimSuffix(servers, "/"), ",")))
 	}
 	return usagef("--log: %s is not a cluster: want zk://host:port/path or waltz://host:port; for a log in one process, see waltz status", safeurl.Show(address))
+}
+
+// refuseDatabaseLog returns an error if a flag that names a part of a cluster, or a folder, has the address
+// of a database.
+func refuseDatabaseLog(cmd *invocation) error {
+	for _, name := range []string{"server", "zk", "metadata", "storage", "dir"} {
+		f := cmd.flagSet.Lookup(name)
+		if f != nil && pgaddress.IsURL(strings.TrimLeft(f.Value.String(), `["`)) { // a list has brackets
+			return noClusterInDatabase(cmd, name)
+		}
+	}
+	return nil
+}
+
+func noClusterInDatabase(cmd *invocation, flag string) error {
+	instead := "for its state, use waltz status --log; copies and repairs are left to the database"
+	switch {
+	case cmd.has("log") && !cmd.has("zk"):
+		instead = "name it with --log"
+	case cmd.name == "restore":
+		instead = "name it with --into"
+	case cmd.name == "create":
+		instead = "its first writer creates it, with the ?partitions=N of the address"
+	case cmd.name == "run", cmd.name == "dev":
+		instead = "give its address to your service, to waltz gateway or to waltz sink run, which serve it"
+	}
+	return usagef("--%s: a log in PostgreSQL has no cluster, storage node or folder: %s", flag, instead)
 }
 
 // firstListening returns the first server that accepts a connection, or else the first one.

@@ -96,7 +96,7 @@ func (cmd *command) checkFlags() error {
 		}
 	})
 	in := &cmd.invocation
-	if err := errors.Join(loadAddresses(in), loadClusterAddress(cmd.Context(), in)); err != nil {
+	if err := errors.Join(refuseDatabaseLog(in), loadAddresses(in), loadClusterAddress(cmd.Context(), in)); err != nil {
 		return err
 	}
 	err := checkTLS(in)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -37,6 +38,8 @@ that it has accepted, and ends with exit code 0.`,
 		Args: cobra.NoArgs,
 	})
 	logFlags(cmd)
+	cmd.createsLog = true
+	cmd.served = new(schemes.Served)
 	flags.addHTTPFlags(cmd, "127.0.0.1:7180")
 	cmd.Flags().BoolVar(&flags.httpTrustLoopback, "http-trust-loopback", false, "without --policy, let every program of this machine use the log with the roles of --tls-cert")
 	processFlags(cmd)

@@ -108,7 +108,13 @@ func nameLog(cmd *invocation, o *health.Options, address string) {
 		flag, address, _ := strings.Cut(metadataArgs(address), " ")
 		o.ClusterFlags = flag + " " + shell.Quote(address)
 	}
-	if _, plain, err := secure.FromAddress(address); err == nil && safeurl.Show(plain) == plain {
+	if isPlainLog(address) {
 		o.LogFlags = "--log " + shell.Quote(address) + sameTLS(cmd)
 	}
+}
+
+// isPlainLog reports whether the address of a log has no place for a secret.
+func isPlainLog(address string) bool {
+	_, plain, err := secure.FromAddress(address)
+	return err == nil && safeurl.Show(plain) == plain
 }

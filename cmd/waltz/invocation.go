@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -31,6 +32,10 @@ type invocation struct {
 	zk, metadata, server, storage string
 	partition                     int32
 	partitionSet                  string
+
+	// What the command does with a log in PostgreSQL. By default, it is a guest of an existing log.
+	createsLog bool            // it may be the first writer
+	served     *schemes.Served // set if it keeps running, and so is one of the log's instances
 
 	exitByVerdict bool // --check of a status command
 

@@ -46,6 +46,7 @@ views, which store all keys. So this command can use it again.`,
 		Args: cobra.MaximumNArgs(1),
 	})
 	logFlags(cmd)
+	cmd.createsLog = true
 	partitionFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.kind, "kind", "", "name of the transaction's kind, or its header as a number (default: 0)")

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/capturemetrics"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkrun"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/sinks"
 )
 
@@ -27,8 +28,9 @@ Start it again after you have added or edited a file. If a file no longer fits t
 the others are still captured. A second process stands by, and takes over when the first
 ends.
 
-The log must exist, and keeps its own retention. If it has roles, the capturer needs read
-and append for partition 0. So do the sinks, which ask for copies through the log.`,
+The log must exist, unless it is in PostgreSQL, and keeps its own retention. If it has
+roles, the capturer needs read and append for partition 0. So do the sinks, which ask for
+copies through the log.`,
 		Example: `  waltz log capture reports/
   waltz log capture sales.yaml stock.yaml --metrics-listen 127.0.0.1:7575`,
 		Args: cobra.MinimumNArgs(1),
@@ -37,6 +39,8 @@ and append for partition 0. So do the sinks, which ask for copies through the lo
 	cmd.Flags().StringVar(&cmd.log, "log", "", "address of the log (default: the one in the files)")
 	tlsFlags(cmd)
 	daemonFlags(cmd)
+	cmd.createsLog = true
+	cmd.served = new(schemes.Served)
 	return cmd
 }
 

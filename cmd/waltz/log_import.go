@@ -195,6 +195,7 @@ func (o *importFlags) run(ctx context.Context, cmd *invocation, args []string) e
 	if err != nil {
 		return err
 	}
+	cmd.createsLog = !o.dryRun
 	return errors.Join(onLog(ctx, cmd, func(c *waltz.Client) error {
 		if p := o.Rows.Partition; p != nil && int(*p) >= c.Partitions() {
 			return fmt.Errorf("--partition %d: the log has 0 to %d", *p, c.Partitions()-1)

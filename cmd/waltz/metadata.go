@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/schemes"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/metadata/local"
@@ -25,7 +26,7 @@ func metadataFlags(cmd *command, about string) {
 }
 
 func checkZooKeeper(address string) error {
-	if strings.Contains(address, "://") && !isShared(address) {
+	if strings.Contains(address, "://") && !isShared(address) && !pgaddress.IsURL(address) { // see refuseDatabaseLog
 		return errors.New("want host:port,host:port/path")
 	}
 	return nil

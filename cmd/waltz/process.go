@@ -180,6 +180,9 @@ func serveMetrics(ctx context.Context, cmd *invocation, healthy func() error, me
 	if err != nil {
 		return "", nil, err
 	}
+	if cmd.served != nil {
+		metrics = append(metrics, cmd.served)
+	}
 	addr, stop = serveMetricsOn(l, healthy, metrics...)
 	return addr, stop, nil
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -47,6 +48,10 @@ func (flags *sinkInitFlags) run(ctx context.Context, cmd *invocation, _ []string
 	if shown := safeurl.Show(cmd.db); shown != cmd.db {
 		o.DB = "${env:REPORTS_DB}"
 		fmt.Fprintf(cmd.stderr, "the address of the database has a password, so the file refers to a variable: before you use the file, export REPORTS_DB='...' with the address of %s\n", shown)
+	}
+	if !isPlainLog(cmd.log) && !strings.HasPrefix(cmd.log, "file:") {
+		o.Log = "${env:WALTZ_LOG}"
+		fmt.Fprintf(cmd.stderr, "the address of the log may have a password, so the file refers to a variable: before you use the file, export WALTZ_LOG='...' with the address of %s\n", safeurl.Show(cmd.log))
 	}
 	return onLog(ctx, cmd, func(c *waltz.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)

@@ -40,7 +40,7 @@ func dialSink(ctx context.Context, cmd *invocation, s *sinks.Sink) (*waltz.Clien
 }
 
 // dialToRun connects to the log of sinks that are about to run together. If one of them captures its source
-// itself, a log in a folder is created if need be, and keeps what the captured sinks still need.
+// itself, a log in a folder or in PostgreSQL is created if need be, and keeps what the captured sinks still need.
 func dialToRun(ctx context.Context, cmd *invocation, together ...*sinks.Sink) (*waltz.Client, error) {
 	if !slices.ContainsFunc(together, (*sinks.Sink).OwnsCapture) {
 		return dialSink(ctx, cmd, together[0])

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkrun"
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -53,6 +54,7 @@ does, and nothing else. Without --policy, it listens only on a loopback address.
 	flags.addSinkHTTPFlags(cmd)
 	cmd.Flag("log").Usage = "address of the log (default: $WALTZ_LOG, or the one in the file)"
 	cmd.Flag("db").Usage = "address of the database: sqlite://file, postgres://... or mysql://... (default: $WALTZ_DB, or the one in the file)"
+	cmd.served = new(schemes.Served)
 	return cmd
 }
 

@@ -35,7 +35,7 @@ func newStatus() *command {
 		Long: `Say whether the log, its views, reactions, capture, archive, services and backup are well,
 as the console's overview does. A problem comes with its runbook, and with a command if
 one helps. Causes come before their consequences. This changes nothing, and works for a
-cluster as well as for a log in one process, such as waltz dev.
+cluster, a log in PostgreSQL, and a log in one process, such as waltz dev.
 
 It checks what it is given, and says what it was not given. Name the databases of services
 with --db, and sink files with --sink. Without --log, it uses the log of a sink file, or
@@ -56,6 +56,7 @@ With --strict, risks count too: what works, but is not ready for production.
 
 With --metrics-listen, the command keeps running, and serves the verdict to Prometheus.`,
 		Example: `  waltz status --log waltz://127.0.0.1:7171
+  waltz status --log postgres://app@localhost/app --db postgres://app@localhost/app
   waltz status --log zk://10.0.0.1:2181/waltz --db postgres://app@localhost/app --sink sales.yaml --output json
   waltz status --sink sales.yaml --backup /mnt/backup/waltz --strict
   waltz status --sink sales.yaml --metrics-listen 127.0.0.1:7191`,

@@ -55,7 +55,7 @@ log, up to --request-max. The others are refused at once.`,
 			return serve(c, f)
 		},
 	}
-	c.Flags().StringVar(&f.log, "log", "", "the log: waltz://host:port,... or file:///abs/dir, which only one process can have (required)")
+	c.Flags().StringVar(&f.log, "log", "", "the log: postgres://user@host/db, waltz://host:port,... or file:///abs/dir, which only one process can have (required)")
 	command.DatabaseFlag(c, &f.db)
 	c.Flags().StringVar(&f.listen, "listen", "127.0.0.1:8080", "address to serve on, host:port; with port 0, the system chooses a free port")
 	command.PartitionsFlag(c, &f.partitions)

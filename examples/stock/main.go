@@ -22,12 +22,13 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/metrics"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 func main() {
-	log := flag.String("log", "", "the log: file:///absolute/folder or waltz://host:port")
+	log := flag.String("log", "", "the log: postgres://user@host/db, file:///absolute/folder or waltz://host:port")
 	db := flag.String("db", "", "the database of the view")
 	listen := flag.String("listen", "127.0.0.1:8080", "address for HTTP requests")
 	onlyMigrate := flag.Bool("migrate", false, "create or update the tables, and exit")
@@ -54,7 +55,7 @@ func serve(ctx context.Context, log, db, listen string) (err error) {
 	if err = checkTables(ctx, db); err != nil {
 		return err
 	}
-	client, err := waltz.Dial(ctx, log, waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme}, Logger: logger})
+	client, err := waltz.Dial(ctx, log, waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme, pglog.Scheme}, Logger: logger})
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/examples/tpcc/plpgsql"
 	"github.com/waltz-log/waltz/examples/tpcc/spec"
 	"github.com/waltz-log/waltz/examples/tpcc/wholesale"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -45,7 +46,7 @@ const fillFactors = `
 
 func (o *options) openService(ctx context.Context) (*service.Service, error) {
 	return service.Open(ctx, service.Options{
-		Name: "tpcc", Edition: 2, Log: o.log, Schemes: []waltz.Scheme{embedded.Scheme}, Database: o.driver().at(o.db),
+		Name: "tpcc", Edition: 2, Log: o.log, Schemes: []waltz.Scheme{embedded.Scheme, pglog.Scheme}, Database: o.driver().at(o.db),
 		MemoryMax: 1 << 30,
 	}, wholesale.Events()...)
 }

@@ -64,7 +64,7 @@ func problemOf(err error) *problem.Problem {
 	case errors.Is(err, waltz.ErrTrimmed):
 		return trimmed(err)
 	case errors.Is(err, waltz.ErrCorrupt):
-		return problem.New(http.StatusInternalServerError, "damaged", "%v: waltz cluster status says what to do", err)
+		return problem.New(http.StatusInternalServerError, "damaged", "%v: waltz status says what to do", err)
 	}
 	return problem.Unavailable("%v: try again", err)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata/zk"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -30,8 +31,9 @@ func ExistingFolder() embedded.Options {
 	}
 }
 
-// For returns the schemes with which to dial an address. ZooKeeper gets the TLS files of the address, or else files.
-func For(address string, files waltz.TLS, inFolder embedded.Options, logger *slog.Logger) ([]waltz.Scheme, error) {
+// For returns the schemes with which to dial an address. ZooKeeper and a log in PostgreSQL get the
+// TLS files of the address, or else files. Such a log has the edition and the hold of inFolder.
+func For(address string, files waltz.TLS, inFolder embedded.Options, inDatabase pglog.Options, logger *slog.Logger) ([]waltz.Scheme, error) {
 	named, _, err := secure.FromAddress(address) // waltz.Dial reports the error
 	if err == nil && named != (waltz.TLS{}) {
 		files = named
@@ -46,5 +48,14 @@ func For(address string, files waltz.TLS, inFolder embedded.Options, logger *slo
 	encrypted.TLS = identity.ClientConfig
 	inFolder.Logger = logger
 	inFolder.Server.OpenArchive = s3.Open
-	return []waltz.Scheme{embedded.NewScheme(inFolder), zk.NewScheme(plain), zk.NewScheme(encrypted)}, nil
+
+	inDatabase.TLS = files
+	inDatabase.Edition = inFolder.Edition
+	inDatabase.Logger = logger
+	inDatabase.Server.OpenArchive = s3.Open
+	inDatabase.Server.Hold = inFolder.Hold
+	if inDatabase.Guest {
+		inDatabase.PruneAfter = -1 // that is left to the instances
+	}
+	return []waltz.Scheme{embedded.NewScheme(inFolder), pglog.NewScheme(inDatabase), zk.NewScheme(plain), zk.NewScheme(encrypted)}, nil
 }

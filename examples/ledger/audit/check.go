@@ -40,7 +40,7 @@ first problems.`,
 			return check(c, log, db)
 		},
 	}
-	c.Flags().StringVar(&log, "log", "", "the log: file:///abs/dir or waltz://host:port,... (required)")
+	c.Flags().StringVar(&log, "log", "", "the log: postgres://user@host/db, file:///abs/dir or waltz://host:port,... (required)")
 	command.DatabaseFlag(c, &db)
 	command.OutputFlag(c, "table", "json")
 	return c

@@ -49,7 +49,7 @@ imports nothing. With --skip-bad, it skips the malformed rows and counts them.`,
 			return importFile(c, f, args[0])
 		},
 	}
-	c.Flags().StringVar(&f.log, "log", "", "the log: file:///abs/dir or waltz://host:port,... (required)")
+	c.Flags().StringVar(&f.log, "log", "", "the log: postgres://user@host/db, file:///abs/dir or waltz://host:port,... (required)")
 	command.DatabaseFlag(c, &f.db)
 	command.PartitionsFlag(c, &f.partitions)
 	c.Flags().IntVar(&f.concurrency, "concurrency", 128, "number of accounts that are imported at the same time")

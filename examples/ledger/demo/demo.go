@@ -52,7 +52,7 @@ new accounts, and first finishes the transfers that are still pending.`,
 		RunE: func(c *cobra.Command, _ []string) error { return demo(c, dir, log, db, seed, transfers) },
 	}
 	c.Flags().StringVar(&dir, "dir", "", "folder of the log and the view (default: a new folder in the system's temp folder)")
-	c.Flags().StringVar(&log, "log", "", "the log: waltz://host:port,... or zk://host:port,.../path (default: a log in --dir)")
+	c.Flags().StringVar(&log, "log", "", "the log: postgres://user@host/db, waltz://host:port,... or zk://host:port,.../path (default: a log in --dir)")
 	c.Flags().StringVar(&db, "db", "", "the view: "+strings.Join(view.Forms(), ", ")+" (default: SQLite in --dir)")
 	c.Flags().Uint64Var(&seed, "seed", 1, "seed of the random numbers")
 	c.Flags().IntVar(&transfers, "transfers", demoTransfers, "number of transfers")
@@ -89,7 +89,7 @@ func newFolder(dir, log, db string) (f folder, err error) {
 	} else if f.dir, err = filepath.Abs(dir); err == nil {
 		err = os.MkdirAll(f.dir, 0o755)
 	}
-	f.log, f.options = log, "--log "+view.Redacted(log)
+	f.log, f.options = log, "--log "+word(view.Redacted(log))
 	if log == "" {
 		f.log, f.options = "file://"+filepath.Join(f.dir, "log"), "--dir "+f.dir
 	}
@@ -205,7 +205,7 @@ What to try next:
   %[5]s check --log %[1]s --db %[2]s
   %[5]s demo %[3]s --db %[2]s --seed 2
   %[6]s log tail --log %[1]s --from 0 --count 10
-`, view.Redacted(f.log), shown, f.options, w.base+1, os.Args[0], waltz)
+`, word(view.Redacted(f.log)), word(shown), f.options, w.base+1, os.Args[0], waltz)
 	if err != nil || !report.OK() {
 		return err
 	}

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/examples/ledger/view"
 	"github.com/waltz-log/waltz/metadata/zk"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -20,14 +22,14 @@ const dialMax = 30 * time.Second
 
 // LogOptions say which log a ledger is in.
 type LogOptions struct {
-	Log        string // address: waltz://host:port,..., zk://host:port,.../path (zks:// with TLS) or file:///abs/dir; required
+	Log        string // address: postgres://user@host/db, waltz://host:port,..., zk://host:port,.../path (zks:// with TLS) or file:///abs/dir; required
 	Partitions int    // how many the log must have; 0: 1 for a new log, any number for an existing one
 	MustExist  bool   // don't create a new log
 	Logger     *slog.Logger
 	Hooks      waltz.Hooks
 }
 
-// Dial connects to a log. A log in a folder runs inside this process.
+// Dial connects to a log. A log in a folder or in PostgreSQL runs inside this process.
 func Dial(ctx context.Context, o LogOptions) (*waltz.Client, error) {
 	node := embedded.Options{Logger: o.Logger}
 	if o.MustExist {
@@ -35,7 +37,8 @@ func Dial(ctx context.Context, o LogOptions) (*waltz.Client, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialMax)
 	defer cancel()
-	schemes := []waltz.Scheme{embedded.NewScheme(node), zk.Scheme, zk.TLSScheme(o.Log)}
+	inDatabase := pglog.Options{Existing: o.MustExist, Guest: o.MustExist, Logger: o.Logger}
+	schemes := []waltz.Scheme{embedded.NewScheme(node), pglog.NewScheme(inDatabase), zk.Scheme, zk.TLSScheme(o.Log)}
 	client, err := waltz.Dial(ctx, withPartitions(o.Log, o.Partitions), waltz.Options{Schemes: schemes, Logger: o.Logger, Hooks: o.Hooks})
 	if errors.Is(err, waltz.ErrAddress) {
 		return nil, fmt.Errorf("--log: %w", err)
@@ -48,25 +51,22 @@ func Dial(ctx context.Context, o LogOptions) (*waltz.Client, error) {
 		if has == 1 {
 			partitions = "1 partition"
 		}
-		err := fmt.Errorf("log %s has %s, not %d: the number can't be changed; leave out --partitions, or use another log", o.Log, partitions, o.Partitions)
+		err := fmt.Errorf("log %s has %s, not %d: the number can't be changed; leave out --partitions, or use another log", view.Redacted(o.Log), partitions, o.Partitions)
 		return nil, errors.Join(err, client.Close())
 	}
 	return client, nil
 }
 
-// withPartitions adds the number of partitions to the address of a log in a folder. It leaves
-// all other addresses alone, because an address with several servers is not a URL that
-// [url.Parse] accepts.
+// withPartitions adds the number of partitions to the address of a log that Dial can create.
 func withPartitions(address string, n int) string {
-	if n == 0 || !strings.HasPrefix(address, "file:") {
+	if n == 0 || !strings.HasPrefix(address, "file:") && !strings.HasPrefix(address, "postgres") {
 		return address
 	}
-	u, err := url.Parse(address)
+	place, query, _ := strings.Cut(address, "?")
+	q, err := url.ParseQuery(query)
 	if err != nil {
 		return address // waltz.Dial returns a better error, without a password
 	}
-	q := u.Query()
 	q.Set("partitions", strconv.Itoa(n))
-	u.RawQuery = q.Encode()
-	return u.String()
+	return place + "?" + q.Encode()
 }

@@ -173,7 +173,10 @@ func adopt(config *pgxpool.Config) (*pgxpool.Config, error) {
 	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		sent := conn.Config().RuntimeParams
 		dropped := pgaddress.CheckPath(ctx, conn.PgConn(), sent, pgaddress.Creates)
-		if err := given.After(ctx, conn); err != nil || dropped == nil {
+		if err := given.After(ctx, conn); err != nil {
+			return err
+		}
+		if err := pgaddress.CheckNoLog(ctx, conn.PgConn()); err != nil || dropped == nil {
 			return err
 		}
 		return pgaddress.CheckPath(ctx, conn.PgConn(), sent, pgaddress.Creates) // the program may have set it again

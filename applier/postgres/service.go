@@ -108,8 +108,10 @@ func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suff
 			if err := refusePooler(ctx, conn); err != nil {
 				return err
 			}
-			_, err := conn.Exec(ctx, "SET search_path = "+path, unprepared)
-			return err
+			if _, err := conn.Exec(ctx, "SET search_path = "+path, unprepared); err != nil {
+				return err
+			}
+			return pgaddress.CheckNoLog(ctx, conn.PgConn())
 		}
 		return c, nil
 	}), "the schema " + name, nil

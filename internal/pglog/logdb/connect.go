@@ -18,7 +18,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/primary"
-	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
 // schemaName matches names that are safe anywhere in a migration, even in the body of a function.
@@ -33,8 +32,7 @@ func (db *DB) configure(address string) (*pgxpool.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	u, _ := safeurl.Parse(address) // pgaddress has checked it
-	db.schema = cmp.Or(u.Query().Get("log-schema"), "waltz_log")
+	db.schema = pgaddress.LogSchema(address)
 	if !schemaName.MatchString(db.schema) {
 		return nil, errors.New("log-schema must have at most 63 lower-case letters, digits and underscores, and must not begin with a digit")
 	}

@@ -6,14 +6,15 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 )
 
 // versionTable is goose's table. It also marks a schema as that of a log.
-const versionTable = "waltz_log_version"
+const versionTable = pgaddress.LogVersionTable
 
-// SchemasQuery lists the names of a database's schemas that hold logs. It needs no privilege.
-const SchemasQuery = `SELECT n.nspname::text FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
-	WHERE c.relname = '` + versionTable + `' AND c.relkind = 'r'`
+// SchemasQuery lists the names of a database's schemas that hold logs.
+const SchemasQuery = pgaddress.LogSchemasQuery
 
 // schemaState is what the catalog says about the log's schema and the role's rights.
 type schemaState struct {

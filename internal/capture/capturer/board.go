@@ -18,8 +18,9 @@ type board struct {
 	started chan struct{}
 	start   func() // closes started
 
-	needed   atomic.Int64
-	position atomic.Uint64
+	needed    atomic.Int64
+	position  atomic.Uint64
+	unchanged atomic.Uint64 // the source has no changes between position and here
 
 	transactions, changes, copiedRows, copiesStarted, bytes, retries atomic.Int64
 
@@ -98,6 +99,16 @@ func (b *board) looked(flushed capture.LSN, lag time.Duration) {
 	b.level = lag == 0
 }
 
+// passes notes that the source has no changes between two positions. That counts once the log has the first one.
+func (b *board) passes(from, to capture.LSN) {
+	if b.position.Load() >= uint64(from) {
+		b.unchanged.Store(uint64(to))
+	}
+}
+
+// reached returns the position up to which the log has all changes.
+func (b *board) reached() capture.LSN { return capture.LSN(max(b.position.Load(), b.unchanged.Load())) }
+
 // holds notes the WAL that the slot holds.
 func (b *board) holds(slot pgsource.Slot) {
 	b.mu.Lock()
@@ -119,7 +130,7 @@ func (b *board) read() Status {
 	defer b.mu.Unlock()
 	s := b.status
 	s.Position = capture.LSN(b.position.Load())
-	s.LagBytes = max(int64(b.flushed)-int64(s.Position), 0)
+	s.LagBytes = max(int64(b.flushed)-int64(b.reached()), 0)
 	s.Lag = time.Since(b.current)
 	running := s.State == Streaming || s.State == Copying
 	if s.State == Standby || running && b.level && s.Lag < 2*b.poll+time.Second {

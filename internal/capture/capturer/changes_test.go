@@ -254,6 +254,32 @@ func TestIdleTablesHoldNoWAL(t *testing.T) {
 	require.Zero(t, r.capturer.Status().Transactions)
 }
 
+func TestALogInTheSourceIsNotCapturedAndCausesNoHeartbeats(t *testing.T) {
+	r := newRig(t, two+"; CREATE SCHEMA log; CREATE TABLE log.waltz_log_version (id int PRIMARY KEY)", map[string][]string{"t": {"v"}})
+	r.options.Heartbeat = time.Millisecond
+	tables := r.columns
+	r.columns = map[string][]string{"waltz_log_version": {"id"}}
+	r.options.Source = r.url + "&search_path=log"
+	require.ErrorContains(t, r.newCapturer().Run(t.Context()), "a part of a log")
+
+	r.columns = tables
+	r.options.Source = r.url
+	r.start()
+	r.agree()
+	before := r.capturer.Status().Position
+	r.exec("INSERT INTO log.waltz_log_version VALUES (0)")
+	written := r.flushed()
+	r.until("the stream has passed the row", func() bool { return r.capturer.Reached() >= written })
+	if moved := r.capturer.Status().Position - before; moved > 0 { // other databases write WAL, too
+		require.GreaterOrEqual(t, int(moved), 1<<20)
+	}
+
+	r.exec("INSERT INTO log.waltz_log_version SELECT generate_series(1, 10000)")
+	r.until("the slot has moved", func() bool {
+		return r.is(fmt.Sprintf("confirmed_flush_lsn >= '%s' FROM pg_replication_slots", written))
+	})
+}
+
 func TestALargeTransactionNeedsLittleMemory(t *testing.T) {
 	testrun.Long(t)
 	rows := testrun.Size(50_000, 50_000, 1_000_000)

@@ -76,7 +76,7 @@ func (r *reporter) beat(ctx context.Context, conn *pgsource.Conn) error {
 	if h.Standby {
 		r.samples = nil
 	}
-	stall := r.judge(sample{time.Now(), flushed, s.Position, s.Bytes, s.Retries})
+	stall := r.judge(sample{time.Now(), flushed, r.board.reached(), s.Bytes, s.Retries})
 	if stall != "" {
 		stall += ": " + cmp.Or(obstacle, "check that the log takes appends, and look for a very large transaction or an absent synchronous standby")
 	}

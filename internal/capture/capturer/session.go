@@ -19,6 +19,9 @@ const (
 	lookPause = 15 * time.Millisecond
 	// manifestPeriod is how long a commit waits for a later manifest, with which the log can discard it.
 	manifestPeriod = 4 * time.Minute
+	// echoBytesMax is the WAL that causes no heartbeat if the source holds a log. Otherwise the WAL of each
+	// heartbeat would cause the next one. It is no more than a WAL segment, which the source keeps anyway.
+	echoBytesMax = 1 << 20
 )
 
 var errSlotMoved = errors.New("somebody else has moved the replication slot")
@@ -69,6 +72,7 @@ func (s *session) stored(position capture.LSN, bytes int) {
 // run returns why the session has ended.
 func (s *session) run(ctx context.Context, replication *pgconn.PgConn) (err error) {
 	defer s.copier.hangUp(ctx)
+	defer s.board.unchanged.Store(0) // the next primary may have lower positions
 	name := s.catalog.publication
 	s.stream, err = pgstream.Start(ctx, replication, pgstream.Options{
 		Slot: name, Publication: name, After: max(s.confirmed, s.witness.At), SilenceMax: s.options.SilenceMax, Busy: s.observer.decoding,
@@ -280,6 +284,10 @@ func (s *session) heartbeat(ctx context.Context) (time.Time, error) {
 	s.positions = slices.DeleteFunc(s.positions, func(p capture.LSN) bool { return p <= s.passed })
 	if len(s.positions) == wanted {
 		if s.passed == s.out.position || len(s.out.waiting) > 0 {
+			return time.Time{}, nil
+		}
+		if s.catalog.state.HasLog() && s.passed-s.out.position < echoBytesMax {
+			s.board.passes(s.out.position, s.passed)
 			return time.Time{}, nil
 		}
 		if due := s.out.committed.Add(s.options.Heartbeat); time.Now().Before(due) {

@@ -20,7 +20,7 @@ WHERE c.relname = ANY ($1::name[]) AND n.nspname = ANY ($2::name[]) OR c.oid = A
 const similarSQL = `
 SELECT json_build_object('schema', n.nspname, 'name', c.relname)
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE lower(c.relname) = lower($1 COLLATE "C") AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't'
+WHERE lower(c.relname) = lower($1 COLLATE "C") AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname <> ALL ($2::name[])
 ORDER BY n.nspname, c.relname LIMIT 3`
 
 // resolve returns the OIDs of the relations that the names of a state mean, and notes the missing ones.
@@ -51,7 +51,7 @@ func (c *Conn) resolve(ctx context.Context, s *State) ([]uint32, error) {
 			oids = xslices.AppendNew(oids, t.Identity.OID)
 			continue
 		}
-		similar, err := collect[capture.TableName](ctx, c, similarSQL, name.Name)
+		similar, err := collect[capture.TableName](ctx, c, similarSQL, name.Name, s.session.Logs)
 		if err != nil {
 			return nil, err
 		}

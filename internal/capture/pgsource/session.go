@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -18,8 +19,9 @@ type session struct {
 	Zone      string
 	Settings  map[string]string
 	Collation capture.Collation
-	ReadOnly  bool // the role's transactions are, unless it overrides that
-	MayCreate bool // a publication
+	ReadOnly  bool     // the role's transactions are, unless it overrides that
+	MayCreate bool     // a publication
+	Logs      []string // the schemas that hold logs
 }
 
 // The names of the columns for locales differ between versions, so they are read from JSON.
@@ -37,6 +39,7 @@ SELECT json_build_object(
 		'rules', j->>'daticurules',
 		'version', pg_database_collation_actual_version(d.oid)),
 	'ReadOnly', current_setting('default_transaction_read_only')::bool,
+	'Logs', ARRAY(` + pgaddress.LogSchemasQuery + `),
 	'MayCreate', has_database_privilege(d.oid, 'CREATE'))
 FROM pg_database d, to_jsonb(d) j,
 	(SELECT jsonb_object_agg(name, reset_val) FROM pg_settings WHERE name IN ('search_path', 'TimeZone',

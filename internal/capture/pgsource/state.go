@@ -85,6 +85,9 @@ func (c *Conn) inspect(ctx context.Context, s *State) (err error) {
 	return err
 }
 
+// HasLog reports whether the database holds a log, whose appends also write WAL.
+func (s *State) HasLog() bool { return len(s.session.Logs) > 0 }
+
 // addTable adds the root of a tree to the catalog.
 func (s *State) addTable(t tree) {
 	root := t.root()
@@ -112,6 +115,9 @@ func (s *State) addTable(t tree) {
 	key, refusal := t.key(s.session.Version)
 	if sharded, is := s.refusals[root.OID]; is {
 		refusal = &sharded
+	}
+	if slices.Contains(s.session.Logs, root.Schema) {
+		refusal = &Finding{Text: showTable(root.name()) + " can't be captured: it is a part of a log; to read the log's transactions, use a sink without source.postgres"}
 	}
 	if refusal != nil {
 		table.Refusal = refusal.String()

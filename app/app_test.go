@@ -202,3 +202,36 @@ func TestAFailedSyncOfTheLogEndsTheProgram(t *testing.T) {
 	require.Regexp(t, "notes: storage in .* failed: .*the disk is broken", logged.String())
 	require.Equal(t, 1, strings.Count(logged.String(), "level=INFO"), "dev logs only its address:\n%s", &logged)
 }
+
+func TestALogInPostgreSQLIsCreatedOnlyForANewService(t *testing.T) {
+	testrun.Also(testrun.OnPostgreSQL)
+	t.Parallel()
+	address, metrics := dbtest.PostgreSQL(t).NewDatabase(t), dbtest.FreeAddress(t)
+	env := environment{"WALTZ_LOG": address + "&partitions=2", "WALTZ_DB": address}
+	says := func(code int, want string, args ...string) {
+		t.Helper()
+		stdout, stderr := exits(t, code, notes(env, strings.Clone), args...)
+		require.Contains(t, stdout+stderr, want)
+	}
+	says(0, "the database has no log", "plan")
+	says(1, "there is no log", "verify")
+
+	url, signal, wait := serving(t, notes(env, strings.Clone), "--metrics-listen", metrics)
+	require.Contains(t, call("POST", url+"/notes", `{"ID":1,"Text":"a"}`), "200 OK")
+	require.Contains(t, call("GET", "http://"+metrics+"/metrics", ""), "waltz_server_")
+	says(0, "notes", "verify")
+	signal()
+	require.Zero(t, wait())
+	says(0, "notes", "migrate")
+
+	require.NoError(t, sqldb.Exec(t.Context(), address, "ALTER SCHEMA waltz_log RENAME TO public_v2"))
+	env["WALTZ_LOG"] = address + "&log-schema=public_v2"
+	second := notes(env, strings.Clone)
+	second.options.Version = 2
+	_, stderr := exits(t, 1, second, "migrate")
+	require.Contains(t, stderr, "public_v2 holds a log")
+
+	require.NoError(t, sqldb.Exec(t.Context(), address, "DROP SCHEMA public_v2 CASCADE"))
+	says(1, "no log was created", "--listen", "127.0.0.1:0")
+	says(1, "no log was created", "migrate")
+}

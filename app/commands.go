@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/base/vfs"
@@ -52,13 +51,13 @@ func planOnEmptyLog(ctx context.Context, o service.Options, all []service.Event)
 	return service.Plan(ctx, o, all...)
 }
 
-// withoutStoredSettings removes those parameters from an address that would change the log or its archive.
+// withoutStoredSettings removes those parameters from a folder's address that would change the log or its archive.
 func withoutStoredSettings(address string) string {
-	if !strings.HasPrefix(strings.ToLower(address), "file:") && !postgres.IsURL(address) {
+	if !strings.HasPrefix(strings.ToLower(address), "file:") {
 		return address
 	}
 	return withoutParameters(address, func(name string) bool {
-		return slices.Contains([]string{"retention", "archive", "prune-after", "listen", "advertise"}, name)
+		return slices.Contains([]string{"retention", "archive", "prune-after", "listen"}, name)
 	})
 }
 

@@ -20,7 +20,7 @@ func checkDatabaseLog(ctx context.Context, o service.Options, all []service.Even
 	if !postgres.IsURL(o.Log) {
 		return nil
 	}
-	if err := findLog(ctx, o.Log, timeout); !lacksLog(err) {
+	if err := findLog(ctx, o, timeout); !lacksLog(err) {
 		return err
 	}
 	o.Logger = slog.New(slog.DiscardHandler)
@@ -28,21 +28,24 @@ func checkDatabaseLog(ctx context.Context, o service.Options, all []service.Even
 	if plan == nil || plan.OK() || plan.ServingVersion == 0 {
 		return nil
 	}
-	if err := findLog(ctx, o.Log, timeout); !lacksLog(err) { // another instance may just have created both
+	if err := findLog(ctx, o, timeout); !lacksLog(err) { // another instance may just have created both
 		return err
 	}
 	return fmt.Errorf("the tables of service %s belong to a log that is not in %s, so no log was created: "+
 		"check WALTZ_LOG and its log-schema, or bring the log there with waltz restore; to begin without data, use an empty database", o.Name, safeurl.Show(o.Log))
 }
 
-func findLog(ctx context.Context, address string, timeout time.Duration) error {
+// findLog returns an error if there is no log or no answer. It leaves other errors to waltz.Dial.
+func findLog(ctx context.Context, o service.Options, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	db, err := logdb.Open(ctx, address, logdb.Options{})
-	if err != nil {
-		return fmt.Errorf("%w; check WALTZ_LOG, and that its database is running", err)
+	db, err := logdb.Open(ctx, o.Log, logdb.Options{Logger: o.Logger})
+	switch {
+	case err == nil:
+		db.Close()
+	case lacksLog(err), ctx.Err() != nil:
+		return err
 	}
-	db.Close()
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/sinks"
@@ -102,6 +103,9 @@ func checkSinkWith(file string, read func(string, sinks.Options) (*sinks.Sink, e
 // nameLog sets the flags with which commands in findings name the log, and what else its address tells.
 func nameLog(cmd *invocation, o *health.Options, address string) {
 	o.LogInFolder = strings.HasPrefix(address, "file:")
+	if pgaddress.IsURL(address) {
+		o.LogDatabase = address
+	}
 	if isShared(address) {
 		user, _ := schemes.ZKUser()
 		o.NoZooKeeperUser = user == "" && !strings.Contains(address, "@")

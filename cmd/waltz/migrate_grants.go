@@ -23,7 +23,8 @@ can't create tables. The command changes nothing. Connect as the owner of the ta
 
 The statements cover what exists now: the tables of Waltz, of services and of sinks, also
 in the schemas or databases of later versions. So first run the migrations, or call
-service.Migrate as the owner. Tables from your own migrations need grants of your own.`,
+service.Migrate as the owner. Tables from your own migrations need grants of your own.
+If the address also names a log in PostgreSQL, the user may serve it and append to it.`,
 		Example: `  waltz migrate grants --db postgres://owner@localhost/app --user applier
   waltz migrate grants --db postgres://owner@localhost/app --user applier --version 2
   waltz migrate grants --db mysql://owner:secret@localhost:3306/app --user 'applier@%'`,

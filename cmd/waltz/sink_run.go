@@ -103,7 +103,7 @@ func (flags *httpFlags) runSinkRun(ctx context.Context, cmd *invocation, args []
 		return err
 	}
 	if l != nil {
-		mux := pages(running.Healthy, append(web.sinkCollectors(), running.Collector())...)
+		mux := pages(running.Healthy, append(web.sinkCollectors(), running.Collector(), cmd.served)...)
 		mux.Handle("/readyz", probe(running.Ready))
 		defer serveHTTP(l, mux)()
 	}

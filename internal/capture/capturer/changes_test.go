@@ -265,13 +265,13 @@ func TestALogInTheSourceIsNotCapturedAndCausesNoHeartbeats(t *testing.T) {
 	r.columns = tables
 	r.options.Source = r.url
 	r.start()
-	r.agree()
-	before := r.capturer.Status().Position
+	r.until("the copy has ended", func() bool { return r.exact() && r.capturer.Status().State == capturer.Streaming })
+	before := r.position
 	r.exec("INSERT INTO log.waltz_log_version VALUES (0)")
 	written := r.flushed()
 	r.until("the stream has passed the row", func() bool { return r.capturer.Reached() >= written })
-	if moved := r.capturer.Status().Position - before; moved > 0 { // other databases write WAL, too
-		require.GreaterOrEqual(t, int(moved), 1<<20)
+	if moved := int(r.capturer.Status().Position) - int(before); moved > 0 { // other databases write WAL, too
+		require.GreaterOrEqual(t, moved, 1<<20)
 	}
 
 	r.exec("INSERT INTO log.waltz_log_version SELECT generate_series(1, 10000)")

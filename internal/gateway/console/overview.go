@@ -81,7 +81,7 @@ func servers(l *health.Log) (all []server) {
 	for _, one := range l.Stopped {
 		all = append(all, server{one, true})
 	}
-	if len(all) > 0 {
+	if len(all) > 0 || l.Sight == health.InDatabase {
 		return all
 	}
 	var alone server // it has all partitions, and no name

@@ -162,7 +162,7 @@ func (m *Monitor) archivePart(log result[*Log], r result[archiveState]) Part {
 	}
 	findings := within("archive", a.findings)
 	for i, f := range findings {
-		if log.err == nil && log.value.Sight == OneProcess && f.Runbook == runbook.BackupBehind && f.Level == Warn {
+		if log.err == nil && (log.value.Sight == OneProcess || log.value.Sight == InDatabase) && f.Runbook == runbook.BackupBehind && f.Level == Warn {
 			findings[i].Command = verifyCommand(a.Archive) // the log's process writes its archive itself
 		}
 	}

@@ -104,7 +104,9 @@ func (m *Monitor) backupPart(r result[[]Finding], a result[archiveState]) Part {
 		return absentPart(PartBackup, "only the archive, which is a backup")
 	}
 	p := notGiven(PartBackup, "--backup")
-	if m.o.Client != nil && a.err == nil {
+	if m.o.LogDatabase != "" {
+		p.Summary += "; a backup of the database has the log, but is not checked"
+	} else if m.o.Client != nil && a.err == nil {
 		p.risks = []Finding{{Level: Risk, About: "backup", Text: "No backup is known. Make one with waltz backup run, and name it with --backup.", Runbook: runbook.BackupBehind}}
 	}
 	return p

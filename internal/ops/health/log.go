@@ -24,6 +24,7 @@ type Sight string
 const (
 	WholeCluster Sight = "cluster"  // the servers, storage nodes and replicas of a cluster
 	OneProcess   Sight = "embedded" // the partitions of a log that runs in one process
+	InDatabase   Sight = "postgres" // the instances and partitions of a log in PostgreSQL
 	OnlyMarks    Sight = "marks"    // only the high-water marks, as any client sees them
 )
 
@@ -39,6 +40,7 @@ type Log struct {
 	Address string // of the server that has answered
 
 	flags        string // connect a command to the cluster, with TLS if needed
+	database     string // what the summary says of a log in PostgreSQL
 	findings     []Finding
 	ofPartitions int // the number of findings about partitions, including the omitted findings
 }
@@ -66,6 +68,9 @@ func Marks(ctx context.Context, c *waltz.Client) []*waltz.ID {
 }
 
 func (m *Monitor) checkLog(ctx context.Context) (*Log, error) {
+	if m.o.LogDatabase != "" {
+		return m.checkDatabaseLog(ctx)
+	}
 	c := m.o.Client
 	var marks []*waltz.ID
 	s, err := m.o.Observer.Survey(ctx, c.LogID())
@@ -75,9 +80,7 @@ func (m *Monitor) checkLog(ctx context.Context) (*Log, error) {
 	}
 	switch {
 	case err != nil && m.replaced():
-		l := m.fromMarks(marks, err)
-		l.findings = []Finding{{Level: Bad, About: "log", Text: "Another log answers at its address, as after a restore. Restart this process, and all applications.", Command: m.askLog(), Runbook: runbook.LogLost}}
-		return l, nil
+		return m.fromReplaced(marks, err), nil
 	case err != nil:
 		return m.fromMarks(marks, err), nil
 	}
@@ -122,6 +125,12 @@ func (m *Monitor) replaced() bool {
 	ctx, cancel := context.WithTimeout(m.runner.ctx, marksMax)
 	defer cancel()
 	return errors.Is(m.o.Client.Ping(ctx), waltz.ErrOtherCluster)
+}
+
+func (m *Monitor) fromReplaced(marks []*waltz.ID, why error) *Log {
+	l := m.fromMarks(marks, why)
+	l.findings = []Finding{{Level: Bad, About: "log", Text: "Another log answers at its address, as after a restore. Restart this process, and all applications.", Command: m.askLog(), Runbook: runbook.LogLost}}
+	return l
 }
 
 func (m *Monitor) fromCluster(s adminrpc.Survey) *Log {
@@ -273,6 +282,8 @@ func (m *Monitor) logPart(r result[*Log]) Part {
 	switch {
 	case m.o.LogInUse:
 		return newPart(PartLog, "not checked", []Finding{{Level: Unknown, About: "log", Text: fmt.Sprintf("It can't be checked: %v.", m.o.LogError)}})
+	case m.o.LogError != nil && m.o.LogDatabase != "":
+		return newPart(PartLog, "unreachable", []Finding{unreachableDatabase(m.o.LogError)})
 	case m.o.LogError != nil && m.o.ClusterFlags != "":
 		text := fmt.Sprintf("It can't be reached (%v). If ZooKeeper is the cause, the servers may still work: stop none, and ask one with --log waltz://host:port. Otherwise start them.", m.o.LogError)
 		return newPart(PartLog, "unreachable", []Finding{{Level: Bad, About: "log", Text: text, Command: "waltz cluster status " + m.o.ClusterFlags + m.o.TLSFlags}})
@@ -294,6 +305,8 @@ func (l *Log) part() Part {
 		summary += fmt.Sprintf(", %s, %s", counted(max(1, len(l.Servers)+len(l.Stopped)), "server"), counted(len(l.Storages), "storage node"))
 	case OneProcess:
 		summary += " in one process, with one copy of the data"
+	case InDatabase:
+		summary += " in PostgreSQL" + l.database
 	case OnlyMarks:
 	}
 	if l.Health != admin.OK && l.Health != healthUnknown {

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/pglog/logdb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -23,6 +24,8 @@ type Options struct {
 	LogInUse bool               // that reason is only that another process has its folder open
 	// LogInFolder means that the log was opened as a folder, so it needs no policy.
 	LogInFolder bool
+	// LogDatabase is the address of a log in PostgreSQL. It may have a password.
+	LogDatabase string
 	// NoZooKeeperUser means that Client reads the metadata from ZooKeeper without a user.
 	NoZooKeeperUser bool
 	// Sources returns the databases and sink files. It is called for each verdict. Default: none.
@@ -54,6 +57,7 @@ type Monitor struct {
 	o       Options
 	runner  *runner
 	log     probe[*Log]
+	logDB   *logdb.DB // belongs to the check of the log that is under way; nil before the first
 	archive probe[archiveState]
 	backups probe[[]Finding]
 
@@ -85,7 +89,12 @@ func NewMonitor(o Options) *Monitor {
 }
 
 // Close ends the checks that are under way, and waits for them.
-func (m *Monitor) Close() { m.runner.close() }
+func (m *Monitor) Close() {
+	m.runner.close()
+	if m.logDB != nil {
+		m.logDB.Close()
+	}
+}
 
 // Sources returns the databases and sink files.
 func (m *Monitor) Sources() []Source {

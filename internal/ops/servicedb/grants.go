@@ -11,8 +11,10 @@ import (
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 )
@@ -96,6 +98,9 @@ func GrantsFor(ctx context.Context, address string, o GrantOptions) (*Grants, er
 			return nil
 		}
 		if err := g.add(ctx, db, o); err != nil {
+			return err
+		}
+		if err := g.addLog(ctx, db, address, o); err != nil {
 			return err
 		}
 		if _, exists := later[o.Version]; o.Version > 1 && !exists {
@@ -199,6 +204,26 @@ func (g *Grants) add(ctx context.Context, db viewdb.DB, o GrantOptions) error {
 	}
 	if !slices.Contains(tables[change], viewstate.MetadataTable) {
 		g.Notes = append(g.Notes, "The schema "+schema+" has no tables of services. For a service, first run waltz migrate up --services.")
+	}
+	return q.err
+}
+
+// addLog adds the grants for the log at the same address. The database's other logs may belong to others.
+func (g *Grants) addLog(ctx context.Context, db viewdb.DB, address string, o GrantOptions) error {
+	if db.Dialect != sqldialect.PostgreSQL {
+		return nil
+	}
+	logs, err := sqltable.Strings(ctx, sqltable.Standard(db.Pool), 1, pgaddress.LogSchemasQuery)
+	q := quoter{catalog: db.Catalog(), err: err}
+	for _, row := range logs {
+		if row[0] != pgaddress.LogSchema(address) {
+			g.Notes = append(g.Notes, fmt.Sprintf("The schema %s has another log. For its grants, add log-schema=%[1]s to the address.", row[0]))
+			continue
+		}
+		schema := q.name(ctx, row[0])
+		user := q.name(ctx, o.User)
+		g.addf("GRANT USAGE ON SCHEMA %s TO %s", schema, user)
+		g.addf("GRANT %s ON ALL TABLES IN SCHEMA %s TO %s", write, schema, user)
 	}
 	return q.err
 }

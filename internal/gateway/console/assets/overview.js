@@ -13,7 +13,7 @@ import { onVerdict, verdict } from "./verdict.js";
 /** @typedef {{name: string, address: string, group: string, state: string, replicas: number, problem?: string, policy_broken?: boolean, disk?: {size_bytes: number, free_bytes: number, reserve_bytes: number, low: boolean}}} Storage */
 /**
  * @typedef {object} Overview
- * @property {"cluster" | "embedded" | "marks"} sight
+ * @property {"cluster" | "embedded" | "postgres" | "marks"} sight
  * @property {string} health
  * @property {Server[] | null} servers
  * @property {Storage[] | null} storages
@@ -56,6 +56,7 @@ export function openOverview(root, _about, signal) {
 
 /** @param {Overview} o */
 function processes(o) {
+  if (o.sight === "postgres") return servers(o.servers ?? []);
   if (o.sight !== "cluster") return h("div", { hidden: true });
   return h("div.pair", null, servers(o.servers ?? []), storages(o.storages ?? []));
 }

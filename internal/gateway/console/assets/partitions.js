@@ -27,12 +27,13 @@ export function partitions(all, replicas, sight) {
       h("a", { href: target(first + i), "data-row": true }, first + i),
       badge(levels[p.health] ?? "plain", p.health),
       p.mark == null ? "–" : h("a", { href: url("log", { partition: first + i }), title: "Show them" }, number(p.mark + 1)),
-      ...(cluster ? [p.server || "–", (p.storages ?? []).map((s) => h(p.troubled?.includes(s) ? "span.chip.bad" : "span.chip", null, s))] : [share(p)]),
+      ...(cluster ? [p.server || "–", (p.storages ?? []).map((s) => h(p.troubled?.includes(s) ? "span.chip.bad" : "span.chip", null, s))] : [sight === "postgres" ? p.server || "–" : share(p)]),
     ],
   }));
   /** @type {[string, string?][]} */
   const columns = [["Partition", "narrow"], ["Health"], ["Transactions", "number"]];
   if (cluster) columns.push(["Server", "optional.apart"], ["Replicas", "optional"]);
+  else if (sight === "postgres") columns.push(["Server", "optional.apart"]);
   else columns.push(["Relative length", "optional.share"]);
   const long = all.length > pageSize;
   return card("Partitions", summary(all),

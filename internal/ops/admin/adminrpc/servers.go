@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
@@ -26,6 +27,7 @@ type Servers struct {
 	ClusterKey  string
 	Credentials credentials.TransportCredentials
 	AskMax      time.Duration // how long a server may take to answer; default 3 s
+	Over        *Observer     // if set, its connections are used, and no others are made
 }
 
 const (
@@ -68,11 +70,22 @@ func (s *Servers) Ask(ctx context.Context, servers []metadata.Server) ([]admin.S
 }
 
 func (s *Servers) ask(ctx context.Context, address string, peer *secure.Peer) (*serverpb.LeadersResponse, error) {
+	if s.Over != nil {
+		conn := xslices.Find(s.Over.servers(), func(c *grpc.ClientConn) bool { return addressOf(c) == address })
+		if conn == nil {
+			return nil, errNoServer
+		}
+		return s.askOn(ctx, conn, peer)
+	}
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(s.Credentials), version.Announce(), grpc.WithNoProxy())
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
+	return s.askOn(ctx, conn, peer)
+}
+
+func (s *Servers) askOn(ctx context.Context, conn *grpc.ClientConn, peer *secure.Peer) (*serverpb.LeadersResponse, error) {
 	a, err := serverpb.NewServerClient(conn).Leaders(ctx, &serverpb.LeadersRequest{ClusterKey: s.ClusterKey, Details: true}, append(peer.Options(), grpc.MaxCallRecvMsgSize(answerBytesMax))...)
 	if cause := secure.Cause(err); cause != nil {
 		return nil, cause

@@ -1,0 +1,147 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/pglog/logdb"
+	"github.com/waltz-log/waltz/internal/pglog/network"
+	"github.com/waltz-log/waltz/internal/pglog/pgmeta"
+	"github.com/waltz-log/waltz/internal/text/bytesize"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// databaseLog is what its database says about a log.
+type databaseLog struct {
+	logdb.Server
+	logdb.Usage
+	cluster metadata.Cluster
+	servers []metadata.Server // those whose lease lasts
+}
+
+// checkDatabaseLog judges a log in PostgreSQL.
+func (m *Monitor) checkDatabaseLog(ctx context.Context) (*Log, error) {
+	l := &Log{Sight: InDatabase}
+	l.Health = admin.OK
+	l.States = m.askPartitions(ctx) // first, because it waits for the owners, and connects to them
+	d, err := m.readDatabase(ctx)
+	if err != nil {
+		l.Health = admin.Unavailable
+		l.findings = []Finding{unreachableDatabase(err)}
+		return l, nil
+	}
+	if d.cluster.Key != m.o.Client.LogID() {
+		return m.fromReplaced(make([]*waltz.ID, len(l.States)), waltz.ErrOtherCluster), nil
+	}
+	standby := l.judgeStandby(d)
+	owners := adminrpc.Servers{ClusterKey: d.cluster.Key, Over: m.o.Observer, AskMax: m.o.Timeout / 5}
+	servers, leaders := owners.Ask(ctx, d.servers)
+	for i := range l.States {
+		p := &l.States[i]
+		p.Leader = cmp.Or(leaders[p.Partition], p.Leader)
+		if p.Leader.Problem != "" || p.Health != admin.OK {
+			p.Health = admin.Unavailable
+			l.Health = admin.Unavailable
+			l.add(Bad, admin.PartitionFinding(p.Partition, cmp.Or(p.Leader.Problem, "no instance answers for it; look at the instances' log output")))
+		}
+	}
+	l.database = fmt.Sprintf(" %s, %s, %s; %s", d.Version, bytesize.Show(d.Bytes), standby, l.judgeInstances(servers))
+	l.addWarnings(l.ProcessWarnings(m.o.now()))
+	l.finish("")
+	return l, nil
+}
+
+// askPartitions asks for the end of each partition, as an application does.
+func (m *Monitor) askPartitions(ctx context.Context) []admin.PartitionState {
+	const askingMax = 64
+	short, cancel := context.WithTimeout(ctx, m.o.Timeout/2)
+	defer cancel()
+	states, _ := parallel.Collect(ctx, m.o.Client.Partitions(), askingMax, func(_ context.Context, p waltz.Partition) (admin.PartitionState, error) {
+		mark, err := m.o.Client.HighWaterMark(short, p)
+		state := admin.PartitionState{Partition: p, Health: admin.Unavailable, Leader: &admin.Leader{Open: err == nil, HighWaterMark: mark}}
+		if err == nil {
+			state.Health = admin.OK
+		}
+		return state, nil
+	})
+	return states
+}
+
+func (m *Monitor) readDatabase(ctx context.Context) (d databaseLog, err error) {
+	ctx, cancel := context.WithTimeout(ctx, m.o.Timeout/3)
+	defer cancel()
+	if m.logDB == nil {
+		if m.logDB, err = logdb.Open(ctx, m.o.LogDatabase, logdb.Options{}); err != nil {
+			return d, err
+		}
+	}
+	if d.Server, err = m.logDB.Describe(ctx); err != nil {
+		return d, err
+	}
+	if d.Usage, err = m.logDB.Usage(ctx); err != nil {
+		return d, err
+	}
+	store := pgmeta.New(m.logDB)
+	defer func() { err = errors.Join(err, store.Close()) }()
+	if d.cluster, err = metadata.LoadCluster(ctx, store); err != nil {
+		return d, err
+	}
+	d.servers, err = metadata.ListServers(ctx, store)
+	return d, err
+}
+
+// judgeStandby returns a phrase for the summary.
+func (l *Log) judgeStandby(d databaseLog) string {
+	switch {
+	case !d.Synchronous:
+		l.add(Risk, admin.Finding{About: "log", Problem: "Its database has no synchronous standby, so a failover can lose acknowledged transactions. " +
+			"Set synchronous_standby_names, unless your provider replicates the disks synchronously."})
+	case d.Standbys == 0:
+		l.Health = admin.Unavailable
+		l.add(Bad, admin.Finding{About: "log", Problem: "Its commits wait for a synchronous standby, and none is connected. Start one that synchronous_standby_names has."})
+	default:
+		return "with a synchronous standby"
+	}
+	return "no synchronous standby"
+}
+
+// judgeInstances returns a phrase for the summary. A guest, such as this command, is no instance.
+func (l *Log) judgeInstances(servers []admin.ServerStatus) string {
+	instances := 0
+	var owners []string
+	for _, s := range servers {
+		s.Problem = ""     // only owners are asked; the others have renewed their lease
+		s.NoPolicy = false // the database decides who may connect
+		s.Address = cmp.Or(network.Direct(s.Address), "through the database")
+		l.Servers = append(l.Servers, s)
+		if network.IsGuest(s.Name) {
+			continue
+		}
+		instances++
+		if s.Partitions > 0 {
+			owners = append(owners, fmt.Sprintf("%s owns %d", s.Name, s.Partitions))
+		}
+	}
+	if instances == 0 {
+		const problem = "No instance is running, so only commands like this one serve the log, and nothing archives it. Start your service, a gateway or a sink."
+		l.add(Warn, admin.Finding{About: "log", Problem: problem, Runbook: runbook.LogUnavailable})
+		return "no instance"
+	}
+	return strings.TrimSuffix(counted(instances, "instance")+": "+strings.Join(owners, ", "), ": ")
+}
+
+func unreachableDatabase(err error) Finding {
+	text := fmt.Sprintf("It can't be reached (%v). Check the address, the database, and its synchronous standby if it has one.", err)
+	if missing, is := errors.AsType[*logdb.NoLogError](err); is {
+		text = missing.Error()
+	}
+	return Finding{Level: Bad, About: "log", Text: text}
+}

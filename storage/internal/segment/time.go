@@ -44,7 +44,8 @@ func (l *Log) began(e Extent) (txn.Timestamp, error) {
 
 // within searches the records of one segment from start to last.
 func (l *Log) within(e Extent, t txn.Timestamp, start, last txn.ID) (txn.ID, error) {
-	at, next := l.seek(e, func(x entry) bool { return x.time < t || x.id <= start })
+	// Just after a truncation, the segment still has records above last.
+	at, next := l.seek(e, func(x entry) bool { return x.id <= last && (x.time < t || x.id <= start) })
 	r, err := l.reader(e, at, next)
 	if err != nil {
 		return txn.None, err

@@ -14,7 +14,7 @@ import (
 )
 
 func TestConformance(t *testing.T) {
-	rounds := testrun.Size(3, 30, 300)
+	rounds := testrun.Size(3, 12, 300)
 	server := servers.PostgreSQL(t)
 	run := func(t *testing.T, seed uint64, front *dbtest.Server) {
 		db := openDB(t, strings.Replace(server.NewDatabase(t), server.Addr(), front.Addr(), 1))

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 const blocked = `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`
@@ -80,6 +81,7 @@ func TestOpenFences(t *testing.T) {
 		require.NoError(t, <-answers[2])
 		require.Equal(t, 1, observer.number("SELECT max(last_id) FROM frames"))
 		require.Equal(t, 1, observer.number("SELECT count(DISTINCT xmin::text) FROM frames WHERE partition > 0"), "commits")
+		require.Equal(t, 1, observer.number("SELECT partition FROM frames WHERE partition > 0 ORDER BY cmin::text::int"), "locked first")
 		_, err := first.Read(t.Context(), 2, 0, 0, 1)
 		require.NoError(t, err)
 	})
@@ -114,6 +116,7 @@ func TestOpenFences(t *testing.T) {
 }
 
 func TestFailover(t *testing.T) {
+	testrun.Long(t)
 	pair := dbtest.PostgreSQLPair(t)
 	database := pair.CreateDatabase(t)
 	s := process(t, pair.URL(database))

@@ -60,6 +60,9 @@ func (s *Storage) Close() error {
 	return nil
 }
 
+// HoldsMetadata tells the server that the metadata and the storage node can go back together.
+func (s *Storage) HoldsMetadata() {}
+
 // Confirm returns nil if the session is installed and the latest, and the database has all that it has
 // acknowledged. Concurrent calls share a statement.
 func (s *Storage) Confirm(ctx context.Context, m session.Confirm) error {

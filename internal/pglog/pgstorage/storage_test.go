@@ -113,7 +113,6 @@ func TestCost(t *testing.T) {
 			for range 2 { // the first run reads the catalog
 				require.NoError(t, db.conn.QueryRow(t.Context(), "EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) "+query).Scan(&plans))
 			}
-			t.Log(plans[0].Plan["Shared Hit Blocks"], query[:25])
 			require.Less(t, plans[0].Plan["Shared Hit Blocks"], float64(limit), query)
 		}
 	})

@@ -228,3 +228,20 @@ BEGIN
 END
 $$;
 -- +goose StatementEnd
+
+-- has_transaction reports whether the log has a transaction with this stamp, even a trimmed one.
+-- Views in the log's database call it and is_log.
+-- +goose StatementBegin
+CREATE FUNCTION {schema}.has_transaction(p integer, id bigint, wanted_stamp bigint) RETURNS boolean
+LANGUAGE plpgsql STABLE SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET jit = off AS $$
+BEGIN
+    RETURN (id <= (SELECT last_id FROM {schema}.replica_state(p)) AND wanted_stamp =
+        (SELECT stamp FROM {schema}.stamps WHERE partition = p AND first_id <= id ORDER BY first_id DESC LIMIT 1)) IS TRUE;
+END
+$$;
+-- +goose StatementEnd
+
+CREATE FUNCTION {schema}.is_log(log_id text) RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT EXISTS (SELECT FROM {schema}.metadata_read('cluster', 'cluster') WHERE convert_from(value, 'UTF8')::json ->> 'key' = log_id)
+$$;

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/pglog/pgstorage"
 	"github.com/waltz-log/waltz/metadata"
@@ -37,6 +38,10 @@ func (l *Log) loadOrCreate(ctx context.Context) (c metadata.Cluster, created boo
 			return c, false, failed
 		}
 		c = metadata.NewCluster("waltz", cmp.Or(l.parameters.partitions, 1))
+		planned := retention.Log{Cluster: c, Open: l.options.Server.OpenArchive}
+		if failed = planned.CheckNew(ctx, l.parameters.archive.Request); failed != nil {
+			continue // another process may have created the log, and begun its archive
+		}
 		failed = metadata.Create(ctx, l.metadata, c, []string{pgstorage.Name})
 		if failed == nil {
 			l.options.Logger.Info("created a log", "database", l.db.Address(), "schema", l.db.Schema(), "partitions", c.Partitions)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waltz-log/waltz/internal/backup/archiver"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/pglog/logdb"
 	"github.com/waltz-log/waltz/internal/pglog/network"
@@ -46,6 +47,13 @@ func open(ctx context.Context, u *url.URL, o Options) (*Log, error) {
 	p, err := parseParameters(u, o)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", waltz.ErrAddress, err)
+	}
+	p.archive.PruneAfter = o.PruneAfter
+	if err := p.archive.Take(u.Query()); err != nil {
+		return nil, err
+	}
+	if o.Server.OpenArchive == nil {
+		o.Server.OpenArchive = archiver.OpenFolder
 	}
 	life, stop := context.WithCancel(context.Background())
 	l := &Log{options: o, parameters: p, restarted: make(chan struct{}, 1), stop: stop}
@@ -106,6 +114,9 @@ func (l *Log) openDatabase(ctx context.Context, u *url.URL) (err error) {
 	if l.options.Guest && !created {
 		return nil
 	}
+	if err := l.storeRetention(ctx); err != nil {
+		return err
+	}
 	return l.storeLocksMax(ctx)
 }
 
@@ -141,5 +152,6 @@ func (nodeMetrics) Describe(chan<- *prometheus.Desc) {}
 func (m nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	if n := m.log.node.Load(); n != nil {
 		n.server.Collector().Collect(to)
+		n.archive.collect(to)
 	}
 }

@@ -18,6 +18,7 @@ type node struct {
 	server   *server.Server
 	metadata *pgmeta.Store // a guest's node has its own, so that its entry ends with the node
 	storage  *pgstorage.Storage
+	archive  *archiveDuty
 	grpc     *grpc.Server
 	serving  sync.WaitGroup
 }
@@ -31,6 +32,7 @@ func (l *Log) startNode(ctx context.Context) error {
 	if l.options.Guest {
 		n.metadata = pgmeta.New(l.db)
 	}
+	n.archive = l.newArchiveDuty()
 	o := l.serverOptions(n)
 	o.LocksMax = max(l.parameters.locksMax, locksMax)
 	n.server, err = server.New(o)
@@ -43,6 +45,7 @@ func (l *Log) startNode(ctx context.Context) error {
 	listener := l.network.Listen()
 	n.serving.Go(func() { _ = n.grpc.Serve(listener) }) // this listener fails only when it is closed
 	n.server.Start()
+	n.archive.start(n.server)
 	l.node.Store(n)
 	return nil
 }
@@ -56,6 +59,7 @@ func (l *Log) serverOptions(n *node) server.Options {
 	o.Storages = map[string]server.Storage{pgstorage.Name: n.storage}
 	o.Name = l.network.Self().Name
 	o.Address = l.network.Self().Address
+	o.OpenArchive = n.archive.openArchive
 	o.Leased = true
 	o.Dial = l.network.Dial
 	o.Credentials = nil
@@ -71,6 +75,7 @@ func (l *Log) stopNode(timeout time.Duration) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	n.archive.stop(ctx, n.server)
 	err := n.server.Stop(ctx)
 	n.grpc.Stop()
 	n.serving.Wait()

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/waltz-log/waltz/internal/backup/archiver"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata"
@@ -22,6 +23,7 @@ type parameters struct {
 	listen     string
 	advertise  string
 	tls        waltz.TLS
+	archive    archiver.Settings
 }
 
 func parseParameters(u *url.URL, o Options) (p parameters, err error) {

@@ -24,6 +24,7 @@ export async function call({ signal, token }, path, body) {
       .catch((error) => ({ status: 0, text: String(error.cause ?? error.name) }));
     if (status === 200) return JSON.parse(text);
     if (status === 409 && ["lock-conflict", "stale"].includes(JSON.parse(text).code)) return undefined;
+    if (status === 409 && body && JSON.parse(text).code === "diverged") return undefined; // its rows were lost in a failover
     // After 504 or no answer, an append may be committed. Its request ID lets it commit only once.
     const again = [0, 429, 502, 503, 504].includes(status) && (await sleep(pause, true, { signal }).catch(() => false));
     if (!again) throw new Error(`${path.split("?")[0]}: ${text}`);
@@ -31,14 +32,14 @@ export async function call({ signal, token }, path, body) {
 }
 
 /**
- * Reads all pages of a report. The mark is that of the first page, which is the oldest.
+ * Reads all pages of a report. The mark is that of the first page, which is the oldest. ends has mark and stamp of each page.
  * @param {Caller} caller @param {string} report @param {Record<string, string>} [query]
- * @returns {Promise<{rows: any[], marks: number[], state: string}>}
+ * @returns {Promise<{rows: any[], marks: number[], state: string, ends: [number, string][]}>}
  */
 export async function readReport(caller, report, query) {
   const page = await call(caller, `/v1/reports/${report}?${new URLSearchParams({ ...query, limit: "1000" })}`);
-  if (page.cursor) page.rows.push(...(await readReport(caller, report, { ...query, cursor: page.cursor })).rows);
-  return page;
+  const rest = page.cursor ? await readReport(caller, report, { ...query, cursor: page.cursor }) : { rows: [], ends: [] };
+  return { ...page, rows: [...page.rows, ...rest.rows], ends: [[page.marks[0], page.stamps[0]], ...rest.ends] };
 }
 
 /**
@@ -50,15 +51,20 @@ export async function transact(caller, decide) {
     const { high_water_mark: end } = await call(caller, "/v1/partitions/0");
     /** @type {number[]} */
     const marks = [];
+    /** @type {Map<string, number>} */
+    const newest = new Map(); // the highest mark of each stamp
     const decision = await decide(async (report, filter) => {
       const page = await readReport(caller, report, { ...filter, after: `0:${end}`, for: "decision" });
       marks.push(page.marks[0]);
+      for (const [mark, stamp] of page.ends) if (mark >= 0) newest.set(stamp, Math.max(mark, newest.get(stamp) ?? 0));
       return page.rows;
     });
     if ("transaction_id" in decision) return decision;
+    if (newest.size > 1) continue; // a failover between two reads may have lost what the first one saw
+    const [stamp] = [...newest].map(([stamp, mark]) => `${mark}-${stamp}`);
     // The lowest mark: a higher one would hide what was committed between two reads.
     const high_water_mark = marks.length > 0 ? Math.min(...marks) : end;
-    const position = await call(caller, "/v1/partitions/0/transactions", { ...decision, high_water_mark, request_id: randomUUID() });
+    const position = await call(caller, "/v1/partitions/0/transactions", { ...decision, high_water_mark, stamp, request_id: randomUUID() });
     if (position) return { transaction_id: position.transaction_id };
   }
 }

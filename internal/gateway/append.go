@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 // result is what has become of one transaction.
 type result struct {
 	id      waltz.ID
+	stamp   waltz.Stamp
 	problem *problem.Problem // nil if it is committed
 }
 
@@ -94,6 +96,7 @@ func (g *gateway) commit(c *call, transactions []waltz.Transaction) []result {
 			results[i].problem = problemOf(err)
 		}
 	}
+	lost := false
 	for i, p := range pending {
 		if p == nil {
 			continue
@@ -102,6 +105,11 @@ func (g *gateway) commit(c *call, transactions []waltz.Transaction) []result {
 		if results[i].id, err = p.Wait(ctx); err != nil {
 			results[i].problem = problemOf(err)
 		}
+		results[i].stamp = p.Stamp()
+		lost = lost || errors.Is(err, waltz.ErrDiverged)
+	}
+	if lost { // the client accepts a mark without a stamp again if it is the end of the log
+		_, _ = g.client.HighWaterMark(ctx, c.partition)
 	}
 	return results
 }
@@ -180,7 +188,7 @@ func (c *call) answerAppend(results []result, array bool, warning string) error 
 		}
 		return p
 	}
-	b := appendNumber(make([]byte, 0, 64+10*len(results)), `{"partition":`, c.partition)
+	b := appendNumber(make([]byte, 0, 96+10*len(results)), `{"partition":`, c.partition)
 	if array {
 		before := `,"transaction_ids":[`
 		for _, r := range results {
@@ -190,6 +198,7 @@ func (c *call) answerAppend(results []result, array bool, warning string) error 
 	} else {
 		b = appendNumber(b, `,"transaction_id":`, results[0].id)
 	}
+	b = appendStamp(b, slices.MaxFunc(results, func(a, b result) int { return cmp.Compare(a.id, b.id) }).stamp)
 	if warning != "" {
 		b = appendText(b, `,"warning":`, warning)
 	}

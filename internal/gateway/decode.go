@@ -39,9 +39,10 @@ const (
 	fieldAppend
 	fieldMark
 	fieldRequestID
+	fieldStamp
 )
 
-var fieldNames = []string{"kind", "header", "data", "data_text", "data_base64", "key", "read", "write", "append", "high_water_mark", "request_id"}
+var fieldNames = []string{"kind", "header", "data", "data_text", "data_base64", "key", "read", "write", "append", "high_water_mark", "request_id", "stamp"}
 
 // fields is a set of them.
 type fields uint16
@@ -250,8 +251,29 @@ func (b *body) field(f field, tx *waltz.Transaction) (err error) {
 		tx.Unseen = waltz.ID(n) + 1
 	case fieldRequestID:
 		tx.Request, err = b.shortText(1, requestIDBytesMax)
+	case fieldStamp:
+		err = b.readStamp(tx)
 	}
 	return err
+}
+
+// readStamp reads STAMP, or ID-STAMP as in the id of an event.
+func (b *body) readStamp(tx *waltz.Transaction) error {
+	text, err := b.text()
+	if err != nil {
+		return err
+	}
+	id := string(text)
+	if !bytes.ContainsRune(text, '-') {
+		id = "0-" + id
+	}
+	newest, err := parseEventID(id)
+	if err != nil || id == "-1" {
+		return problem.Invalid("%.60q: want the stamp that came with high_water_mark, or ID-STAMP of the newest transaction that you have read", text)
+	}
+	tx.Newest = newest.ID
+	tx.Stamp = newest.Stamp
+	return nil
 }
 
 func hasSpace(data []byte) bool {
@@ -272,6 +294,8 @@ func (b *body) check(tx *waltz.Transaction, given fields) error {
 		return nil
 	case len(tx.Locks) > 0:
 		return problem.Invalid("locks need high_water_mark: %s", remedy)
+	case given.has(fieldStamp):
+		return problem.Invalid("stamp needs high_water_mark: %s", remedy)
 	case tx.Key != "":
 		return problem.Invalid("key is a lock, and needs high_water_mark: %s", remedy)
 	case tx.Request != "":

@@ -84,22 +84,17 @@ const marksWait = 2 * time.Second
 func (g *gateway) highWaterMarks(c *call) error {
 	ctx, cancel := context.WithTimeout(c.r.Context(), min(marksWait, g.o.Timeout))
 	defer cancel()
-	marks := make([]*waltz.ID, g.client.Partitions())
-	for p, mark := range g.client.ReportedHighWaterMarks(ctx) {
-		marks[p] = &mark
-	}
-	return c.answer(struct {
-		Partitions int         `json:"partitions"`
-		Marks      []*waltz.ID `json:"high_water_marks"`
-	}{len(marks), marks})
+	marks, stamps := g.client.ReportedEnds(ctx)
+	c.send(appendMarks(nil, g.client.Partitions(), marks, stamps))
+	return nil
 }
 
 func (g *gateway) highWaterMark(c *call) error {
 	ctx, cancel := g.waiting(c)
 	defer cancel()
-	mark, err := g.client.HighWaterMark(ctx, c.partition)
+	end, err := g.client.Bounds(ctx, c.partition)
 	if err == nil {
-		c.send(append(appendMark(nil, c.partition, mark), '}'))
+		c.send(append(appendMark(nil, c.partition, end.HighWaterMark, end.Stamp), '}'))
 	}
 	return err
 }

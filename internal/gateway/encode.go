@@ -85,6 +85,35 @@ func appendText[T string | []byte](b []byte, before string, text T) []byte {
 }
 
 // appendMark begins an object with a partition and its high-water mark.
-func appendMark(b []byte, p waltz.Partition, mark waltz.ID) []byte {
-	return appendNumber(appendNumber(b, `{"partition":`, p), `,"high_water_mark":`, mark)
+func appendMark(b []byte, p waltz.Partition, mark waltz.ID, stamp waltz.Stamp) []byte {
+	b = appendNumber(appendNumber(b, `{"partition":`, p), `,"high_water_mark":`, mark)
+	return appendStamp(b, stamp)
+}
+
+// appendStamp appends the field stamp, if the stamp is known.
+func appendStamp(b []byte, stamp waltz.Stamp) []byte {
+	if stamp == 0 {
+		return b
+	}
+	return append(appendNumber(b, `,"stamp":"`, stamp), '"')
+}
+
+// appendMarks appends an object with the marks and stamps of all partitions.
+func appendMarks(b []byte, partitions int, marks map[waltz.Partition]waltz.ID, stamps map[waltz.Partition]waltz.Stamp) []byte {
+	b = appendNumber(b, `{"partitions":`, partitions)
+	before := `,"high_water_marks":[`
+	for p := range waltz.Partition(partitions) {
+		if mark, known := marks[p]; known {
+			b = appendNumber(b, before, mark)
+		} else {
+			b = append(append(b, before...), "null"...)
+		}
+		before = ","
+	}
+	before = `],"stamps":["`
+	for p := range waltz.Partition(partitions) {
+		b = appendNumber(b, before, stamps[p])
+		before = `","`
+	}
+	return append(b, `"]}`...)
 }

@@ -196,19 +196,13 @@ func (a *allPartitions) resume(cursor string, named []waltz.Partition) (starts [
 }
 
 func (a *allPartitions) appendMark(b []byte, sources []*source) []byte {
-	b = append(appendNumber(b, `{"partitions":`, a.partitions), `,"high_water_marks":[`...)
-	for p := range waltz.Partition(a.partitions) {
-		if p > 0 {
-			b = append(b, ',')
-		}
-		if len(sources) == 0 || sources[0].partition != p {
-			b = append(b, "null"...)
-			continue
-		}
-		b = appendNumber(b, "", sources[0].at.ID)
-		sources = sources[1:]
+	marks := make(map[waltz.Partition]waltz.ID, len(sources))
+	stamps := make(map[waltz.Partition]waltz.Stamp, len(sources))
+	for _, s := range sources {
+		marks[s.partition] = s.at.ID
+		stamps[s.partition] = s.at.Stamp
 	}
-	return append(b, "]}"...)
+	return appendMarks(b, a.partitions, marks, stamps)
 }
 
 func (*allPartitions) appendOpening(b []byte, p waltz.Partition) []byte {

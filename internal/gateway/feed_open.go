@@ -176,7 +176,7 @@ func (onePartition) appendID(b []byte, sources []*source) []byte {
 }
 
 func (onePartition) appendMark(b []byte, sources []*source) []byte {
-	return append(appendMark(b, sources[0].partition, sources[0].at.ID), '}')
+	return append(appendMark(b, sources[0].partition, sources[0].at.ID, sources[0].at.Stamp), '}')
 }
 
 func (onePartition) appendOpening(b []byte, _ waltz.Partition) []byte { return append(b, '{') }

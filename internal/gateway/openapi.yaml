@@ -416,6 +416,7 @@ components:
       description: |
         `lock-conflict`: the transaction `transaction_id` has won. `stale`: the log checks locks only from the
         high-water mark `transaction_id` on. Nothing was written. Read up to `transaction_id`, and decide again.
+        `diverged`: the log has lost transactions that the caller has read. Nothing was written.
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     TooLarge:
       description: "`too-large`: the request or a transaction exceeds a limit. Nothing was written."
@@ -504,12 +505,21 @@ components:
           type: array
           description: One for each partition. It is -1 for an empty one, and null if the server does not answer or the feed does not carry it.
           items: { type: integer, format: int64, minimum: -1, nullable: true }
+        stamps: { $ref: "#/components/schemas/Stamps" }
+    Stamp:
+      type: string
+      description: The stamp of the mark, or of the last appended transaction. Give it to an append with that mark. It is missing if there is none.
+    Stamps:
+      type: array
+      description: The stamp of each mark, or "0" if there is none.
+      items: { type: string }
     HighWaterMark:
       type: object
       required: [partition, high_water_mark]
       properties:
         partition: { type: integer, format: int32 }
         high_water_mark: { type: integer, format: int64, minimum: -1 }
+        stamp: { $ref: "#/components/schemas/Stamp" }
     Lock:
       oneOf:
         - type: string
@@ -543,6 +553,12 @@ components:
           format: int64
           minimum: -1
           description: The last transaction that the caller knew when it decided, or -1 for none. Locks, key and request_id need it.
+        stamp:
+          type: string
+          pattern: "^(-?[0-9]+-)?[0-9]+$"
+          description: |
+            The stamp that came with high_water_mark. After several reads, give ID-STAMP of the highest mark. If the log has lost
+            that transaction, the append gets 409 `diverged`.
         request_id:
           type: string
           minLength: 1
@@ -555,6 +571,7 @@ components:
         partition: { type: integer, format: int32 }
         transaction_id: { type: integer, format: int64 }
         warning: { $ref: "#/components/schemas/Warning" }
+        stamp: { $ref: "#/components/schemas/Stamp" }
     Positions:
       type: object
       required: [partition, transaction_ids]
@@ -562,6 +579,7 @@ components:
         partition: { type: integer, format: int32 }
         transaction_ids: { type: array, items: { type: integer, format: int64 } }
         warning: { $ref: "#/components/schemas/Warning" }
+        stamp: { $ref: "#/components/schemas/Stamp" }
     Warning:
       type: string
       description: The log has not taken the name of a kind, so readers may get only its header. Show it to a person.
@@ -586,6 +604,7 @@ components:
       properties:
         partition: { type: integer, format: int32 }
         high_water_mark: { type: integer, format: int64, minimum: -1, description: Of the partition when the call began. }
+        stamp: { $ref: "#/components/schemas/Stamp" }
         first: { type: integer, format: int64, description: The first ID that the partition has. It is present if the log has discarded earlier ones. }
         transactions: { type: array, items: { $ref: "#/components/schemas/Transaction" } }
         scanned:
@@ -650,6 +669,7 @@ components:
         state: { $ref: "#/components/schemas/ReportState" }
         reason: { type: string, description: Why the view is not complete. }
         stale: { type: string, description: Why the rows may be out of date. }
+        stamps: { $ref: "#/components/schemas/Stamps" }
     ReportEvents:
       description: The text of the stream. The data of each event `changed` in it is a ReportStatus.
       anyOf: [{ type: string }, { $ref: "#/components/schemas/ReportStatus" }]
@@ -662,6 +682,7 @@ components:
         state: { $ref: "#/components/schemas/ReportState" }
         reason: { type: string, description: Why the view is not complete. }
         stale: { type: string, description: Why the rows may be out of date. }
+        stamps: { $ref: "#/components/schemas/Stamps" }
         rows:
           type: array
           description: An object for each row. An exact number is a string if it has a point, or exceeds 53 bits.

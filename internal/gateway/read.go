@@ -95,11 +95,11 @@ func (g *gateway) page(c *call) error {
 
 // fill appends the page to b.
 func (s *scan) fill(ctx context.Context, b []byte) ([]byte, error) {
-	mark, err := s.narrow(ctx)
+	end, err := s.narrow(ctx)
 	if err != nil {
 		return b, err
 	}
-	s.json = appendMark(b, s.partition, mark)
+	s.json = appendMark(b, s.partition, end.HighWaterMark, end.Stamp)
 	if s.first > 0 {
 		s.json = appendNumber(s.json, `,"first":`, s.first)
 	}
@@ -118,33 +118,32 @@ func (s *scan) fill(ctx context.Context, b []byte) ([]byte, error) {
 // hasBeginning reports whether the caller has said where the range begins.
 func (s *scan) hasBeginning() bool { return s.call.query.Has("from") || s.since != nil }
 
-// narrow limits the range to the log and to the times, and returns the high-water mark.
-func (s *scan) narrow(ctx context.Context) (waltz.ID, error) {
+// narrow limits the range to the log and to the times, and returns the log's bounds.
+func (s *scan) narrow(ctx context.Context) (waltz.Bounds, error) {
 	bounds, err := s.client.Bounds(ctx, s.partition)
 	if err != nil {
-		return waltz.None, err
+		return bounds, err
 	}
-	mark := bounds.HighWaterMark
 	s.first = bounds.First
 	if !s.hasBeginning() {
 		s.from = min(s.first, s.to) // a range that is gone is an error
 	}
-	s.to = min(s.to, mark)
+	s.to = min(s.to, bounds.HighWaterMark)
 	if s.since != nil {
 		first, err := s.client.At(ctx, s.partition, *s.since)
 		if err != nil {
-			return mark, err
+			return bounds, err
 		}
 		s.from = max(s.from, first)
 	}
 	if s.until != nil {
 		after, err := s.client.At(ctx, s.partition, *s.until)
 		if err != nil {
-			return mark, err
+			return bounds, err
 		}
 		s.to = min(s.to, after-1)
 	}
-	return mark, nil
+	return bounds, nil
 }
 
 // room reports whether the page can take another transaction.

@@ -33,11 +33,14 @@ type status struct {
 	LogID  string         `json:"log_id"`
 	Marks  []*waltz.ID    `json:"marks"`
 	State  viewread.State `json:"state"`
+	Stamps []string       `json:"stamps"`
 	Reason string         `json:"reason,omitempty"`
 	Stale  string         `json:"stale,omitempty"`
 }
 
-func statusOf(s viewread.Status) status { return status{s.LogID, s.Marks, s.State, s.Reason, s.Stale} }
+func statusOf(s viewread.Status) status {
+	return status{s.LogID, s.Marks, s.State, s.Stamps, s.Reason, s.Stale}
+}
 
 // sentPage identifies the rows that a caller's requests are sending. Callers are kept apart, since a slow
 // one would hold the share of another.

@@ -155,10 +155,10 @@ func (t *tail) run(ctx context.Context) {
 		if err == nil {
 			t.publish(func() {
 				t.state = State{Head: head.ID, Restarts: restarts}
-				t.recent = recent{}
 			})
 			restarts++
 			err = t.follow(ctx, head)
+			t.publish(func() { t.recent = recent{} }) // the log may have lost them
 		}
 		if !aboutTransactions(err) {
 			t.publish(func() { t.state.Trouble = err })

@@ -28,8 +28,8 @@ func unfit(res *result) string {
 	return ""
 }
 
-// fitFor is how long the log's word on a stamp is taken. A log loses committed transactions only by a forced
-// repair or a restore, and both take longer.
+// fitFor is how long the log's word on a stamp is taken. If the log loses its end meanwhile, it refuses
+// an append with that stamp.
 const fitFor = time.Second
 
 // fit checks that the marks of a view are positions in a log.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -34,15 +35,22 @@ func readHead(ctx context.Context, s snapshot, source Source, c *catalog, marks 
 	h := &head{catalog: c, source: source, marks: marks, whole: Status{Version: c.version, State: Complete}}
 	written := []byte(c.identity)
 	h.whole.Marks = make([]*txn.ID, len(h.marks))
+	h.whole.Stamps = slices.Repeat([]string{"0"}, len(h.marks))
 	for p, m := range h.marks {
 		if m == nil {
 			continue
 		}
 		h.whole.Marks[p] = &m.HighWaterMark
+		h.whole.Stamps[p] = strconv.FormatInt(max(m.Stamp, 0), 10)
 		h.whole.LogID = m.LogID
 		h.whole.DeadLetters += m.Open
-		// Transactions without a handler move the mark, and nothing else.
-		written = fmt.Appendln(written, m.LogID, m.Applied, m.Epoch, m.Open, m.Skipped)
+		// Transactions without a handler move the mark, and nothing else. After a failover, another
+		// history can reach the same counts, but not with the same stamp.
+		stamp := m.Stamp
+		if m.Applied == 0 {
+			stamp = 0
+		}
+		written = fmt.Appendln(written, m.LogID, stamp, m.Applied, m.Epoch, m.Open, m.Skipped)
 	}
 	if h.whole.LogID == "" {
 		return nil, source.noVersion()

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/skipped"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // rereadEvery limits how often refused reads load the sink's file again.
@@ -52,7 +53,11 @@ func (s *skips) checkLocked(ctx context.Context, h *head) error {
 	if s.life.Err() != nil {
 		return ErrClosed
 	}
-	if version := fmt.Sprintln(h.version, h.fingerprint, h.whole.LogID); version != s.version {
+	var losses []waltz.Loss // the search may have passed IDs that mean other transactions now
+	if log, is := s.log.(interface{ Unwrap() *waltz.Client }); is {
+		losses, _ = log.Unwrap().Losses()
+	}
+	if version := fmt.Sprintln(h.version, h.fingerprint, h.whole.LogID, len(losses)); version != s.version {
 		s.version = version
 		s.search.Close()
 		s.search = skipped.Search{Log: s.log, Checkpoint: s.checkpoint, Coverage: s.search.Coverage}

@@ -25,7 +25,8 @@ type Status struct {
 	// Marks has a high-water mark for each partition of that log: -1 before the first transaction, and
 	// nil if the view does not apply the partition.
 	Marks       []*txn.ID
-	DeadLetters int // the open ones, with the transactions that are held behind them
+	Stamps      []string // of the marks, in decimal; "0" if there is none
+	DeadLetters int      // the open ones, with the transactions that are held behind them
 	State       State
 	Reason      string // why it is not complete; it has no values of rows
 	// Stale says why a captured sink may lack changes of its source, even if it has all of its log. Otherwise it is "".

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/logbench"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -29,6 +30,7 @@ func newBench() *command {
 // --log names one.
 func benchLogFlags(cmd *command) {
 	optionalLogFlags(cmd)
+	cmd.createsLog = true
 	cmd.Flag("log").Usage += " (default: a temporary log)"
 	disposableFlags(cmd)
 }
@@ -41,7 +43,8 @@ func disposableFlags(cmd *command) {
 }
 
 // checkDisposable protects a log that somebody may need. A benchmark's transactions can't be removed, and their
-// headers may be those of an application. Edition 1 only warns, except for the folder of a service with package app.
+// headers may be those of an application. Edition 1 only warns, except for a log in PostgreSQL,
+// and for the folder of a service with package app.
 func checkDisposable(ctx context.Context, cmd *invocation, c *waltz.Client) error {
 	if err := config.LoadVariables(cmd.flagSet, "edition"); err != nil {
 		return usagef("%w", err)
@@ -49,7 +52,7 @@ func checkDisposable(ctx context.Context, cmd *invocation, c *waltz.Client) erro
 	if disposable, _ := cmd.flagSet.GetBool("disposable"); disposable {
 		return nil
 	}
-	refuses := cmd.process.edition >= edition.Second || isSharedFolder(ctx, cmd.log)
+	refuses := cmd.process.edition >= edition.Second || pgaddress.IsURL(cmd.log) || isSharedFolder(ctx, cmd.log)
 	ctx, cancel := withLogTimeout(ctx)
 	defer cancel()
 	ends, err := logEnds(ctx, c)

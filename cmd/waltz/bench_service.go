@@ -16,7 +16,9 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/transferbench"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/metadata/zk"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -65,9 +67,13 @@ its own SQL, and service.Changes or service.Updates. With handle, it is called t
 service.Handle with a caller. With expiring, the keys of these calls also expire.
 With serial, the decision does not call Prefetch.
 
+With --log-in-db, the temporary log is in a scratch schema of the same PostgreSQL, and each
+instance runs a server. Instances talk through the database (relay), or with TLS (direct).
+
 Your tables are not touched. A log that --log names keeps the transfers.`,
 		Example: `  waltz bench service --db postgres://app@localhost/app
   waltz bench service --db postgres://app@localhost/app --cases hot --instances 2 --output json
+  waltz bench service --db postgres://app@localhost/app --log-in-db relay --instances 2
   waltz bench service --db postgres://app@localhost:5432/app --storages 3 --delay 1ms --states young:2,restarted:1,restarted:2,outgrown:2
   waltz bench service --db mysql://app@localhost:3306/app --states deploy:2 --rate 500 --duration 15s`,
 		Args: cobra.NoArgs,
@@ -75,7 +81,8 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 	f := cmd.Flags()
 	dbFlags(cmd)
 	disposableFlags(cmd)
-	f.StringVar(&cmd.log, "log", "", "address of the log: zk://host:port,.../path or waltz://host:port,... (default: a temporary log, in this process unless it has --storages or --delay)")
+	f.StringVar(&cmd.log, "log", "", "address of the log: postgres://user@host/database, zk://host:port,.../path or waltz://host:port,... (default: a temporary log, in this process unless it has --storages or --delay)")
+	f.StringVar(&flags.options.LogInDB, "log-in-db", "", "keep the temporary log in the PostgreSQL of --db: relay or direct")
 	f.StringVar(&flags.options.Dir, "dir", os.TempDir(), "folder for the temporary log")
 	f.StringSliceVar(&flags.options.Cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
 	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the service is written: tables, changes, updates, serial, handle or expiring")
@@ -87,7 +94,7 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 	f.StringSliceVar(&flags.states, "states", []string{string(transferbench.Young)}, "the states to measure, each as STATE or STATE:INSTANCES (at most 4)")
 	f.IntVar(&flags.options.Keys, "keys", 3_000_000, "number of old keys and transfers in aged tables")
 	f.IntVar(&flags.options.Storages, "storages", 0, "run the temporary log as a server and this many storage nodes")
-	f.DurationVar(&flags.options.Delay, "delay", 0, "add this time to each round trip to the database, to the temporary log and to its storage nodes")
+	f.DurationVar(&flags.options.Delay, "delay", 0, "add this time to each round trip to the database, to the temporary log, to its storage nodes and between instances")
 	f.IntVar(&flags.options.Rate, "rate", 0, "begin this many transfers a second, whether or not earlier ones are answered (default: as many as the callers can)")
 	return cmd
 }
@@ -142,6 +149,10 @@ func (flags *benchServiceFlags) check(cmd *invocation) error {
 		return usagef("--delay %s: want 0 to 100ms", o.Delay)
 	case cmd.log != "" && (o.Delay > 0 || o.Storages > 0):
 		return usagef("--delay and --storages need a temporary log: remove --log")
+	case o.LogInDB != "" && o.LogInDB != transferbench.Relay && o.LogInDB != transferbench.Direct:
+		return usagef("--log-in-db: want relay or direct")
+	case o.LogInDB != "" && (cmd.log != "" || o.Storages > 0 || !pgaddress.IsURL(cmd.db)):
+		return usagef("--log-in-db needs PostgreSQL as --db, and neither --log nor --storages")
 	case o.Profiles != "" && cmd.process.profile != "":
 		return usagef("a process writes one profile at a time: remove --profile or --profiles")
 	}
@@ -171,7 +182,8 @@ func (flags *benchServiceFlags) run(ctx context.Context, cmd *invocation, _ []st
 		return err
 	}
 	o := flags.options
-	o.Schemes = []waltz.Scheme{zk.NewScheme(zk.Options{}), embedded.Scheme}
+	o.Schemes = []waltz.Scheme{zk.NewScheme(zk.Options{}), embedded.Scheme, pglog.Scheme}
+	o.Logger = cmd.logger
 	o.Ways = []transferbench.Way{transferbench.Way(flags.way)}
 	lines := log.New(cmd.stderr, "", 0)
 	o.Progress = func(line string) { lines.Print(line) }
@@ -187,7 +199,9 @@ func (flags *benchServiceFlags) run(ctx context.Context, cmd *invocation, _ []st
 	}
 	o.Log = cmd.log
 	if o.Log != "" {
-		c, err := waltz.Dial(ctx, o.Log, waltz.Options{Schemes: o.Schemes})
+		// A log that somebody needs must not hand its partitions to this process.
+		asGuest := []waltz.Scheme{zk.NewScheme(zk.Options{}), embedded.Scheme, pglog.NewScheme(pglog.Options{Guest: true})}
+		c, err := waltz.Dial(ctx, o.Log, waltz.Options{Schemes: asGuest})
 		if err != nil {
 			return err
 		}

@@ -103,9 +103,7 @@ func settingsOf(address string) (url.Values, error) {
 		}
 		settings.Set(name, values[0])
 	}
-	for _, name := range logParameters {
-		settings.Del(name)
-	}
+	RemoveLogParameters(settings)
 	matchPorts(settings)
 	return settings, nil
 }

@@ -25,6 +25,13 @@ var logParameters = []string{
 	"locks-max", "retention", "archive", "prune-after",
 }
 
+// RemoveLogParameters removes the parameters that configure a log.
+func RemoveLogParameters(query url.Values) {
+	for _, name := range logParameters {
+		query.Del(name)
+	}
+}
+
 // takeOthers removes the parameters of libpq, JDBC and Prisma that pgx does not know. It would send
 // them to the server as settings. The error lists all mistakes.
 func (a *Address) takeOthers(address string) (string, error) {

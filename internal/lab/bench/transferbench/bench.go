@@ -21,6 +21,7 @@ package transferbench
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -95,6 +96,8 @@ type Options struct {
 
 	Log      string // default: a temporary one for each set of tables
 	Schemes  []waltz.Scheme
+	LogInDB  string        // Relay or Direct: the temporary log is in Database
+	Logger   *slog.Logger  // of such a log, which warns if Direct fails
 	Storages int           // storage nodes of a temporary log; 0: the log is one node
 	Waltz    string        // the program waltz, for Storages and Delay
 	Delay    time.Duration // added to each round trip to the database, a temporary log and its storage nodes

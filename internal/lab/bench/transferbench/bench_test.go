@@ -53,6 +53,20 @@ func TestAllImplementationsAreExact(t *testing.T) {
 	})
 }
 
+func TestLogInTheDatabase(t *testing.T) {
+	t.Parallel()
+	s := small(t, servers.PostgreSQL(t))
+	s.Database += "&log-schema=mine&retention=wrong"
+	s.LogInDB = Direct
+	s.Delay = 100 * time.Microsecond
+	s.Cases = []string{"crowded"}
+	s.States = map[State][]int{Young: {2}}
+	s.Ways = []Way{Tables}
+	_, err := Run(t.Context(), s.Options)
+	require.NoError(t, err)
+	require.NoError(t, sqldb.Exec(t.Context(), s.Database, `DO $$ BEGIN ASSERT NOT EXISTS (SELECT FROM pg_stat_user_tables); END $$`))
+}
+
 func TestNewKeysLieAmongTheOldOnes(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, s *session) {
 		for _, way := range []Way{Tables, Expiring} {

@@ -66,18 +66,21 @@ func (s *session) delayed(address string) string {
 type dialer = func(ctx context.Context, address string) (net.Conn, error)
 
 // withLog calls do with the log of the options, or with a temporary one.
-func (o Options) withLog(ctx context.Context, do func(address string, schemes ...waltz.Scheme) error) error {
-	if o.Log != "" {
-		return do(o.Log, o.Schemes...)
+func (s *session) withLog(ctx context.Context, do func(address string, schemes ...waltz.Scheme) error) error {
+	if s.Log != "" {
+		return do(s.Log, s.Schemes...)
 	}
 	use := func(dial dialer) error {
 		return do("bench://", waltz.Scheme{Name: "bench", Open: func(context.Context, *url.URL) (waltz.Transport, error) {
 			return waltz.Transport{Addresses: []string{"embedded:0"}, Dial: dial}, nil
 		}})
 	}
-	return bench.WithFolder(o.Dir, func(dir string) error {
-		if o.Storages > 0 || o.Delay > 0 {
-			return o.withCluster(ctx, dir, use)
+	return bench.WithFolder(s.Dir, func(dir string) error {
+		if s.LogInDB != "" {
+			return s.withDatabaseLog(ctx, dir, do)
+		}
+		if s.Storages > 0 || s.Delay > 0 {
+			return s.withCluster(ctx, dir, use)
 		}
 		log, err := embedded.Open(ctx, embedded.Options{Dir: dir, Partitions: 1})
 		if err != nil {

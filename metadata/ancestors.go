@@ -21,6 +21,8 @@ type Ancestor struct {
 	// Backup is the address of the ancestor's backup at the time of the restore. It has no secrets.
 	// It is empty if an earlier release made the restore.
 	Backup string `json:"backup,omitempty"`
+	// Moved says that the ancestor was sealed, and that the restore of its backup has lost nothing.
+	Moved bool `json:"moved,omitempty"`
 }
 
 // ancestorFormat is the format version of a stored ancestor.

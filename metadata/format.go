@@ -40,13 +40,13 @@ func FormatRaised(ctx context.Context, s Store) (bool, error) {
 }
 
 // StorageNames returns the names of all storages, sorted. Use it instead of listing [StoragesKey],
-// which also has the marker of [RaiseFormat]. The error can be [ErrNewerFormat].
+// which also has the markers of [RaiseFormat] and [SaveSealed]. The error can be [ErrNewerFormat].
 func StorageNames(ctx context.Context, s Store) ([]string, error) {
 	names, err := s.List(ctx, StoragesKey)
 	if err != nil {
 		return nil, err
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return name == retentionMarker })
+	names = slices.DeleteFunc(names, func(name string) bool { return name == retentionMarker || name == sealMarker })
 	for _, name := range names {
 		if len(name) > nameMax {
 			return nil, fmt.Errorf("%w: %s", ErrNewerFormat, name)

@@ -13,7 +13,7 @@ func (s *service) Ancestors(ctx context.Context, r *clientpb.AncestorsRequest) (
 	return answer, s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) error {
 		all, err := s.cluster.ancestors(ctx)
 		for _, a := range all {
-			sent := &clientpb.Ancestor{ClusterKey: a.Key, RestoredAtUs: a.RestoredAt.UnixMicro(), Backup: a.Backup}
+			sent := &clientpb.Ancestor{ClusterKey: a.Key, RestoredAtUs: a.RestoredAt.UnixMicro(), Backup: a.Backup, Moved: a.Moved}
 			sent.Cuts = xslices.Integers[int64](a.Cuts)
 			answer.Ancestors = append(answer.Ancestors, sent)
 		}

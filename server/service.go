@@ -80,7 +80,7 @@ func (s *service) HighWaterMark(ctx context.Context, r *clientpb.HighWaterMarkRe
 		return nil, wire.Status(err)
 	}
 	end := h.End()
-	answer := &clientpb.HighWaterMarkResponse{HighWaterMark: int64(end.ID), Stamp: int64(end.Stamp), First: int64(first), LocalStart: int64(start)}
+	answer := &clientpb.HighWaterMarkResponse{HighWaterMark: int64(end.ID), Stamp: int64(end.Stamp), First: int64(first), LocalStart: int64(start), Sealed: p.Sealed()}
 	for _, seen := range r.GetSeen() {
 		answer.Kept = append(answer.Kept, int64(h.Kept(pointOf(seen))))
 	}

@@ -16,6 +16,7 @@ type Ancestor struct {
 	RestoredAt time.Time // when its backup was restored
 	Cuts       []ID      // for each partition, the last transaction that this log has of it, or None
 	Backup     string    // the address of that backup at the time, or "" if it is not known
+	Moved      bool      // it was sealed, and the restore of that backup has lost nothing
 }
 
 // Ancestors returns the logs from which this one was restored, the oldest first. A log that was not
@@ -37,7 +38,7 @@ func (c *Client) Ancestors(ctx context.Context) ([]Ancestor, error) {
 		if len(sent.GetCuts()) != c.Partitions() {
 			return nil, fmt.Errorf("wrong answer from the server: an ancestor has %d partitions, but the log has %d", len(sent.GetCuts()), c.Partitions())
 		}
-		a := Ancestor{LogID: sent.GetClusterKey(), RestoredAt: time.UnixMicro(sent.GetRestoredAtUs()).UTC(), Backup: sent.GetBackup()}
+		a := Ancestor{LogID: sent.GetClusterKey(), RestoredAt: time.UnixMicro(sent.GetRestoredAtUs()).UTC(), Backup: sent.GetBackup(), Moved: sent.GetMoved()}
 		a.Cuts = xslices.Integers[ID](sent.GetCuts())
 		all = append(all, a)
 	}

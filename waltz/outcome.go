@@ -57,6 +57,8 @@ func kindOf(r wire.Reason) error {
 		return ErrOutOfRange
 	case wire.Diverged:
 		return ErrDiverged
+	case wire.Sealed:
+		return ErrSealed
 	case wire.Trimmed:
 		return ErrTrimmed
 	case wire.NotOwner, wire.NotOpen, wire.Unavailable, wire.ShuttingDown, wire.MarkTooOld, wire.TooEarly:

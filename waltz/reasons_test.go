@@ -79,11 +79,11 @@ func TestMonitorKnowsEveryReason(t *testing.T) {
 		"LOCK_CONFLICT": monitor.LockConflict, "STALE": monitor.Stale, "TOO_LARGE": monitor.TooLarge, "TOO_MANY_LOCKS": monitor.TooManyLocks,
 		"INVALID": monitor.Invalid, "NOT_OWNER": monitor.NotOwner, "UNAVAILABLE": monitor.Unavailable, "STORAGE_FULL": monitor.StorageFull,
 		"SHUTTING_DOWN": monitor.ShuttingDown, "MARK_TOO_OLD": monitor.MarkTooOld, "NOT_OPEN": monitor.NotOpen, "TOO_EARLY": monitor.TooEarly,
-		"TRIMMED": monitor.Trimmed,
+		"TRIMMED": monitor.Trimmed, "SEALED": monitor.Sealed,
 	} {
 		require.EqualValues(t, clientpb.Reason_value["REASON_"+name], r, name)
 	}
-	require.Len(t, clientpb.Reason_name, int(monitor.Trimmed)+1, "a new reason needs a new version of the protocol: see wire.Reason.For")
+	require.Len(t, clientpb.Reason_name, int(monitor.Sealed)+1, "a new reason needs a new version of the protocol: see wire.Reason.For")
 }
 
 func TestClientTellsItsVersion(t *testing.T) {

@@ -94,6 +94,8 @@ type Bounds struct {
 	HighWaterMark ID
 	// Stamp is the stamp of that transaction, or 0 if there is none or the server is older than 0.5.0.
 	Stamp Stamp
+	// Sealed says that the partition refuses all appends. See [Client.Seal].
+	Sealed bool
 }
 
 // Bounds returns which transactions a partition has. In a log that discards, First may rise before
@@ -115,7 +117,7 @@ func (c *Client) bounds(ctx context.Context, p Partition) (Bounds, error) {
 	if err != nil {
 		return Bounds{}, err
 	}
-	b := Bounds{First: ID(sent.GetFirst()), LocalStart: ID(sent.GetLocalStart()), HighWaterMark: ID(sent.GetHighWaterMark())}
+	b := Bounds{First: ID(sent.GetFirst()), LocalStart: ID(sent.GetLocalStart()), HighWaterMark: ID(sent.GetHighWaterMark()), Sealed: sent.GetSealed()}
 	b.Stamp = Stamp(sent.GetStamp())
 	c.learn(p, b.HighWaterMark)
 	c.watcher.see(p, b.HighWaterMark, b.Stamp)

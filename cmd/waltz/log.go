@@ -11,7 +11,8 @@ func newLog() *command {
 		Use:     "log",
 		Short:   "Append to a log and look into it",
 		Example: "  waltz log hwm --log file:///var/tmp/waltz",
-	}, newLogAppend(), newLogImport(), newLogExport(), newLogRead(), newLogTail(), newLogKinds(), newLogHWM(), newLogAt(), newLogCapture())
+	}, newLogAppend(), newLogImport(), newLogExport(), newLogRead(), newLogTail(), newLogKinds(), newLogHWM(), newLogAt(), newLogCapture(),
+		newLogSeal(), newLogUnseal())
 }
 
 type hwmResult struct {

@@ -58,7 +58,7 @@ func (r *run) ancestors(ctx context.Context) ([]metadata.Ancestor, error) {
 	ancestors, err := r.client.Ancestors(ctx)
 	var all []metadata.Ancestor
 	for _, a := range ancestors {
-		all = append(all, metadata.Ancestor{Key: a.LogID, RestoredAt: a.RestoredAt, Cuts: a.Cuts, Backup: a.Backup})
+		all = append(all, metadata.Ancestor{Key: a.LogID, RestoredAt: a.RestoredAt, Cuts: a.Cuts, Backup: a.Backup, Moved: a.Moved})
 	}
 	return all, err
 }

@@ -77,6 +77,7 @@ type Options struct {
 	Progress func(records int64)
 
 	archives []Archive // that a plan has opened, the oldest first; the last one is the backup itself
+	moved    bool      // see [Plan.MoveFrom]
 }
 
 // Result describes a restored log.
@@ -214,7 +215,7 @@ func (a *attempt) record(ctx context.Context) error {
 	if err := a.saveRetention(ctx); err != nil {
 		return fmt.Errorf("record the retention: %w", err)
 	}
-	from := metadata.Ancestor{Key: a.Backup.ClusterKey, Backup: a.Address, RestoredAt: time.Now().UTC().Truncate(time.Microsecond)}
+	from := metadata.Ancestor{Key: a.Backup.ClusterKey, Backup: a.Address, Moved: a.moved, RestoredAt: time.Now().UTC().Truncate(time.Microsecond)}
 	for _, p := range a.partitions {
 		from.Cuts = append(from.Cuts, p.last)
 	}

@@ -66,6 +66,7 @@ const (
 	TooLarge     // its data exceeds DataBytesMax
 	TooManyLocks // its locks exceed LocksMax
 	TooEarly     // it rests on a request that is not there, but may still come
+	Sealed       // it is not in the log, and the log is sealed
 	Diverged     // it was computed from transactions that the log has lost
 )
 
@@ -87,6 +88,7 @@ type Sequencer struct {
 	frame     Frame // is being built; Records is nil if there is none
 	expected  int   // see Expect
 	waiting   int   // answers that wait for another transaction
+	sealed    bool
 	losers    losers
 	scratch   []txn.Lock
 	named     []txn.LockHash // memory of unnamed
@@ -131,6 +133,9 @@ func (s *Sequencer) Room() bool {
 // transactions can be found by their time.
 func (s *Sequencer) Advance(now txn.Timestamp) { s.time = max(s.time, now) }
 
+// SetSealed says whether Take refuses all attempts that are not in the log.
+func (s *Sequencer) SetSealed(sealed bool) { s.sealed = sealed }
+
 // Expect says that the records of the next attempts will have at most n bytes together. So
 // a frame gets enough memory at once, and not too much.
 func (s *Sequencer) Expect(n int) { s.expected = n }
@@ -156,6 +161,9 @@ func (s *Sequencer) Take(from Client, seq uint64, a *txn.Attempt, searched txn.I
 	}
 	if a.Diverged { // only now, because a server that ignores stamps may have committed it (I8)
 		return Diverged
+	}
+	if s.sealed { // only now: an earlier sending may have been committed before the seal (I8)
+		return Sealed
 	}
 	if refused := s.excessive(a); refused != 0 {
 		return refused

@@ -135,3 +135,14 @@ func TestForgottenRequests(t *testing.T) {
 	s.Commit(20)
 	require.Equal(t, []string{"publish 20-20", "a 102+1 committed 20"}, owner.take())
 }
+
+func TestSealHidesNoCommit(t *testing.T) {
+	s, owner := open(t, nil)
+	s.Take("a", 1, attempt(1, txn.None), 0)
+	s.Flush()
+	s.Commit(0)
+	s.SetSealed(true)
+	require.Equal(t, Accepted, s.Take("a", 2, attempt(1, txn.None), 0))
+	require.Equal(t, Sealed, s.Take("a", 3, attempt(2, txn.None), 0))
+	require.Equal(t, []string{"publish 0-0", "a 1+1 committed 0", "a 2+1 again 0"}, owner.take())
+}

@@ -56,6 +56,7 @@ func rules() map[string]rule {
 	add(rule{roles: policy.Append, scope: eachTransaction}, client, "Append")
 	add(rule{roles: policy.Append, scope: ofPartition}, client, "Reserve", "ImportIndex")
 	add(rule{roles: policy.Append}, client, "DeclareKinds")
+	add(rule{roles: policy.Admin, audit: changes}, client, "Seal")
 
 	add(rule{roles: policy.Admin, audit: looks}, admin, "Status", "Checksum")
 	add(rule{roles: policy.Admin, audit: changes}, admin,

@@ -37,6 +37,7 @@ const (
 	NotOpen       = Reason(clientpb.Reason_REASON_NOT_OPEN)
 	TooEarly      = Reason(clientpb.Reason_REASON_TOO_EARLY)
 	Trimmed       = Reason(clientpb.Reason_REASON_TRIMMED)
+	Sealed        = Reason(clientpb.Reason_REASON_SEALED)
 	reasonUnknown = Reason(clientpb.Reason_REASON_UNSPECIFIED)
 )
 
@@ -64,6 +65,7 @@ var reasons = [...]struct {
 	{NotOpen, codes.Unavailable, "partition is not open"},
 	{TooEarly, codes.Unavailable, "transaction rests on one that has not arrived"},
 	{Trimmed, codes.OutOfRange, "log has discarded the transaction"},
+	{Sealed, codes.FailedPrecondition, "log is sealed"},
 }
 
 func (r Reason) String() string {
@@ -85,6 +87,9 @@ func (r Reason) For(protocol int) Reason {
 	if (r == Diverged || r == OutOfRange) && protocol < 5 {
 		return Invalid
 	}
+	if r == Sealed && protocol < sealedSince {
+		return Invalid
+	}
 	if r == TooEarly && protocol < 3 {
 		r = NotOpen
 	}
@@ -94,8 +99,11 @@ func (r Reason) For(protocol int) Reason {
 	return r
 }
 
-// trimmedSince is the first version of the protocol that has the reason Trimmed.
-const trimmedSince = 4
+// The first versions of the protocol that have the reasons Trimmed and Sealed.
+const (
+	trimmedSince = 4
+	sealedSince  = 5
+)
 
 // ReadErrorFor returns the error of a read or a feed as it is sent to a client that speaks a version
 // of the protocol. A client that does not know Trimmed would try again forever, so it gets Invalid.

@@ -44,6 +44,7 @@ func (o *owner) open(ctx context.Context) error {
 	o.stalled, o.patience = nil, nil
 	p.stalled.Store(false)
 	o.unknown = *wire.Refuse(wire.Unavailable, "the store session of partition %d ended before the transaction was committed: send it again", p.o.Partition)
+	o.seq.SetSealed(isSealed(session))
 	o.seq.StartAt(session.Start())
 	o.seq.Open(session.ID(), session.High(), session.StampAt(session.High()), session.HighTime())
 	p.counters.inFlight.Store(0)

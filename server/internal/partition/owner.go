@@ -186,6 +186,8 @@ func (o *owner) take(g *Group, a *wire.Attempt) *wire.Error {
 		return limited(wire.TooLarge, o.p.o.DataBytesMax, "data has %d bytes, at most %d are allowed", len(a.Data), o.p.o.DataBytesMax)
 	case sequencer.TooManyLocks:
 		return limited(wire.TooManyLocks, o.p.o.LocksMax, "it takes %d locks, at most %d are allowed", max(len(a.Locks), len(a.After)), o.p.o.LocksMax)
+	case sequencer.Sealed:
+		return wire.Refuse(wire.Sealed, "an operator has run waltz log seal")
 	case sequencer.TooEarly:
 		return &wire.Error{Reason: wire.TooEarly}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // reasonsMax is larger than the number of any reason.
-const reasonsMax = wire.Trimmed + 1
+const reasonsMax = wire.Sealed + 1
 
 // LatencyBounds are the upper bounds of the buckets for commit latencies. One more bucket
 // counts what is above them.

@@ -49,7 +49,7 @@ func (o *owner) switchOver() error {
 	p.o.Tail.Lost()
 	p.closeSession(o.session)
 	o.seq.Commit(o.commits.get())
-	p.o.Logger.Info("partition changes its replicas", "partition", p.o.Partition, "session", o.session.ID(), "high_water_mark", o.seq.Committed())
+	p.o.Logger.Info("partition changes its replicas or its seal", "partition", p.o.Partition, "session", o.session.ID(), "high_water_mark", o.seq.Committed())
 	parallel.Wake(p.wake) // attempts may have come into the inbox meanwhile
 	return errSwitch
 }

@@ -72,6 +72,7 @@ type Session struct {
 	id       txn.SessionID
 	start    session.Opened // where the log ended when the session opened
 	highTime txn.Timestamp  // of the last record before the session
+	sealed   bool
 
 	mu struct {
 		sync.Mutex
@@ -162,8 +163,14 @@ func (s *Session) open(ctx context.Context) error {
 	case <-ctx.Done():
 		return s.notOpened(ctx)
 	}
+	if s.sealed, err = metadata.Sealed(ctx, s.c.Metadata); err != nil { // only now: an earlier answer may be out of date
+		return fmt.Errorf("read the seal: %w", err)
+	}
 	return s.readHighTime(ctx)
 }
+
+// Sealed reports whether the log was sealed when the session opened. Then the caller must not append.
+func (s *Session) Sealed() bool { return s.sealed }
 
 // storages returns the names of all storages of the cluster. Any of them may know of a
 // session that the metadata has lost.

@@ -30,6 +30,9 @@ func (c Config) Storage(name string) (Storage, bool) {
 // that target.
 func (s *Session) Switches() <-chan struct{} { return s.switches }
 
+// Switch makes Switches readable, so that the owner opens the next session.
+func (s *Session) Switch() { parallel.Wake(s.switches) }
+
 // Prepared returns the storages of M's target if its new replicas have almost the whole
 // log. Pass it to the next session as Config.Prepared. Prepared returns nil if there is
 // no such target, or if s is nil.

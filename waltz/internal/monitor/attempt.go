@@ -45,9 +45,10 @@ const (
 	NotOpen
 	TooEarly // the server lacks an attempt that this one rests on
 	Trimmed  // the log has discarded the part in which the transaction may have been committed
+	Sealed
 )
 
-func (r Reason) known() bool { return r >= Accepted && r <= Trimmed }
+func (r Reason) known() bool { return r >= Accepted && r <= Sealed }
 
 // ForNow reports whether the attempt is sent again, because the reason passes with time.
 // A reason that this version does not know counts as Unavailable.
@@ -68,7 +69,7 @@ func (r Reason) harmless() bool { return r != Unavailable && r.known() }
 // only if the log does not have the request ID, or can't have it.
 func (r Reason) settles() bool {
 	switch r {
-	case Accepted, LockConflict, Stale, TooLarge, TooManyLocks, Invalid, Diverged:
+	case Accepted, LockConflict, Stale, TooLarge, TooManyLocks, Sealed, Invalid, Diverged:
 		return true
 	}
 	return false

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func newLogSeal() *command {
+	cmd := newCommand(runLogSeal, &cobra.Command{
+		Use:   "seal",
+		Short: "Make a log refuse all appends, so that it can be moved",
+		Long: `Make a log refuse all appends, also after a restart. It can still be read. The command
+ends when no append can commit any more, and prints where the partitions end.
+
+To move the log, continue with waltz backup run and waltz restore --move-from.
+waltz log unseal undoes the seal.`,
+		Example: "  waltz log seal --log file:///var/lib/ledger",
+		Args:    cobra.NoArgs,
+	})
+	logFlags(cmd)
+	return cmd
+}
+
+func newLogUnseal() *command {
+	cmd := newCommand(runLogUnseal, &cobra.Command{
+		Use:   "unseal",
+		Short: "Let a sealed log accept appends again",
+		Long: `Let a sealed log accept appends again. If the log has moved, and a program has used the new
+log, move that one back instead: this log lacks its transactions, and views refuse it.`,
+		Example: "  waltz log unseal --log file:///var/lib/ledger",
+		Args:    cobra.NoArgs,
+	})
+	logFlags(cmd)
+	return cmd
+}
+
+type sealResult struct {
+	ClusterKey     string     `json:"cluster_key"`
+	Sealed         bool       `json:"sealed"`
+	HighWaterMarks []waltz.ID `json:"high_water_marks,omitempty"`
+}
+
+func runLogSeal(ctx context.Context, cmd *invocation, _ []string) error {
+	return setSealed(ctx, cmd, true)
+}
+
+func runLogUnseal(ctx context.Context, cmd *invocation, _ []string) error {
+	return setSealed(ctx, cmd, false)
+}
+
+func setSealed(ctx context.Context, cmd *invocation, sealed bool) error {
+	return onLog(ctx, cmd, func(c *waltz.Client) (err error) {
+		ctx, cancel := cmd.withTimeout(ctx)
+		defer cancel()
+		r := sealResult{ClusterKey: c.LogID(), Sealed: sealed}
+		if sealed {
+			r.HighWaterMarks, err = c.Seal(ctx)
+		} else {
+			err = c.Unseal(ctx)
+		}
+		switch {
+		case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+			return fmt.Errorf("%w. Some partitions may be sealed: run the command again", err)
+		case err != nil:
+			return err
+		}
+		return printObject(cmd, r)
+	})
+}

@@ -224,14 +224,13 @@ func TestALogInPostgreSQLIsCreatedOnlyForANewService(t *testing.T) {
 	require.Zero(t, wait())
 	says(0, "notes", "migrate")
 
-	require.NoError(t, sqldb.Exec(t.Context(), address, "ALTER SCHEMA waltz_log RENAME TO public_v2"))
-	env["WALTZ_LOG"] = address + "&log-schema=public_v2"
+	require.NoError(t, sqldb.Exec(t.Context(), address, "CREATE SCHEMA public_v2 CREATE TABLE waltz_log_version ()"))
 	second := notes(env, strings.Clone)
 	second.options.Version = 2
 	_, stderr := exits(t, 1, second, "migrate")
 	require.Contains(t, stderr, "public_v2 holds a log")
 
-	require.NoError(t, sqldb.Exec(t.Context(), address, "DROP SCHEMA public_v2 CASCADE"))
+	require.NoError(t, sqldb.Exec(t.Context(), address, "DROP SCHEMA public_v2, waltz_log CASCADE"))
 	says(1, "no log was created", "--listen", "127.0.0.1:0")
 	says(1, "no log was created", "migrate")
 }

@@ -55,14 +55,22 @@ torture.log with every fault.
 The seed decides the order of the faults, their targets and their times. The command
 touches only the folder and the processes that it has made. It needs Linux, and
 ZooKeeper's Java archive in /usr/share/java; in a copy of the project,
-make install-deps installs it.`,
+make install-deps installs it.
+
+With --log postgres://..., it starts no cluster, and needs no ZooKeeper. It makes a log in a
+new schema of that database, and each client has a server. The faults are kill-server,
+kill-client, pause-server, cut, delay and half-open. They hit only the clients and their
+connections, but the load is heavy. The schema is dropped if the run passes. Otherwise the
+summary names it. WALTZ_LOG is ignored.`,
 		Example: `  waltz torture
   waltz torture --seed 7 --duration 1m --hits 1
   waltz torture --retention 8MiB
+  waltz torture --log postgres://app@db/scratch --clients 3
   waltz torture --faults kill-server,kill-storage,cut --transactions 50000 --partitions 16`,
 		Args: cobra.NoArgs,
 	})
 	f := cmd.Flags()
+	f.StringVar(&flags.options.Postgres, "log", "", "postgres://... of a database in which the run makes a log of its own (default: a cluster on this machine)")
 	f.Int64Var(&flags.options.Transactions, "transactions", 1_000_000, "number of transactions that must be committed")
 	f.IntVar(&flags.options.Hits, "hits", 10, "how often each fault must hit")
 	f.DurationVar(&flags.options.Duration, "duration", 0, "end the faults after this time, whatever is done (default: no limit)")
@@ -89,6 +97,9 @@ func (flags *tortureFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	if o.Waltz, err = os.Executable(); err != nil {
 		return err
 	}
+	if o.Postgres != "" && slices.ContainsFunc([]string{"servers", "storages", "retention"}, cmd.given) {
+		return usagef("--servers, --storages and --retention are for a cluster: remove them, or --log")
+	}
 	for _, name := range flags.faults {
 		o.Faults = append(o.Faults, torture.Fault(name))
 	}
@@ -102,7 +113,7 @@ func (flags *tortureFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	if err != nil {
 		return usagef("%w", err)
 	}
-	if slices.Contains(o.Faults, torture.FullDisk) {
+	if o.Postgres == "" && slices.Contains(o.Faults, torture.FullDisk) {
 		if err := ownMounts(); err != nil {
 			return err
 		}

@@ -45,7 +45,9 @@ func (r *run) check(ctx context.Context, s *Summary) error {
 		{"linearizable", func() error { return checkLinear(s, h) }},
 		{"consumers", func() error { return r.checkConsumers(ctx, s, h) }},
 		{"views", func() error { return r.checkViews(ctx, s, h) }},
-		{"replicas", func() error { return r.checkReplicas(ctx, s) }},
+	}
+	if r.database == nil {
+		checks = append(checks, check{"replicas", func() error { return r.checkReplicas(ctx, s) }})
 	}
 	if r.Retention != "" {
 		checks = slices.Insert(checks, 0, check{"trimmed", func() error { return r.checkTrimmed(ctx, s) }})

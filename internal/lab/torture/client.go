@@ -1,6 +1,7 @@
 package torture
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,13 +18,17 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/torture/callers"
 	"github.com/waltz-log/waltz/metadata/zk"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
+
+// logVariable gives a client the log's address. Other users could read a password on its command line.
+const logVariable = "WALTZ_TORTURE_LOG"
 
 // Job is what a client's process does.
 type Job struct {
 	Name       string `json:"name"` // unique in the run
-	Log        string `json:"log"`  // address
+	Log        string `json:"log"`  // address; default: that of logVariable
 	Record     string `json:"record"`
 	View       string `json:"view"` // SQLite file
 	Seed       uint64 `json:"seed"`
@@ -35,7 +40,7 @@ type Job struct {
 // Client is the main function of a client's process. It appends, and applies the log to its view,
 // until ctx ends. It writes its progress to stdout.
 func Client(ctx context.Context, j Job, stdout io.Writer, log *slog.Logger) error {
-	client, err := dial(ctx, j.Log, log)
+	client, err := dial(ctx, cmp.Or(j.Log, os.Getenv(logVariable)), log)
 	if err != nil {
 		return err
 	}
@@ -67,8 +72,9 @@ func ignoreEnd(ctx context.Context, err error) error {
 
 // dial tries until the log answers.
 func dial(ctx context.Context, address string, log *slog.Logger) (*waltz.Client, error) {
+	schemes := []waltz.Scheme{zk.NewScheme(zk.Options{Logger: log}), pglog.NewScheme(pglog.Options{Logger: log})}
 	for {
-		client, err := waltz.Dial(ctx, address, waltz.Options{Schemes: []waltz.Scheme{zk.NewScheme(zk.Options{Logger: log})}, Logger: log})
+		client, err := waltz.Dial(ctx, address, waltz.Options{Schemes: schemes, Logger: log})
 		if err == nil || ctx.Err() != nil {
 			return client, err
 		}

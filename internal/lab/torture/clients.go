@@ -41,15 +41,17 @@ func (c *clientProcess) start(toEnd bool) error {
 	j.Name = fmt.Sprintf("%s.%d", c.name, c.lives)
 	j.Seed += uint64(c.lives) << 32
 	j.Record, j.ToEnd = filepath.Join(c.dir, j.Name+".recording"), toEnd
+	j.Log = ""
 	text, err := json.Marshal(j)
 	if err != nil {
 		return err
 	}
 	cmd := exec.Command(c.waltz, "torture", "client", string(text))
+	cmd.Env = append(cmd.Environ(), logVariable+"="+c.job.Log)
 	if c.stdin, err = cmd.StdinPipe(); err != nil {
 		return err
 	}
-	life, err := process.Start(cmd, process.Options{Log: c.log(), Detach: true, Line: func(string) { c.committed.Add(callers.Every) }})
+	life, err := process.Start(cmd, process.Options{Log: c.log(), Detach: true, Orphan: syscall.SIGKILL, Line: func(string) { c.committed.Add(callers.Every) }})
 	if err != nil {
 		return fmt.Errorf("start %s: %w", c.name, err)
 	}

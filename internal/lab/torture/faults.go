@@ -70,6 +70,9 @@ func (r *run) giveBack(name string) {
 }
 
 func (r *run) killServer(ctx context.Context, rng *rand.Rand) (bool, error) {
+	if r.database != nil {
+		return r.killInstance(ctx, rng)
+	}
 	return r.kill(ctx, rng, r.cluster.Servers)
 }
 
@@ -164,6 +167,9 @@ func (r *run) killAll(ctx context.Context, rng *rand.Rand) (bool, error) {
 // ZooKeeper takes a silent server for dead after 6 s. Only after a longer pause does the server come back
 // without its entry. So half of the pauses are long.
 func (r *run) pauseServer(ctx context.Context, rng *rand.Rand) (bool, error) {
+	if r.database != nil {
+		return r.pauseInstance(ctx, rng)
+	}
 	short, long := between(rng, time.Second, 7*time.Second), between(rng, 8*time.Second, 12*time.Second)
 	if rng.IntN(2) == 0 {
 		return r.stopFor(ctx, rng, r.cluster.Servers, short)

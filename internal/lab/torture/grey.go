@@ -201,6 +201,8 @@ func (r *run) misconfigureServer(ctx context.Context, rng *rand.Rand) (bool, err
 // whyNot returns why this run can't have a fault, or "".
 func (o *Options) whyNot(f Fault) string {
 	switch {
+	case o.database != nil:
+		return o.database.whyNot(f)
 	case slices.Contains([]Fault{CutOffServer, HiddenServer, FrozenServer, WrongAddress}, f) && o.Servers < 2:
 		return "it needs at least 2 servers, so that one can take over"
 	case (f == KillBackup || f == ArchiveAway) && o.Retention == "":

@@ -69,6 +69,12 @@ func (r *run) sick(s admin.Status) string {
 // healthy waits until the whole cluster is healthy. If that takes long, it runs the commands that
 // waltz cluster status prints, as an operator would.
 func (r *run) healthy(ctx context.Context) error {
+	switch {
+	case r.database != nil && len(r.clients) == 0:
+		return nil // the clients will be the servers
+	case r.database != nil:
+		return r.awaitAppends(ctx)
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, healthyMax, fmt.Errorf("the cluster is not healthy after %s", healthyMax))
 	defer cancel()
 	why, patience := "", time.Now().Add(selfMax)

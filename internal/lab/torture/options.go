@@ -12,6 +12,11 @@ type Options struct {
 	Waltz string // the program waltz
 	Dir   string // folder for everything; it must be empty or not exist
 
+	// Postgres is the address of a database. With it, the run starts no cluster: the log is in a new
+	// schema there, and each client has a server.
+	Postgres string
+	database *database // set by Check
+
 	Partitions, Servers, Storages, Clients int
 	InFlight                               int    // appends in flight of each client
 	Locks                                  uint64 // number of different locks in each partition
@@ -106,7 +111,12 @@ func Explain() string {
 }
 
 // Check returns an error that names the first mistake.
-func (o *Options) Check() error {
+func (o *Options) Check() (err error) {
+	if o.Postgres != "" {
+		if o.database, err = parseDatabase(o.Postgres); err != nil {
+			return fmt.Errorf("--log: %w", err)
+		}
+	}
 	for _, f := range o.Faults {
 		if !slices.Contains(Faults(), f) {
 			return fmt.Errorf("unknown fault %q: want some of %v", f, Faults())

@@ -93,6 +93,12 @@ func (t *Torturer) Run(ctx context.Context) (s Summary, err error) {
 		if s.Passed && temporary {
 			s.Dir, err = "", os.RemoveAll(r.Dir)
 		}
+		if r.database != nil {
+			if s.Passed {
+				err = errors.Join(err, r.database.drop(ctx))
+			}
+			s.Schema = r.database.schema
+		}
 	}()
 	if err := r.makeDir(); err != nil {
 		return s, err
@@ -135,7 +141,14 @@ func (r *run) say(format string, args ...any) {
 	fmt.Fprintf(r.journal, "%8.3f %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-func (r *run) start(ctx context.Context) (err error) {
+// plan prepares the place of the log.
+func (r *run) plan(ctx context.Context) (err error) {
+	if r.database != nil {
+		if r.cluster, err = r.database.create(ctx, r.Partitions, slices.ContainsFunc(r.Faults, needsLink)); err == nil {
+			r.say("the log is in the schema %s", r.database.schema)
+		}
+		return err
+	}
 	r.cluster, err = localcluster.New(localcluster.Options{
 		Dir: r.Dir, Waltz: r.Waltz, Partitions: r.Partitions, Servers: r.Servers, Storages: r.Storages, Replicas: min(3, r.Storages), Links: true,
 		Retention: r.Retention, Archive: r.archive(),
@@ -153,10 +166,17 @@ func (r *run) start(ctx context.Context) (err error) {
 			r.leaveOut(FullDisk, err.Error())
 		}
 	}
+	return nil
+}
+
+func (r *run) start(ctx context.Context) error {
 	for _, f := range r.Faults {
 		if why := r.whyNot(f); why != "" {
 			r.leaveOut(f, why)
 		}
+	}
+	if err := r.plan(ctx); err != nil {
+		return err
 	}
 	for _, l := range r.cluster.Links {
 		link, err := tcplink.Listen(l.Listen, l.To)

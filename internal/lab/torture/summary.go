@@ -11,11 +11,12 @@ type Summary struct {
 	Faults       map[Fault]int      `json:"faults"`            // how often each of them has hit something
 	Missed       map[Fault]int      `json:"missed"`            // how often each of them has hit nothing
 	Impossible   map[Fault]string   `json:"impossible,omitempty"`
-	Commands     map[string]int     `json:"commands"`        // that waltz cluster status printed, and that were run
-	Checks       map[string]float64 `json:"checks"`          // seconds that each check took; those that are missing were not made
-	Broken       []string           `json:"broken"`          // promises; empty if none was
-	Error        string             `json:"error,omitempty"` // why the run ended early; it may be a broken promise, too
-	Dir          string             `json:"dir,omitempty"`   // empty if it was removed
+	Commands     map[string]int     `json:"commands"`         // that waltz cluster status printed, and that were run
+	Checks       map[string]float64 `json:"checks"`           // seconds that each check took; those that are missing were not made
+	Broken       []string           `json:"broken"`           // promises; empty if none was
+	Error        string             `json:"error,omitempty"`  // why the run ended early; it may be a broken promise, too
+	Dir          string             `json:"dir,omitempty"`    // empty if it was removed
+	Schema       string             `json:"schema,omitempty"` // of a log in PostgreSQL; empty if it was dropped
 }
 
 func (s *Summary) countFaults(r *run) {

@@ -54,10 +54,14 @@ func TestMissingFaultsComeAtTheEnd(t *testing.T) {
 
 func TestMistakes(t *testing.T) {
 	for want, change := range map[string]func(*Options){
-		"unknown fault": func(o *Options) { o.Faults = []Fault{"sabotage"} },
-		"majority":      func(o *Options) { o.Storages = 2 },
-		"take over":     func(o *Options) { o.Servers = 1 },
-		"at least 1":    func(o *Options) { o.Clients = 0 },
+		"unknown fault":                func(o *Options) { o.Faults = []Fault{"sabotage"} },
+		"majority":                     func(o *Options) { o.Storages = 2 },
+		"take over":                    func(o *Options) { o.Servers = 1 },
+		"needs a cluster":              func(o *Options) { o.Postgres = "postgres://127.0.0.1/app" },
+		"remove log-schema":            func(o *Options) { o.Postgres = "postgres://127.0.0.1/app?log-schema=waltz_log" },
+		"remove archive":               func(o *Options) { o.Postgres = "postgres://127.0.0.1/app?archive=file:///archive" },
+		"not an address of PostgreSQL": func(o *Options) { o.Postgres = "file:///log" },
+		"at least 1":                   func(o *Options) { o.Clients = 0 },
 	} {
 		o := options()
 		change(&o)

@@ -8,9 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
@@ -20,6 +22,7 @@ func TestTorture(t *testing.T) {
 	testrun.Long(t)
 	some := []string{"--hits", "1", "--transactions", "5000", "--locks", "100", "--faults", "kill-server,kill-storage,kill-client,cut,lone-storage"}
 	t.Run("some_faults", func(t *testing.T) { torture(t, 1, some...) })
+	t.Run("postgresql", torturePostgreSQL)
 	if testrun.Short() {
 		return
 	}
@@ -51,6 +54,26 @@ func TestTorture(t *testing.T) {
 	t.Run("restarts", func(t *testing.T) {
 		torture(t, 1, "--hits", "4", "--transactions", "0", "--locks", "50", "--faults", "restart")
 	})
+}
+
+// torturePostgreSQL also checks that the run leaves no schema behind, and does not touch the database's own log.
+func torturePostgreSQL(t *testing.T) {
+	address := dbtest.PostgreSQL(t).NewDatabase(t)
+	db, err := pgx.Connect(t.Context(), address)
+	require.NoError(t, err)
+	defer db.Close(t.Context())
+	_, err = db.Exec(t.Context(), "CREATE SCHEMA waltz_log")
+	require.NoError(t, err)
+	size := testrun.Size(
+		[]string{"--hits", "1", "--transactions", "0", "--inflight", "4", "--faults", "kill-server,cut"},
+		[]string{"--hits", "2", "--transactions", "20000", "--clients", "3"},
+		[]string{"--clients", "3"},
+	)
+	torture(t, 1, append(size, "--log", address, "--locks", "100")...)
+	var left []string
+	require.NoError(t, db.QueryRow(t.Context(), `SELECT array_agg(concat_ws('.', nspname, relname))
+		FROM pg_namespace n LEFT JOIN pg_class ON relnamespace = n.oid WHERE nspname LIKE 'waltz%'`).Scan(&left))
+	require.Equal(t, []string{"waltz_log"}, left)
 }
 
 func torture(t *testing.T, seed int, args ...string) {

@@ -25,6 +25,7 @@ type run[S any] struct {
 	refusal   error                                                      // the last refusal
 	end       waltz.ID                                                   // the log's end when it was asked after the first decline
 	asked     bool                                                       // whether end is known
+	lost      waltz.ID                                                   // Unseen of a transaction without a stamp that was refused as diverged, or 0
 
 	cancel context.CancelCauseFunc // ends its context
 	index  int                     // in the runner's list; the runner's mutex guards it
@@ -179,6 +180,9 @@ func (w *run[S]) execute(ctx context.Context) error {
 // append appends the transaction. If the outcome is unknown, it asks for it as long
 // as ctx lives (I8).
 func (w *run[S]) append(ctx context.Context) (err error) {
+	if w.lost > 0 && w.tx.Unseen == w.lost {
+		return waltz.ErrDiverged // the client might take the bare ID for one of the new history by now
+	}
 	began := time.Now()
 	var id waltz.ID
 	if w.send == nil {
@@ -193,6 +197,9 @@ func (w *run[S]) append(ctx context.Context) (err error) {
 		id, err = w.resolve(ctx, unknown)
 	}
 	w.o.Hooks.Appended(w.work.Partition, time.Since(began), err)
+	if w.tx.Stamp == 0 && errors.Is(err, waltz.ErrDiverged) {
+		w.lost = w.tx.Unseen
+	}
 	if err == nil {
 		w.res.ID = id
 	}

@@ -191,7 +191,7 @@ func TestRepeatCommitsOnce(t *testing.T) {
 				response, err := a.Client().Post(a.URL+transactions, "application/json", strings.NewReader(body))
 				if assert.NoError(t, err) {
 					got, _ := io.ReadAll(response.Body)
-					assert.JSONEq(t, fmt.Sprintf(`{"partition":0,"transaction_id":%d}`, id), string(got))
+					assert.JSONEq(t, fmt.Sprintf(`{"partition":0,"transaction_id":%d}`, id), unstamped(string(got)))
 				}
 			})
 		}

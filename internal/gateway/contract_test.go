@@ -101,7 +101,7 @@ func TestDescribesTheLog(t *testing.T) {
 	require.NoError(t, c.DeclareKinds(t.Context(), "a"))
 
 	require.Equal(t, c.LogID(), a.get("/v1/log").text("log_id"))
-	require.JSONEq(t, `{"partitions":3,"high_water_marks":[0,0,-1]}`, a.get("/v1/partitions").body)
+	require.JSONEq(t, `{"partitions":3,"high_water_marks":[0,0,-1]}`, unstamped(a.get("/v1/partitions").body))
 	require.JSONEq(t, `{"partition":2,"high_water_mark":-1}`, a.get("/v1/partitions/2").body)
 	require.JSONEq(t, fmt.Sprintf(`{"kinds":[{"kind":"a","header":%d},{"kind":"b","header":%d}]}`, waltz.NewKind[int]("a").Header, waltz.NewKind[int]("b").Header), a.get("/v1/kinds").body)
 	for query, key := range map[string]string{"": "", "account:42": "account:42", "a%2Fb+%C3%A9": "a/b é"} {

@@ -119,10 +119,10 @@ func TestFeedOfAllPartitionsRespectsRoles(t *testing.T) {
 		fill(t, log.Client(), p, make([]waltz.Transaction, 2))
 	}
 	all := serve(t, log.Client(), gateway.Options{}).stream("/v1/feed?partition=2&partition=1,2&after=2:0").next()
-	require.JSONEq(t, `{"partitions":3,"high_water_marks":[null,1,0]}`, all.data)
+	require.JSONEq(t, `{"partitions":3,"high_water_marks":[null,1,0]}`, unstamped(all.data))
 
 	a := serveAs(t, log.Client(), caller.Caller{Roles: reader(1)})
-	require.JSONEq(t, `{"partitions":3,"high_water_marks":[null,-1,null]}`, a.stream("/v1/feed?from=start").next().data)
+	require.JSONEq(t, `{"partitions":3,"high_water_marks":[null,-1,null],"stamps":["0","0","0"]}`, a.stream("/v1/feed?from=start").next().data)
 	for _, query := range []string{"?partition=0,1", "?last_event_id=" + all.id} {
 		require.Equal(t, http.StatusForbidden, a.open(http.MethodGet, "/v1/feed"+query, "").StatusCode, query)
 	}

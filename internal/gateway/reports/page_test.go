@@ -26,7 +26,7 @@ func TestACallerReadsItsOwnWrite(t *testing.T) {
 	s := newShop(t, waltztest.New(t, 2).Client(), sqliteFile(t))
 	s.run()
 	a := s.serve(reports.Options{})
-	require.JSONEq(t, fmt.Sprintf(`{"log_id":%q,"marks":[-1,-1],"state":"complete","rows":[],"cursor":null,"next":null}`, s.client.LogID()),
+	require.JSONEq(t, fmt.Sprintf(`{"log_id":%q,"marks":[-1,-1],"stamps":["0","0"],"state":"complete","rows":[],"cursor":null,"next":null}`, s.client.LogID()),
 		a.get(totals+"?after=0:-1,1:-1&for=decision").body)
 
 	var early errgroup.Group

@@ -19,10 +19,11 @@ func newBackupAssign() *command {
 	var flags assignment
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "assign",
-		Short: "Let a log whose folder has moved write its archive again",
-		Long: `Let a log whose folder has moved write its archive again. Only one folder may write the
-archive of waltz dev or of an embedded log. Any other is refused, and names its token in
-waltz status and in its log output. Never assign the archive to a copy of the real log.
+		Short: "Let a log that has moved write its archive again",
+		Long: `Let a log that has moved write its archive again. Only one folder may write the archive
+of waltz dev or of an embedded log, and only one database a backup of a log in PostgreSQL.
+Any other is refused, and names its token in waltz status and in its log output. Never
+assign the archive to a copy of the real log.
 
 The command fails while the present writer runs, which takes 15 seconds to find out.
 Run it as the log's user. The log needs no restart.

@@ -13,7 +13,10 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/writerlock"
+	"github.com/waltz-log/waltz/internal/pglog/logdb"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/text/bytesize"
+	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -133,13 +136,10 @@ func (flags *backupRunFlags) run(ctx context.Context, cmd *invocation, _ []strin
 	}
 	var result backup.Result
 	err = onLog(ctx, cmd, func(c *waltz.Client) (err error) {
-		if err := writerlock.CheckClient(ctx, store, c); err != nil {
-			return err
-		}
 		if !o.Follow {
 			defer progress(ctx, cmd.stderr, func() string { return backupProgress(o.Monitor.Status()) })()
 		}
-		result, err = backup.Run(ctx, c, store, o)
+		result, err = runAsWriter(ctx, cmd, c, store, o)
 		return err
 	})
 	_, locked := errors.AsType[*embedded.LockedError](err)
@@ -161,6 +161,25 @@ func (flags *backupRunFlags) run(ctx context.Context, cmd *invocation, _ []strin
 	}
 	warn(cmd, result.ClockWarnings(time.Now())...)
 	return printObject(cmd, newBackupResult(store, &result))
+}
+
+// runAsWriter runs a backup, unless the log is a copy of the one that writes it.
+func runAsWriter(ctx context.Context, cmd *invocation, c *waltz.Client, store backup.Store, o backup.Options) (result backup.Result, err error) {
+	if !pgaddress.IsURL(cmd.log) {
+		if err := writerlock.CheckClient(ctx, store, c); err != nil {
+			return result, err
+		}
+		return backup.Run(ctx, c, store, o)
+	}
+	err = onLogDatabase(ctx, cmd, func(db *logdb.DB, m metadata.Store) error {
+		lock := &writerlock.DatabaseLock{Database: db, Metadata: m}
+		err := lock.Acquire(ctx, store, func() error { return backup.Fits(ctx, c, store) })
+		if err == nil {
+			result, err = writerlock.Run(ctx, lock, c, store, o, func() {})
+		}
+		return err
+	})
+	return result, err
 }
 
 func backupProgress(s backup.Status) string {

@@ -49,6 +49,8 @@ func loadClusterAddress(ctx context.Context, cmd *invocation) error {
 	}
 	servers, direct := strings.CutPrefix(address, "waltz://")
 	switch {
+	case pgaddress.IsURL(address) && cmd.name == "retention":
+		return nil
 	case pgaddress.IsURL(address):
 		return noClusterInDatabase(cmd, "log")
 	case isShared(address):

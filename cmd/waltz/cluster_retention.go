@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/text/bytesize"
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
@@ -35,7 +36,8 @@ nodes. Servers read earlier ones from the archive. The lines below it say what t
 waits for. For waltz dev, use its own flags, and waltz log hwm.
 
 The archive is a backup. Keep waltz backup run --follow --to ARCHIVE running, since only
-what it has stored is trimmed. From then on, the archive has the only copy.
+what it has stored is trimmed. From then on, the archive has the only copy. The instances
+of a log in PostgreSQL (--log postgres://...) write its archive themselves.
 
 An existing log can't get a retention without an archive. An archive can't be removed once
 something is trimmed. If you name another one, the old one stays in use for what the new
@@ -46,7 +48,7 @@ pause for a moment.
 Every server must reach the archive.`,
 		Example: `  waltz cluster retention --zk 10.0.0.1:2181
   waltz cluster retention --zk 10.0.0.1:2181 --retention 500GiB --archive s3://archives/waltz
-  waltz cluster retention --zk 10.0.0.1:2181 --retention none
+  waltz cluster retention --log postgres://app@localhost/app --retention none
   waltz cluster retention --zk 10.0.0.1:2181 --drop-earlier
   waltz cluster retention --zk 10.0.0.1:2181 --accept-archive-loss 1 --allow-holes --db postgres://app@localhost/app`,
 		Args: cobra.NoArgs,
@@ -84,6 +86,9 @@ func (flags *clusterRetentionFlags) runClusterRetention(ctx context.Context, cmd
 			return err
 		}
 		r.Review = &review
+	}
+	if pgaddress.IsURL(cmd.log) {
+		return runDatabaseRetention(ctx, cmd, r)
 	}
 	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
 		var warnings []string

@@ -10,11 +10,18 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Fits returns nil if a log can continue the backup. Errors can be [ErrOtherLog] and [ErrOtherHistory].
-func (r *Reader) Fits(ctx context.Context, c *waltz.Client) error {
+// Fits returns nil if a log can begin or continue a backup. Errors can be [ErrOtherLog] and [ErrOtherHistory].
+func Fits(ctx context.Context, c *waltz.Client, s Store) error {
 	o, _ := Options{}.withDefaults() // they are valid
-	trial := &run{Options: o, client: c, store: r.store}
+	trial := &run{Options: o, client: c, store: s}
 	if _, err := trial.describe(ctx); err != nil {
+		return err
+	}
+	r, err := Open(ctx, s)
+	if errors.Is(err, ErrNoBackup) || asDamage(err) != nil { // Run deals with both
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	return trial.compareAll(ctx, r.Ends)

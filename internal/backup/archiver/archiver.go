@@ -160,7 +160,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	if err != nil {
 		return backup.Result{}, err
 	}
-	found, err := backup.Open(ctx, store)
+	_, err = backup.Open(ctx, store)
 	_, damaged := errors.AsType[*backup.DamageError](err) // Run completes an interrupted beginning
 	switch empty := errors.Is(err, backup.ErrNoBackup); {
 	case empty && begun == a.o.Address:
@@ -175,12 +175,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	default:
 		return backup.Result{}, err
 	}
-	err = a.o.Lock.Acquire(ctx, store, func() error {
-		if found == nil {
-			return nil
-		}
-		return found.Fits(ctx, a.client)
-	})
+	err = a.o.Lock.Acquire(ctx, store, func() error { return backup.Fits(ctx, a.client, store) })
 	if err != nil {
 		return backup.Result{}, err
 	}

@@ -101,10 +101,11 @@ func (l *DatabaseLock) take(ctx context.Context, s backup.Store, fits func() err
 	}
 	same := e.Token == own.Token
 	refused := state.Refused == s.String()
-	if !same && (refused || e.Token != "" && !own.succeeds(e)) {
+	err = fits()
+	if !same && !errors.Is(err, backup.ErrOtherLog) && (refused || e.Token != "" && !own.succeeds(e)) {
 		return own.refusedBy(e)
 	}
-	if err := fits(); err != nil {
+	if err != nil {
 		return err
 	}
 	if !same {

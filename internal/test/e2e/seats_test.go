@@ -14,7 +14,7 @@ import (
 )
 
 // seatsOn starts the README's service with nothing but two variables.
-func seatsOn(t *testing.T, log, db string) *instance {
+func seatsOn(t testing.TB, log, db string) *instance {
 	i := example(t, "seats")
 	i.env = []string{"WALTZ_LOG=" + log, "WALTZ_DB=" + db}
 	i.launch()

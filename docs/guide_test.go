@@ -264,9 +264,9 @@ func (r *reader) read(all []event) {
 	if slices.ContainsFunc(all, func(e event) bool { return strings.Contains(e.text, "127.0.0.1:5432") }) {
 		r.startDatabases()
 	}
-	for _, address := range []string{"127.0.0.1:3306/billing_restored", "127.0.0.1:3306/billing"} { // the longer one must match first
+	for _, address := range []string{"127.0.0.1:5432/billing_restored", "127.0.0.1:5432/billing"} { // the longer one must match first
 		if slices.ContainsFunc(all, func(e event) bool { return strings.Contains(e.text, address) }) {
-			url := servers.MariaDB(r.T).NewDatabase(r.T)
+			url := servers.PostgreSQL(r.T).NewDatabase(r.T)
 			r.replaced = append(r.replaced, "billing:secret@"+address, dbtest.User+":"+dbtest.Password+"@"+place(url))
 		}
 	}

@@ -1,5 +1,5 @@
-// Package bank keeps accounts in tables of package service. This file has the transfers that the README
-// shows, and requests.go serves withdrawals over HTTP and gRPC.
+// Package bank keeps accounts in tables of package service. This file has the transfers,
+// and requests.go serves withdrawals over HTTP and gRPC.
 package bank
 
 import (

@@ -21,7 +21,7 @@ type program struct {
 
 var errOverdrawn = errors.New("the account would be overdrawn")
 
-// withTables is the bank as the README teaches it.
+// withTables is the bank of examples/bank.
 func withTables(_ dialect, name string) program { return ofTables(name, true) }
 
 func withSerialReads(_ dialect, name string) program { return ofTables(name, false) }

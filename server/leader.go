@@ -44,6 +44,8 @@ func (s *Server) Leader(p txn.Partition) (status.Leader, bool) {
 	switch err := owned.Ready(); {
 	case err != nil:
 		leader.Problem = err.Error()
+	case owned.Sealed():
+		leader.Problem = "the log is sealed; if it has moved, use its new address, and otherwise undo that with waltz log unseal"
 	case is.Stalled:
 		leader.Problem = status.StoragesFull
 	case is.CommitWait > commitWaitMax:

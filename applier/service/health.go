@@ -26,7 +26,7 @@ const (
 	checkMax = time.Second
 )
 
-// Check returns nil if this instance can serve: the log answers, and the tables follow it and are not far behind. So
+// Check returns nil if this instance can serve: the log answers and is not sealed, and the tables follow it and are not far behind. So
 // an instance is not ready while it rebuilds its tables or fills an index. Nor is an instance that is fenced, whose
 // new unique index has duplicates, whose version has not served yet and has dead letters, or whose decisions wait
 // for the log's archive. The error may be shown to anybody. Use Check for the health service of gRPC;
@@ -60,12 +60,15 @@ func (s *Service) check(ctx context.Context) error {
 			if p.State != applier.StateApplying && p.State != applier.StateStandingBy {
 				return fmt.Errorf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, p.Lag(time.Now()).Transactions)
 			}
-			end, err := s.logEnd(ctx, p.Partition)
+			bounds, err := s.logBounds(ctx, p.Partition)
 			if err != nil {
 				return fmt.Errorf("partition %d of the log does not answer", p.Partition)
 			}
+			if bounds.Sealed {
+				return waltz.ErrSealed
+			}
 			fresh := p.State == applier.StateApplying && !p.Oldest.IsZero() && time.Since(p.Oldest) < behindTime
-			if behind := end - p.HighWaterMark; p.HighWaterMark < p.StartMark || behind > behindMax && !fresh {
+			if behind := bounds.HighWaterMark - p.HighWaterMark; p.HighWaterMark < p.StartMark || behind > behindMax && !fresh {
 				return fmt.Errorf("partition %d is %s, and %d transactions %w", p.Partition, p.State, behind, vitals.ErrBehind)
 			}
 			return s.decider.checkLetters(ctx, p)

@@ -132,7 +132,7 @@ func redacted(err error) error {
 	if network, is := errors.AsType[*net.OpError](err); is {
 		return network
 	}
-	for _, cause := range []error{ErrOutdated, ErrFenced, waltz.ErrDenied, waltz.ErrStorageFull, waltz.ErrUnavailable, context.DeadlineExceeded} {
+	for _, cause := range []error{ErrOutdated, ErrFenced, waltz.ErrDenied, waltz.ErrSealed, waltz.ErrStorageFull, waltz.ErrUnavailable, context.DeadlineExceeded} {
 		if errors.Is(err, cause) {
 			return fmt.Errorf("%w; see its log output", cause)
 		}

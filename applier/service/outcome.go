@@ -113,7 +113,7 @@ func (d *decider) passes(err error) bool {
 	_, expired := errors.AsType[*txcontext.ExpiredError](err)
 	_, incomplete := errors.AsType[*txcontext.IncompleteError](err)
 	_, behind := errors.AsType[*applier.WaitError](err)
-	for _, other := range []error{context.DeadlineExceeded, context.Canceled, memory.ErrEnded, ErrFenced, ErrOutdated, ErrReportUnavailable, txcontext.ErrClosed, waltz.ErrClosed, waltz.ErrUnavailable, waltz.ErrStorageFull} {
+	for _, other := range []error{context.DeadlineExceeded, context.Canceled, memory.ErrEnded, ErrFenced, ErrOutdated, ErrReportUnavailable, txcontext.ErrClosed, waltz.ErrClosed, waltz.ErrUnavailable, waltz.ErrStorageFull, waltz.ErrSealed} {
 		if errors.Is(err, other) {
 			return true
 		}

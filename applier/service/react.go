@@ -293,7 +293,7 @@ func (t *task) commit(ctx context.Context, prepare func(context.Context, *call))
 	switch {
 	case err == nil && res.ID == waltz.None:
 		return false, Unchanged()
-	case errors.Is(err, ErrFenced):
+	case errors.Is(err, ErrFenced), errors.Is(err, waltz.ErrSealed):
 		return true, reactor.ErrPaused
 	}
 	return t.host.by.troubled(err) && !failed, err

@@ -160,9 +160,9 @@ func (r *reactions) Commit(ctx context.Context, p waltz.Partition, key string, r
 	return res.ID, res.AlreadyDone, pausedIfFenced(err)
 }
 
-// pausedIfFenced tells the reactor that a fenced instance must leave its tasks to another.
+// pausedIfFenced tells the reactor that a fenced instance, or one on a sealed log, must leave its tasks to another.
 func pausedIfFenced(err error) error {
-	if errors.Is(err, ErrFenced) {
+	if errors.Is(err, ErrFenced) || errors.Is(err, waltz.ErrSealed) {
 		return reactor.ErrPaused
 	}
 	return err

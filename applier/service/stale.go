@@ -146,12 +146,20 @@ func (d *decider) catchUpWith(ctx context.Context, p waltz.Partition) (waltz.ID,
 
 // logEnd asks the log for the last transaction of a partition, and remembers the answer.
 func (e *environment) logEnd(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
-	asked := time.Now()
-	end, err := e.log.HighWaterMark(ctx, p)
-	if err == nil {
-		e.ends[p].Note(end, asked)
+	bounds, err := e.logBounds(ctx, p)
+	if err != nil {
+		return waltz.None, err
 	}
-	return end, err
+	return bounds.HighWaterMark, nil
+}
+
+func (e *environment) logBounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error) {
+	asked := time.Now()
+	bounds, err := e.log.Bounds(ctx, p)
+	if err == nil {
+		e.ends[p].Note(bounds.HighWaterMark, asked)
+	}
+	return bounds, err
 }
 
 // asOf returns a time before which nothing was committed that a state of the tables lacks, or zero.

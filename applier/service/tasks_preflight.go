@@ -22,6 +22,7 @@ func checkRestore(ctx context.Context, f *preflight) error {
 	limited, cancel := context.WithTimeout(ctx, preflightWait)
 	defer cancel()
 	ancestors, err := f.log.Ancestors(limited) // without an answer, the claims tell
+	movedFrom, ancestors := records.SplitMoves(ancestors)
 	if f.own.Opened() && slices.ContainsFunc(ancestors, func(a waltz.Ancestor) bool { return f.own.Follows(a.LogID) }) {
 		f.found.Add(findings.Warning, findings.Service, f.name, "the database follows a log from which this log was restored, "+
 			"and can't return to that log after a start here: for a trial restore, use a copy of the database or an empty one")
@@ -30,7 +31,7 @@ func checkRestore(ctx context.Context, f *preflight) error {
 		return nil
 	}
 	_, index := reactionIndex(ctx, f)
-	source := reactioncheck.Source{Service: f.name, Log: f.log, Index: index}
+	source := reactioncheck.Source{Service: f.name, Log: f.log, Index: index, LogIDs: append(movedFrom, f.log.LogID())}
 	hold, err := source.FindHold(ctx, xslices.Map(f.reactions, func(r *reaction) string { return r.name }), f.partitions())
 	if len(ancestors) > 0 {
 		for _, r := range f.reactions {

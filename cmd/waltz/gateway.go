@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -100,12 +101,17 @@ func (flags *httpFlags) serveGateway(ctx context.Context, cmd *invocation, web *
 	}
 }
 
-// logAnswers returns an error unless a server of the log answers soon.
+// logAnswers returns an error unless a server of the log answers soon, and the log is not sealed.
 func logAnswers(ctx context.Context, c *waltz.Client) error {
 	const answerMax = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, answerMax)
 	defer cancel()
-	if len(c.ReportedHighWaterMarks(ctx)) > 0 {
+	if open := slices.Collect(maps.Keys(c.ReportedHighWaterMarks(ctx))); len(open) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, answerMax/8)
+		defer cancel()
+		if bounds, _ := c.Bounds(ctx, open[0]); bounds.Sealed { // a partition that fails leaves the others in service
+			return waltz.ErrSealed
+		}
 		return nil
 	}
 	if errors.Is(c.Ping(ctx), waltz.ErrOtherCluster) {

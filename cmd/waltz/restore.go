@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"sync/atomic"
@@ -15,13 +16,16 @@ import (
 	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 )
 
 type restoreFlags struct {
 	options  restore.Request
 	until    string
 	clock    string
+	moveFrom string
 	dir      string
+	into     string
 	storages []string
 	replicas int
 	name     string
@@ -31,9 +35,9 @@ func newRestore() *command {
 	var flags restoreFlags
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "restore",
-		Short: "Make an embedded log or a cluster from a backup",
-		Long: `Make a new log from a backup: an embedded log in a folder (--dir), or a cluster. For a
-cluster, start empty storage nodes first, name them with --storage, and name empty
+		Short: "Make a new log from a backup, or move a log",
+		Long: `Make a new log from a backup: in a folder (--dir), in PostgreSQL (--into), or as a cluster.
+For a cluster, start empty storage nodes first, name them with --storage, and name empty
 metadata with --zk or --metadata. Start the servers afterwards. No log is overwritten.
 
 Transactions keep their IDs, stamps, times, keys and locks. The log gets a new cluster
@@ -41,6 +45,9 @@ key, so restart all applications. A view continues, unless it has more than was 
 
 Providers remember effects that the backup lacks. So services of edition 2 run no
 reactions in the new log before waltz reaction release. Start others with HoldReactions.
+
+To move a log, run waltz log seal and waltz backup run, and give its address as --move-from.
+The command then refuses a backup that lacks anything, and reactions need no release.
 
 The partitions of a backup may end at different moments. --until complete restores the
 latest state that is consistent across them, and --until end all that the backup has. If
@@ -65,6 +72,7 @@ finished, nobody can use the new log.
 		Example: `  waltz restore --from /var/backups/waltz --until complete --dir /var/lib/ledger
   waltz restore --from /var/backups/waltz --until 2026-01-31T12:00:00Z --dir /tmp/yesterday
   waltz restore --from /mnt/archive/ledger --adopt --until complete --dir /var/lib/ledger
+  waltz restore --from /var/backups/waltz --move-from file:///var/lib/ledger --into postgres://app@db/app
   waltz restore --from s3://backups/ledger --until complete --zk 10.0.0.1:2181 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --storage s3=10.0.0.3:7272`,
 		Args: cobra.NoArgs,
 	})
@@ -77,6 +85,8 @@ finished, nobody can use the new log.
 	f.BoolVar(&flags.options.Adopt, "adopt", false, "leave the packed transactions in the backup, and let the new log read them there")
 	f.StringArrayVar(&flags.options.Earlier, "earlier", nil, "the new address of an earlier backup that this one needs; repeat the flag for each that has moved")
 	f.StringVar(&flags.dir, "dir", "", "folder of the new embedded log")
+	f.StringVar(&flags.into, "into", "", "address of the new log in PostgreSQL: postgres://user@host/database")
+	f.StringVar(&flags.moveFrom, "move-from", "", "address of the backup's log, which is sealed: fail unless all of it is restored")
 	metadataFlags(cmd, "where to keep the new cluster's metadata")
 	f.StringArrayVar(&flags.storages, "storage", nil, "a storage node of the new cluster, name=host:port/group; repeat the flag for each storage node")
 	f.IntVar(&flags.replicas, "replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
@@ -109,6 +119,7 @@ type restoredLog struct {
 	Adopted     []string `json:"adopted"`      // the backups from which the log reads those before
 
 	Holes hole.List `json:"holes,omitempty"` // they count as lost
+	Moved bool      `json:"moved,omitempty"`
 }
 
 func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
@@ -120,6 +131,11 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	plan, err := flags.planRestore(ctx, cmd)
 	if err != nil {
 		return err
+	}
+	if cmd.given("move-from") {
+		if err := flags.planMove(ctx, cmd, plan); err != nil {
+			return fmt.Errorf("nothing was restored: %w", err)
+		}
 	}
 	o := plan.Options
 	var done atomic.Int64
@@ -137,7 +153,7 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		ClusterKey: r.Cluster.Key, ClusterName: r.Cluster.Name, RestoredFrom: r.From.Key, Partitions: r.Cluster.Partitions, Cuts: r.From.Cuts,
 		BytesCopied: r.Bytes, Seconds: time.Since(began).Seconds(),
 		Lost: plan.Lost(r.From.Cuts, r.Retention.Holes), Holes: r.Retention.Holes,
-		Choices: plan.Choices, LocalStarts: r.Starts, Adopted: []string{},
+		Choices: plan.Choices, LocalStarts: r.Starts, Adopted: []string{}, Moved: r.From.Moved,
 	}
 	if plan.Complete != 0 {
 		out.CompleteUntil.at = new(plan.Complete.Time())
@@ -149,13 +165,25 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		out.Adopted = append(out.Adopted, e.Address)
 		warnf(cmd, "keep %s: the log reads its older transactions there, until --drop-earlier succeeds", e.Address)
 	}
-	if o.Adopt != nil || len(out.Adopted) > 0 {
+	if o.Adopt != nil || len(out.Adopted) > 0 || out.Moved && o.Backup.Retention != nil && !r.Retention.Discard {
 		warnf(cmd, "the log has no retention and no archive of its own yet: set both, with a new destination as the archive")
 	}
-	if !cmd.wantsJSON() {
+	if !cmd.wantsJSON() && !out.Moved {
 		defer fmt.Fprintln(cmd.stderr, effectsAdvice)
 	}
 	return printObject(cmd, out)
+}
+
+// planMove compares the plan with the old log.
+func (flags *restoreFlags) planMove(ctx context.Context, cmd *invocation, plan *restore.Plan) error {
+	const answerMax = time.Minute
+	ctx, cancel := context.WithTimeout(ctx, answerMax)
+	defer cancel()
+	old, err := dialLog(ctx, cmd, flags.moveFrom, "")
+	if err != nil {
+		return fmt.Errorf("--move-from: %w", err)
+	}
+	return errors.Join(plan.MoveFrom(ctx, old), old.Close())
 }
 
 // restorePlace checks the flags that say where the new log is, and returns the function that restores it.
@@ -169,8 +197,15 @@ func (flags *restoreFlags) restorePlace(ctx context.Context, cmd *invocation) (f
 	dir := flags.dir
 	cluster := metadataAddress(cmd) != "" || cmd.given("storage") || cmd.given("replicas")
 	switch {
-	case (dir != "") == cluster:
-		return nil, usagef("%s needs either --dir, or --storage with --zk or --metadata; see %[1]s --help", cmd.path)
+	case flags.into != "" && dir == "" && !cluster:
+		if !pgaddress.IsURL(flags.into) {
+			return nil, usagef("--into: want postgres://user@host/database; a folder needs --dir, and a cluster --storage")
+		}
+		return func(o restore.Options) (restore.Result, error) {
+			return restorePostgreSQL(ctx, cmd, flags.into, name(o), o)
+		}, nil
+	case flags.into != "" || (dir != "") == cluster:
+		return nil, usagef("%s needs either --dir, or --into, or --storage with --zk or --metadata; see %[1]s --help", cmd.path)
 	case dir != "":
 		dir, err := filepath.Abs(dir)
 		return func(o restore.Options) (restore.Result, error) { return restoreFolder(ctx, cmd, dir, name(o), o) }, err
@@ -225,6 +260,12 @@ func (flags *restoreFlags) planRestore(ctx context.Context, cmd *invocation) (_ 
 	r.Open = s3.Open
 	if r.Until, err = flags.parseUntil(cmd); err != nil {
 		return nil, err
+	}
+	if cmd.given("move-from") {
+		if r.Until.Time != 0 || r.AcceptLoss || r.AllowHoles {
+			return nil, usagef("--move-from restores the whole log: omit --until, --accept-data-loss and --allow-holes")
+		}
+		r.Until.Name = restore.UntilEnd
 	}
 	show, stop := statusLine(ctx, cmd.stderr, "")
 	r.Status = show

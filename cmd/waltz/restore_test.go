@@ -254,6 +254,21 @@ func TestRestoreOfAFolderIsKilled(t *testing.T) {
 	hasMadeUpRecords(t, dialFolder(t, dir))
 }
 
+func TestRestoreIntoPostgreSQLContinues(t *testing.T) {
+	t.Parallel()
+	from := madeUpBackup(t, 3, 10)
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	object := filepath.Join(from, "objects/000000/0002")
+	require.NoError(t, os.Rename(object, object+".away"))
+	restoreFails(t, 1, "damaged", "--from", from, "--until", "end", "--into", address)
+	commandSays(t, 1, "has not finished", "log", "append", "--log", address, "early")
+	commandSays(t, 1, "has not finished", "log", "hwm", "--log", address)
+	require.NoError(t, os.Rename(object+".away", object))
+	restored(t, "--from", from, "--into", address)
+	commandSays(t, 0, "[2,2]", "log", "hwm", "--log", address, "-o", "json")
+	restoreFails(t, 1, "never overwrites", "--from", from, "--into", address)
+}
+
 func TestRestoreOfAClusterIsKilled(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()

@@ -55,6 +55,8 @@ func problemOf(err error) *problem.Problem {
 		return problem.New(http.StatusForbidden, "denied", "the log refuses the gateway's own certificate: %v", err)
 	case errors.Is(err, waltz.ErrTooLarge), errors.Is(err, waltz.ErrTooManyLocks):
 		return tooLarge("%v", err)
+	case errors.Is(err, waltz.ErrSealed):
+		return problem.New(http.StatusConflict, "sealed", "%v", err)
 	case errors.Is(err, waltz.ErrInvalid):
 		return problem.Invalid("%v", err)
 	case errors.Is(err, waltz.ErrOutOfRange):

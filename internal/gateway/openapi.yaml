@@ -416,6 +416,7 @@ components:
       description: |
         `lock-conflict`: the transaction `transaction_id` has won. `stale`: the log checks locks only from the
         high-water mark `transaction_id` on. Nothing was written. Read up to `transaction_id`, and decide again.
+        `sealed`: the log takes no more appends, and may have moved.
         `diverged`: the log has lost transactions that the caller has read. Nothing was written.
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     TooLarge:
@@ -693,7 +694,7 @@ components:
       type: string
       description: Later versions may add codes. Treat one that you don't know by its status.
       enum: [
-        invalid, unauthenticated, denied, foreign-page, not-found, method-not-allowed, too-slow, lock-conflict, stale, diverged,
+        invalid, unauthenticated, denied, foreign-page, not-found, method-not-allowed, too-slow, lock-conflict, stale, diverged, sealed,
         not-for-decisions, stopped, trimmed, too-large, unsupported-media-type, request-id-reused, rate-limited, damaged, internal,
         unavailable, busy, behind, not-built, unknown, incomplete, broken]
     Problem:

@@ -98,7 +98,7 @@ func (o *opener) attempt(ctx context.Context) error {
 // hopeless reports whether Run should end with an error.
 func (o *opener) hopeless(err error) bool {
 	switch {
-	case errors.Is(err, waltz.ErrClosed), errors.Is(err, capture.ErrFormat):
+	case errors.Is(err, waltz.ErrClosed), errors.Is(err, waltz.ErrSealed), errors.Is(err, capture.ErrFormat):
 		return true
 	case !o.empty || overtaken(err):
 		return false

@@ -85,6 +85,9 @@ func (o *opener) hangUp(ctx context.Context) {
 
 func (o *opener) head(ctx context.Context) (capture.Head, error) {
 	head, err := capture.Reader{Log: o.Log, Name: o.Name}.Head(ctx)
+	if err == nil && head.Bounds.Sealed { // the slot may now belong to the capturer of the new log
+		err = waltz.ErrSealed
+	}
 	if err != nil {
 		o.empty = false
 		return head, fmt.Errorf("read capture %s from the log: %w", o.Name, err)

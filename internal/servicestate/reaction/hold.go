@@ -3,6 +3,7 @@ package reaction
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,8 @@ import (
 // Hold is what is known about whether a service's reactions must wait, because their log was restored.
 //
 // Each claim names the log in which it was made, and a restored log has a new ID. So the claims alone show
-// a restore, and no instance depends on the log's metadata, which may be unreachable.
+// a restore, and no instance depends on the log's metadata, which may be unreachable. Only the metadata
+// can say that a restore was a move. logIDs has the ID of the log, and those of [SplitMoves].
 type Hold struct {
 	Inherited bool // some lane may repeat what was done in an ancestor of the log
 	Ran       bool // some lane has had an owner in this log
@@ -22,13 +24,13 @@ type Hold struct {
 }
 
 // Note adds what the last claim of a lane says.
-func (h *Hold) Note(c *Claim, logID string) {
+func (h *Hold) Note(c *Claim, logIDs ...string) {
 	switch {
-	case c.Log != logID:
+	case !slices.Contains(logIDs, c.Log):
 		h.Inherited = true
 	case c.Owner != "" || c.Settled > c.Start:
 		h.Ran = true
-	case c.Stable != nil && c.Stable.Log != logID: // stable keys name the oldest ancestor
+	case c.Stable != nil && !slices.Contains(logIDs, c.Stable.Log): // stable keys name the oldest ancestor
 		h.NoteNew(c.Source)
 	}
 }
@@ -42,9 +44,11 @@ func (h *Hold) NoteNew(source string) {
 }
 
 // NoteKey adds what the idempotency key of a record says.
-func (h *Hold) NoteKey(key, service, logID string) {
-	h.Recorded = h.Recorded || key == HoldKey(service, logID)
-	h.Released = h.Released || strings.HasPrefix(key, serviceKeys(service, Released, logID))
+func (h *Hold) NoteKey(key, service string, logIDs ...string) {
+	for _, logID := range logIDs {
+		h.Recorded = h.Recorded || key == HoldKey(service, logID)
+		h.Released = h.Released || strings.HasPrefix(key, serviceKeys(service, Released, logID))
+	}
 }
 
 // Applies reports whether the reactions must wait. A log in which reactions have run counts as released,
@@ -67,6 +71,19 @@ func HoldKey(service, logID string) string { return serviceKeys(service, Held, l
 // ReleaseKey returns the idempotency key of a record with the step Released.
 func ReleaseKey(service, logID string, at time.Time) string {
 	return fmt.Sprintf("%s%016x", serviceKeys(service, Released, logID), max(0, at.UnixMicro()))
+}
+
+// HoldIn is [Index.Hold] for a log that has had several IDs.
+func (x *Index) HoldIn(ctx context.Context, logIDs []string, p txn.Partition) (all Hold, _ error) {
+	for _, logID := range logIDs {
+		h, err := x.Hold(ctx, logID, p)
+		if err != nil {
+			return all, err
+		}
+		all.Recorded = all.Recorded || h.Recorded
+		all.Released = all.Released || h.Released
+	}
+	return all, nil
 }
 
 // Hold returns whether any of some partitions has the records of a hold and of its release.

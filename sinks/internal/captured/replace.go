@@ -44,6 +44,9 @@ func (r *Runner) replace(ctx context.Context, st *state, reason string) error {
 	if err != nil {
 		return fmt.Errorf("read capture %s from the log: %w", r.Capture, err)
 	}
+	if head.Bounds.Sealed { // the versions may now follow the new log
+		return mistakeError{waltz.ErrSealed}
+	}
 	if head.Manifest == nil {
 		return waitError{fmt.Sprintf("the log has nothing of capture %s yet", r.Capture)}
 	}

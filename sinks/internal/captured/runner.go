@@ -93,7 +93,8 @@ func NewRunner(s *Store, o Options) *Runner {
 }
 
 // Run keeps the target up to date until ctx ends, and then returns nil. It returns an error only if the file has
-// a mistake that shows at its first start. For other trouble it reports a problem, and tries again.
+// a mistake that shows at its first start, or if it needs a new version from a sealed log.
+// For other trouble it reports a problem, and tries again.
 func (r *Runner) Run(ctx context.Context) error { return r.runUntil(ctx, nil) }
 
 // Pauses of a runner.

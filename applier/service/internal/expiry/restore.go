@@ -34,7 +34,9 @@ func (m *mover) noteRestore(ctx context.Context, p waltz.Partition) (err error) 
 		return err
 	}
 	parent := ancestors[len(ancestors)-1]
-	m.warnOfLoss(p, last, parent.RestoredAt)
+	if !parent.Moved {
+		m.warnOfLoss(p, last, parent.RestoredAt)
+	}
 	if m.Held || last.Generation() == 0 {
 		return nil
 	}

@@ -24,7 +24,7 @@ func (s Source) FindHold(ctx context.Context, names []string, partitions []waltz
 func (r *Recorded) addHold(ctx context.Context, hold *reaction.Hold, names []string) (err error) {
 	var indexed reaction.Hold
 	if r.mark() != waltz.None {
-		if indexed, err = r.Index.Hold(ctx, r.Log.LogID(), r.partition); err != nil {
+		if indexed, err = r.Index.HoldIn(ctx, r.LogIDs, r.partition); err != nil {
 			return err
 		}
 	}
@@ -38,7 +38,7 @@ func (r *Recorded) addHold(ctx context.Context, hold *reaction.Hold, names []str
 		if err != nil {
 			return err
 		}
-		hold.Note(&claim, r.Log.LogID())
+		hold.Note(&claim, r.LogIDs...)
 	}
 	return nil
 }

@@ -22,6 +22,7 @@ type Source struct {
 	Service string
 	Log     *waltz.Client
 	Index   *reaction.Index // nil if no tables follow the log
+	LogIDs  []string        // for FindHold: see [reaction.Hold]
 	Quick   bool            // fail instead of searching for long
 }
 
@@ -88,7 +89,7 @@ func (r *Recorded) search(ctx context.Context, after, end waltz.ID) error {
 			if is {
 				r.latest[name] = c.ID
 			} else if c.Header == reaction.Header {
-				r.hold.NoteKey(c.Key, r.Service, r.Log.LogID())
+				r.hold.NoteKey(c.Key, r.Service, r.LogIDs...)
 			}
 			if is && !r.has(name) {
 				r.later[name] = c.ID

@@ -36,10 +36,11 @@ func (r *Reactor) AwaitsRelease() bool { return r.pause.has(byRestore) }
 // reportLanes adds the last claims of some lanes, and the partition's records of a hold. It fails only
 // if ctx has ended.
 func (p *partition) reportLanes(ctx context.Context, lanes ...*lane) error {
+	logIDs := p.logIDs(ctx, lanes)
 	var found reaction.Hold
 	err := p.Persist(ctx, fmt.Sprint("look for a restore in partition ", p.number), func(ctx context.Context) error {
 		return p.index(ctx, func(ctx context.Context, x *reaction.Index) (err error) {
-			found, err = x.Hold(ctx, p.Log.LogID(), p.number)
+			found, err = x.HoldIn(ctx, logIDs, p.number)
 			return err
 		})
 	})
@@ -50,7 +51,7 @@ func (p *partition) reportLanes(ctx context.Context, lanes ...*lane) error {
 		h.state.Recorded = h.state.Recorded || found.Recorded
 		h.state.Released = h.state.Released || found.Released
 		for _, l := range lanes {
-			h.state.Note(&l.claim, p.Log.LogID())
+			h.state.Note(&l.claim, logIDs...)
 			h.missing--
 			if h.missing == 0 {
 				close(h.complete)
@@ -58,6 +59,25 @@ func (p *partition) reportLanes(ctx context.Context, lanes ...*lane) error {
 		}
 	})
 	return nil
+}
+
+// movesWait is how long lanes wait to learn whether a restore was a move.
+const movesWait = 3 * time.Second
+
+// logIDs returns the log's ID. If some lanes show a restore, it adds the logs from which this one has moved.
+func (r *Reactor) logIDs(ctx context.Context, lanes []*lane) []string {
+	var h reaction.Hold
+	for _, l := range lanes {
+		h.Note(&l.claim, r.Log.LogID())
+	}
+	var movedFrom []string
+	if h.Inherited {
+		ctx, cancel := context.WithTimeout(ctx, movesWait)
+		defer cancel()
+		ancestors, _ := r.ancestors(ctx) // without an answer, a move counts as a restore
+		movedFrom, _ = reaction.SplitMoves(ancestors)
+	}
+	return append(movedFrom, r.Log.LogID())
 }
 
 // noteRelease is called for an operator's release that the feed has brought.

@@ -123,6 +123,7 @@ func (a *Attempt) Identity(ctx context.Context) (id Identity, err error) {
 			return err
 		}
 		ancestors, err := r.ancestors(ctx)
+		_, ancestors = reaction.SplitMoves(ancestors)
 		id.Changed = len(ancestors) > 0 && a.ID <= ancestors[len(ancestors)-1].Cuts[a.Partition]
 		return err
 	})

@@ -144,7 +144,7 @@ func (p *partition) message(rows []row) (message []*row) {
 }
 
 // final has the refusals against which a new message does not help.
-var final = []error{waltz.ErrTooLarge, waltz.ErrTooManyLocks, waltz.ErrInvalid, waltz.ErrNoPartition, waltz.ErrOtherCluster, waltz.ErrCorrupt, waltz.ErrClosed}
+var final = []error{waltz.ErrTooLarge, waltz.ErrTooManyLocks, waltz.ErrInvalid, waltz.ErrNoPartition, waltz.ErrOtherCluster, waltz.ErrCorrupt, waltz.ErrSealed, waltz.ErrClosed}
 
 // send sends one message, and finds out what the log has then. trouble says why that is not all.
 func (p *partition) send(ctx context.Context, rows []*row) (trouble, err error) {

@@ -1,0 +1,167 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/pglog"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// moveLog follows docs/operating/moving.md. place has the flags for the new log.
+func moveLog(t *testing.T, old string, place ...string) {
+	t.Helper()
+	backup := t.TempDir()
+	commandSays(t, 0, "sealed", "log", "seal", "--log", old)
+	commandSays(t, 0, "", "backup", "run", "--log", old, "--to", backup)
+	restored(t, append(place, "--from", backup, "--move-from", old)...)
+}
+
+func TestMoveRefusesToLoseAnything(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	old := "file://" + dir + "/old"
+	other := (&payouts{t: t}).serveLog(t.TempDir())
+	require.NoError(t, dialFolder(t, dir+"/old").Close())
+	backUp := func() { commandSays(t, 0, "", "backup", "run", "--log", old, "--to", dir+"/backup") }
+	move := []string{"--from", dir + "/backup", "--dir", dir + "/new", "--move-from", old}
+
+	commandSays(t, 0, "true", "log", "seal", "--log", old)
+	commandSays(t, 1, "log is sealed", "log", "append", "--log", old, "refused")
+	commandSays(t, 1, "log is sealed", "status", "--log", old)
+	backUp()
+	commandSays(t, 0, "false", "log", "unseal", "--log", old)
+	restoreFails(t, 1, "is not sealed", move...)
+	commandSays(t, 0, "", "log", "append", "--log", old, "late")
+	commandSays(t, 0, "[0 -1]", "log", "seal", "--log", old)
+	restoreFails(t, 1, "before the seal", move...)
+	restoreFails(t, 1, "correct one of the addresses", append(move, "--move-from", other.address)...)
+	restoreFails(t, 2, "restores the whole log", append(move, "--allow-holes")...)
+	require.NoDirExists(t, dir+"/new")
+	backUp()
+	require.Equal(t, []waltz.ID{0, waltz.None}, restored(t, move...).Cuts)
+}
+
+func TestMoveKeepsTheHoldOfARestore(t *testing.T) {
+	t.Parallel()
+	p, log := restoredWithOpenTask(t)
+	move := func() {
+		dir := t.TempDir()
+		moveLog(t, log.address, "--dir", dir)
+		log = p.serveLog(dir)
+	}
+	move()
+	db := sqliteFile(t)
+	_, stop := p.start(log, db, service.Options{Edition: 2})
+	awaitHold(t, db)
+	stop()
+	log.says(t, db, 0, "reaction", "release")
+	move()
+	require.NotContains(t, p.plan(log, db, 2), "was restored")
+	p.start(log, db, service.Options{Edition: 2})
+	p.awaitCalls(2)
+}
+
+// The route has each of the six directions once. At each stop, an instance is forgotten with an open task.
+func TestServiceMovesInEveryDirection(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	p := &payouts{t: t, done: map[string]string{}}
+	db := servers.PostgreSQL(t).NewDatabase(t)
+	log := p.serveLog(t.TempDir())
+	o := service.Options{Edition: 2, RequestKeysFor: time.Hour}
+	o.Schemes = []waltz.Scheme{pglog.Scheme}
+	for i, place := range []string{"postgresql", "cluster", "folder", "cluster", "postgresql", "folder"} {
+		held := o
+		held.HoldReactions = true
+		events := p.declare(log, db, &held)
+		forgotten, err := service.Open(t.Context(), held, events...)
+		require.NoError(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- forgotten.Run(ctx) }()
+		key := fmt.Sprint("invoice ", i)
+		_, id := p.ask(forgotten, key, i)
+
+		log = payoutLog{address: moveTo(t, log.address, place)}
+		require.ErrorIs(t, forgotten.Check(ctx), waltz.ErrSealed)
+		_, err = forgotten.Decide(ctx, "", func(d *service.Decision) error { return d.Put(payoutAsked{}) })
+		require.ErrorIs(t, err, waltz.ErrSealed)
+		require.Equal(t, service.CodeUnavailable, forgotten.CodeOf(err))
+
+		s, stop := p.start(log, db, o)
+		_, again := p.ask(s, key, i)
+		require.Equal(t, id, again)
+		p.awaitCalls(2 * (i + 1))
+		require.Error(t, forgotten.Check(ctx))
+		_, err = service.Open(ctx, held, events...)
+		require.ErrorContains(t, err, "was made from log")
+		cancel()
+		<-ended
+		require.NoError(t, s.CatchUp(t.Context()))
+		stop()
+		require.Equal(t, 2*(i+1), p.calls, place)
+	}
+}
+
+// moveTo moves a log to a new place, and returns its address.
+func moveTo(t *testing.T, old, place string) string {
+	dir := t.TempDir()
+	switch place {
+	case "folder":
+		moveLog(t, old, "--dir", dir)
+		return (&payouts{t: t}).serveLog(dir).address
+	case "postgresql":
+		address := servers.PostgreSQL(t).NewDatabase(t)
+		moveLog(t, old, "--into", address)
+		return address
+	}
+	storage := newMember(t, "storage", "run", "--name", "s1", "--dir", dir+"/s1")
+	storage.start()
+	moveLog(t, old, "--metadata", "file://"+dir+"/meta", "--storage", "s1="+storage.addr)
+	server := newMember(t, "server", "run", "--metadata", "file://"+dir+"/meta")
+	server.start()
+	return "waltz://" + server.addr
+}
+
+func TestCaptureMovesAndItsOldProcessesDoNoHarm(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	s := newShop(t)
+	old := (&payouts{t: t}).serveLog(t.TempDir()).address
+	follow := func(log string, id, want int) (file string) {
+		file = s.sinkFile(t, "moved", fmt.Sprintf("capture: moved, log: %q", log), totals)
+		_, stopSink := serveWithPages(t, "sink", "run", file)
+		defer stopSink()
+		_, stopCapture := serveWithPages(t, "log", "capture", file)
+		defer stopCapture()
+		s.exec(t, fmt.Sprintf("INSERT INTO orders VALUES (%d, 1, 1)", id))
+		s.shows(t, "moved", want)
+		return file
+	}
+	forgotten := follow(old, 3, 31)
+	moved := moveTo(t, old, "postgresql")
+	follow(moved, 4, 32)
+	for _, args := range [][]string{{"log", "capture", forgotten}, {"sink", "run", forgotten}} {
+		ctx, cancel := context.WithTimeout(t.Context(), processGiveUp)
+		var output lines
+		err := run(ctx, args, strings.NewReader(""), &output, &output)
+		cancel()
+		require.ErrorContains(t, err, "log is sealed", output.String())
+	}
+	follow(moved, 5, 33)
+	var version int
+	require.NoError(t, sqldb.With(s.target, func(db *sql.DB) error {
+		return db.QueryRowContext(t.Context(), "SELECT max(version) FROM waltz_high_water_marks").Scan(&version)
+	}))
+	require.Equal(t, 1, version)
+}

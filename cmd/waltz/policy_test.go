@@ -41,6 +41,7 @@ Waltz/Append append
 Waltz/DeclareKinds append
 Waltz/ImportIndex append
 Waltz/Reserve append
+Waltz/Seal admin
 Waltz/HighWaterMark read append member
 Waltz/ArchiveReport read admin
 Waltz/At read

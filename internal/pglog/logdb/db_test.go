@@ -1,11 +1,14 @@
 package logdb
 
 import (
+	"context"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -47,6 +50,13 @@ func TestFirstWritersCreateOneLog(t *testing.T) {
 		address += "&log-schema=user&partitions=4&schema=views&statement_timeout=1"
 		_, err := Open(t.Context(), address, Options{})
 		require.ErrorAs(t, err, new(*NoLogError))
+		for _, mistake := range []string{"&dbname=nowhere", "&partition=4"} {
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			_, err := Open(ctx, strings.Replace(address, "?", "?"+mistake+"&dbname=postgres&", 1), Options{})
+			cancel()
+			require.ErrorAs(t, err, new(*pgconn.PgError))
+			require.NotErrorIs(t, err, context.DeadlineExceeded)
+		}
 		var writers errgroup.Group
 		for range 10 {
 			writers.Go(func() error {

@@ -51,7 +51,7 @@ func Transient(err error) bool {
 		return pgdial.Unreachable(err)
 	}
 	if answer.Code == "08P01" { // PgBouncer has this code for all its errors
-		mistakes := []string{"authentication failed", "no such", "unsupported", "SSL required", "not allowed", "login rejected"}
+		mistakes := []string{"authentication failed", "no such", "does not exist", "unsupported", "SSL required", "not allowed", "login rejected"}
 		return !slices.ContainsFunc(mistakes, func(text string) bool { return strings.Contains(answer.Message, text) })
 	}
 	// Connections, conflicts, resources, shutdowns and timeouts.

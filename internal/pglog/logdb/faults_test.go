@@ -51,13 +51,15 @@ func TestMistakesAndTheirRemedies(t *testing.T) {
 	require.Empty(t, keyless)
 
 	exec(t, admin, "INSERT INTO waltz_log.waltz_log_version (version_id, is_applied) VALUES (999, true)")
+	exec(t, admin, "ALTER SCHEMA empty RENAME TO renamed; REVOKE ALL ON ALL FUNCTIONS IN SCHEMA waltz_log FROM PUBLIC")
 	for parameters, want := range map[string]string{
-		"":                   "upgrade the program",
-		"&log-schema=shop":   `has the table "orders"`,
-		"&log-schema=public": "a schema of its own",
-		"&log-schema=a'b":    "lower-case letters",
-		"&dbname=nowhere":    "does not exist",
-		"&sslmode=require":   "refused TLS",
+		"":                    "upgrade the program",
+		"&log-schema=shop":    `has the table "orders"`,
+		"&log-schema=public":  "a schema of its own",
+		"&log-schema=a'b":     "lower-case letters",
+		"&log-schema=renamed": `RENAME TO "empty"`,
+		"&user=writer":        "GRANT EXECUTE",
+		"&sslmode=require":    "refused TLS",
 	} {
 		require.Contains(t, refusal(t, strings.Replace(admin, "sslmode=disable", "partitions=1", 1)+parameters), want)
 	}

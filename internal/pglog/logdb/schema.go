@@ -25,13 +25,17 @@ type schemaState struct {
 	MayCreate bool
 	MayRead   bool
 	MayWrite  bool
+	MayCall   bool
+	CreatedAs string // the name of the schema in the bodies of its functions
 }
 
 const stateQuery = `SELECT quote_ident(current_user), n.oid IS NOT NULL,
 		bool_or(relname = '` + versionTable + `') IS TRUE, coalesce(min(relname::text), ''),
 		coalesce(has_schema_privilege(n.oid, 'CREATE') AND has_schema_privilege(n.oid, 'USAGE'), has_database_privilege(current_database(), 'CREATE')),
 		bool_and(has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')) IS TRUE,
-		bool_and(has_table_privilege(c.oid, 'INSERT') AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE')) IS TRUE
+		bool_and(has_table_privilege(c.oid, 'INSERT') AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE')) IS TRUE,
+		NOT EXISTS (SELECT FROM pg_proc p WHERE pronamespace = n.oid AND NOT has_function_privilege(p.oid, 'EXECUTE')),
+		coalesce((SELECT min(split_part(prosrc, '"', 2)) FROM pg_proc WHERE pronamespace = n.oid AND proname = 'metadata_read'), $1::name::text)
 	FROM (SELECT) AS one
 	LEFT JOIN pg_namespace n ON nspname = $1::name
 	LEFT JOIN pg_class c ON relnamespace = n.oid AND relkind IN ('r', 'p', 'v', 'm', 'f')
@@ -52,6 +56,12 @@ func (db *DB) ensureSchema(ctx context.Context, conn *pgx.Conn, config *pgxpool.
 	if state.IsLog {
 		if !state.MayRead || create && !state.MayWrite {
 			return denied("use", "GRANT USAGE ON SCHEMA {schema} TO %[1]s; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO %[1]s;")
+		}
+		if !state.MayCall {
+			return denied("use", "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA {schema} TO %[1]s;")
+		}
+		if state.CreatedAs != db.schema {
+			return fmt.Errorf("the log's schema was renamed, but its functions use the old name: run ALTER SCHEMA %q RENAME TO %q; and set log-schema to that name", db.schema, state.CreatedAs)
 		}
 		if err := conn.QueryRow(ctx, db.SQL("SELECT max(version_id) FROM {schema}."+versionTable)).Scan(&version); err != nil {
 			return err

@@ -72,6 +72,19 @@ func (a *address) connect(s Server) (after func(time.Duration) action) {
 func primary(id string) Server { return Server{ID: id, Primary: true} }
 func replica(id string) Server { return Server{ID: id} }
 
+func TestUnusedPoolsAreProbedRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var used atomic.Bool
+		a := watch(t, Options{Used: used.Load}, primary("a"))
+		after := a.connect(primary("a"))
+		after(2 * (skipsMax + 1) * PeriodDefault)
+		require.EqualValues(t, 2, a.probes.Load())
+		a.lead(primary("b"))
+		used.Store(true)
+		require.Equal(t, interrupt, after(PeriodDefault))
+	})
+}
+
 func TestWhatHappensToAConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		on     Server

@@ -54,7 +54,7 @@ func TestParametersOfOtherClients(t *testing.T) {
 		pooled + "?pgbouncer=true&connection_limit=1&schema=public&supa=base.x":                                  "",
 		direct + "?schema=typo":                                                                                  `names the schema "typo"`,
 		pooled + "?pgbouncer=true&schema=My%20Shop":                                                              `ALTER ROLE "waltz" SET search_path = "My Shop"`,
-		direct + "?ssl=true":                                                                                     noTLS,
+		direct + "?ssl=true":                                                                                     "server refused TLS connection",
 		direct + "?gssencmode=require":                                                                           "use sslmode",
 		direct + "?keepalives_idle=soon":                                                                         "keepalives_idle must be a number",
 		direct + "?shema=public":                                                                                 "shema",

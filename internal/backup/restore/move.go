@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -28,7 +29,7 @@ func (p *Plan) MoveFrom(ctx context.Context, old *waltz.Client) error {
 	if err != nil {
 		return err
 	}
-	if err := p.Backup.Fits(ctx, old); err != nil {
+	if err := backup.Fits(ctx, old, p.archives[len(p.archives)-1].store); err != nil {
 		return err
 	}
 	if !slices.Equal(p.Cut, ends) {

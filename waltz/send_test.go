@@ -49,3 +49,12 @@ func TestSendFailsAfterTheNextStreamOpened(t *testing.T) {
 	require.Equal(t, monitor.Sent, a.State)
 	require.True(t, a.Unsure)
 }
+
+func TestEncodingAStampAllocatesNothing(t *testing.T) {
+	c := &Client{known: make([]atomic.Int64, 1)}
+	c.watcher = newWatcher(c, 1)
+	c.watcher.see(0, 7, 20)
+	a := newAttempt()
+	require.Zero(t, testing.AllocsPerRun(10, func() { _ = c.encode(a, 0, &Transaction{Unseen: 5}, nil) }))
+	require.Equal(t, Stamp(20), a.guess.Stamp)
+}

@@ -33,13 +33,14 @@ type archiveDuty struct {
 	running sync.WaitGroup
 }
 
-func (l *Log) newArchiveDuty() *archiveDuty {
+func (l *Log) newArchiveDuty(n *node) *archiveDuty {
 	lock := &writerlock.DatabaseLock{Database: l.db, Metadata: l.metadata}
 	transport := l.transport()
 	transport.Close = nil
 	return &archiveDuty{lock: lock, cancel: func() {}, o: archiver.Options{
 		Open: l.options.Server.OpenArchive, Metadata: l.metadata, Transport: transport, Logger: l.options.Logger, Lock: lock,
 		Writer: &archive.LocalWriter{Guest: l.options.Guest}, PruneAfter: l.parameters.archive.PruneAfter, Cluster: l.cluster, Edition: l.options.Edition,
+		EndsAt: n.storage.EndsAt,
 	}}
 }
 

@@ -32,7 +32,7 @@ func (l *Log) startNode(ctx context.Context) error {
 	if l.options.Guest {
 		n.metadata = pgmeta.New(l.db)
 	}
-	n.archive = l.newArchiveDuty()
+	n.archive = l.newArchiveDuty(n)
 	o := l.serverOptions(n)
 	o.LocksMax = max(l.parameters.locksMax, locksMax)
 	n.server, err = server.New(o)
@@ -75,7 +75,11 @@ func (l *Log) stopNode(timeout time.Duration) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	n.archive.stop(ctx, n.server)
+	if timeout == 0 { // the next node must not wait for a slow archive
+		l.supervising.Go(func() { n.archive.stop(ctx, n.server) })
+	} else {
+		n.archive.stop(ctx, n.server)
+	}
 	err := n.server.Stop(ctx)
 	n.grpc.Stop()
 	n.serving.Wait()

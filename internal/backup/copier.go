@@ -198,6 +198,9 @@ func (r *run) surveyEvery() int { return (r.client.Partitions() + confirmMax - 1
 // marks returns the high-water marks for a round. Some or all may be missing.
 func (c *copier) marks(ctx context.Context, round int) (_ map[txn.Partition]txn.ID, confirmed bool) {
 	patience := max(c.r.Interval, time.Second) / 2
+	if marks := c.idleMarks(ctx, round, patience); marks != nil {
+		return marks, false
+	}
 	if round%c.r.surveyEvery() == 0 {
 		return c.surveyed(ctx, patience), true
 	}

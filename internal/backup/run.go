@@ -57,6 +57,10 @@ type Options struct {
 	// CheckBytesPerSecond limits a check, with Follow. Default: 8 MiB.
 	CheckBytesPerSecond int64
 
+	// EndsAt, if set, reports cheaply whether the partitions still end at these IDs. The servers of
+	// such an idle log are asked only in every tenth round.
+	EndsAt func(context.Context, []txn.ID) bool
+
 	// Monitor tells other goroutines how the backup is doing. It may be nil.
 	Monitor *Monitor
 	// Board gets the jobs that keep failing. It may be nil.

@@ -92,8 +92,25 @@ func (c *copier) endSurvey(point *RecoveryPoint) map[txn.Partition]txn.ID {
 	if c.pending == nil { // a backup that is behind would never reach the newest point
 		c.pending = point
 	}
+	return byPartition(point.High)
+}
+
+// idleMarks returns the marks of the last recovery point if a round needs no others, and otherwise nil.
+func (c *copier) idleMarks(ctx context.Context, round int, patience time.Duration) map[txn.Partition]txn.ID {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	c.mu.Lock()
+	point := c.w.Point
+	c.mu.Unlock()
+	if c.r.EndsAt == nil || point == nil || round%(quietRounds*c.r.surveyEvery()) == 0 || !c.r.EndsAt(ctx, point.Low) {
+		return nil
+	}
+	return byPartition(point.Low)
+}
+
+func byPartition(ids []txn.ID) map[txn.Partition]txn.ID {
 	marks := map[txn.Partition]txn.ID{}
-	for p, mark := range point.High {
+	for p, mark := range ids {
 		marks[txn.Partition(p)] = mark
 	}
 	return marks

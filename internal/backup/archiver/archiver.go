@@ -40,7 +40,7 @@ const (
 	pruneDefault = 24 * time.Hour
 )
 
-// Options of an [Archiver]. All are required.
+// Options of an [Archiver]. All but EndsAt are required.
 type Options struct {
 	Address    string // of the archive
 	Open       func(address string) (objectstore.Store, error)
@@ -53,6 +53,8 @@ type Options struct {
 	Lock       writerlock.Locker
 	Edition    int
 	HasEarlier bool // the log has earlier archives
+
+	EndsAt func(context.Context, []waltz.ID) bool // as in [backup.Options]
 }
 
 // Archiver copies a log to its archive until it is stopped.
@@ -186,7 +188,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	a.o.Writer.Decide("")
 	return writerlock.Run(ctx, a.o.Lock, a.client, store, backup.Options{
 		Follow: follow, PruneAfter: max(cmp.Or(a.o.PruneAfter, pruneDefault), 0), Edition: a.o.Edition,
-		Monitor: a.monitor, Board: &a.o.Writer.Board, Logger: a.o.Logger,
+		EndsAt: a.o.EndsAt, Monitor: a.monitor, Board: &a.o.Writer.Board, Logger: a.o.Logger,
 	}, a.job.Reset)
 }
 

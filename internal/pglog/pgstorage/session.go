@@ -59,6 +59,21 @@ func (s *Storage) State(ctx context.Context, p txn.Partition) (session.Promise, 
 	return h.Promise(), err
 }
 
+// EndsAt reports whether each partition is known to end at its ID in last. It takes one statement.
+func (s *Storage) EndsAt(ctx context.Context, last []txn.ID) bool {
+	partitions := make([]int32, len(last))
+	for p := range partitions {
+		partitions[p] = int32(p)
+	}
+	found, err := s.heads.load(ctx, false, partitions...)
+	for p, h := range found {
+		if h.Last != last[p] {
+			return false
+		}
+	}
+	return err == nil
+}
+
 // Truncate durably drops the records above m.Last.
 func (s *Storage) Truncate(ctx context.Context, m session.Truncate) error {
 	return s.change(ctx, "truncate", m.Partition, func(c *change) (bool, error) {

@@ -12,16 +12,20 @@ import (
 
 // Fits returns nil if a log can begin or continue a backup. Errors can be [ErrOtherLog] and [ErrOtherHistory].
 func Fits(ctx context.Context, c *waltz.Client, s Store) error {
-	o, _ := Options{}.withDefaults() // they are valid
-	trial := &run{Options: o, client: c, store: s}
-	if _, err := trial.describe(ctx); err != nil {
-		return err
-	}
 	r, err := Open(ctx, s)
 	if errors.Is(err, ErrNoBackup) || asDamage(err) != nil { // Run deals with both
-		return nil
+		r = &Reader{store: s}
+	} else if err != nil {
+		return err
 	}
-	if err != nil {
+	return r.Fits(ctx, c)
+}
+
+// Fits is like the function [Fits], for an open backup.
+func (r *Reader) Fits(ctx context.Context, c *waltz.Client) error {
+	o, _ := Options{}.withDefaults() // they are valid
+	trial := &run{Options: o, client: c, store: r.store}
+	if _, err := trial.describe(ctx); err != nil {
 		return err
 	}
 	return trial.compareAll(ctx, r.Ends)

@@ -48,7 +48,7 @@ type DB struct {
 	pool     *pgxpool.Pool
 	urgent   *pgxpool.Pool
 	direct   atomic.Bool // each connection has a session to itself
-	wrote    atomic.Bool // since the follower has last asked
+	used     atomic.Bool // since the follower has last asked
 }
 
 // Open connects to the database of a log. It waits for an unreachable database until ctx ends. If
@@ -59,7 +59,7 @@ func Open(ctx context.Context, address string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	used := func() bool { return db.wrote.Swap(false) }
+	used := func() bool { return db.used.Swap(false) }
 	config, db.follower = pgdial.Follow(config, primary.Options{Writes: true, Used: used, Logger: o.Logger})
 	err = db.await(ctx, config, o.Create)
 	if err == nil {
@@ -123,6 +123,10 @@ func (db *DB) Close() {
 	}
 	db.follower.Close()
 }
+
+// MarkUsed says that the process is not idle, so that it soon checks whether the address leads to a
+// new primary. [DB.Durable] does this itself.
+func (db *DB) MarkUsed() { db.used.Store(true) }
 
 // Address returns the address of the database, without user, password and parameters.
 func (db *DB) Address() string { return db.address }

@@ -29,7 +29,7 @@ func volatileSettings(scope string) []string {
 // results, and can't prevent the commit. Without an error, what the batch has written is on the disk
 // and on the synchronous standbys. After any error, the outcome is unknown.
 func (db *DB) Durable(ctx context.Context, batch *pgx.Batch) error {
-	db.wrote.Store(true)
+	db.MarkUsed()
 	var first []string
 	if !db.direct.Load() {
 		first = settings("LOCAL")

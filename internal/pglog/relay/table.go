@@ -44,6 +44,9 @@ func (t *table) open(ctx context.Context, db *logdb.DB, name string) error {
 }
 
 func (t *table) exchange(ctx context.Context, out rows) (in rows, err error) {
+	if len(out.peers) > 0 {
+		t.db.MarkUsed()
+	}
 	var started time.Time
 	var snapshot string
 	batch := &pgx.Batch{}

@@ -149,7 +149,8 @@ func (a *Applier[Tx, S]) partition(p waltz.Partition) (*partition[Tx, S], error)
 // current batches and returns nil. If one partition has to stop, all stop, and Run
 // returns the reason. That can be a [*TransactionError], [ErrGap], [ErrOtherLog],
 // [ErrDiverged], [ErrTooManyDead], [ErrQuarantineFull], [ErrImplicitCommit], [ErrInconsistent] or
-// [waltz.ErrTrimmed]. Trouble that passes does not end Run.
+// [waltz.ErrTrimmed]. Trouble that passes does not end Run. Nor does a lost tail of the log, unless the
+// tables have a part of it.
 func (a *Applier[Tx, S]) Run(ctx context.Context) (err error) {
 	ctx, r, err := a.begin(ctx)
 	if err != nil {
@@ -201,6 +202,12 @@ func (a *Applier[Tx, S]) idleReason() error {
 		return &StoppedError{a.stopped}
 	}
 	return ErrNotRunning
+}
+
+func (a *Applier[Tx, S]) isClosed() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.closed
 }
 
 // Close ends Run, waits for it, and closes the database. It may be called again.

@@ -48,7 +48,7 @@ func (w *worker[Tx, S]) divisible(err error) bool {
 	if _, is := errors.AsType[unresolved](err); is {
 		return false
 	}
-	for _, other := range []error{driver.ErrLost, errSkips, errCutOff, errTooLarge, ErrImplicitCommit, ErrQuarantineFull} {
+	for _, other := range []error{driver.ErrLost, errSkips, errAgain, errCutOff, errTooLarge, ErrImplicitCommit, ErrQuarantineFull} {
 		if errors.Is(err, other) {
 			return false
 		}
@@ -190,10 +190,14 @@ func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside) (at int, err 
 	if err := b.checkStep(p); err != nil {
 		return at, err
 	}
+	if !b.continues(&w.row) {
+		return at, errAgain
+	}
 	s := &driver.Step[Tx]{
 		Ref: w.ref, Old: p.old, New: p.new, Stamp: b.stampOf(p.new), Epoch: w.epoch, Owner: w.a.o.Instance,
 		Transactions: max(0, b.effects(p)-aside.items()), Skipped: aside.skipped, Release: w.row.Release,
 		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(), Expected: w.expect(w.quarantine.digest, p.old),
+		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp,
 		Work: func(context.Context, Tx) error { return nil },
 	}
 	if w.a.o.Mode == ModeLease {
@@ -232,6 +236,7 @@ func graceful(ctx context.Context, grace time.Duration) (context.Context, func()
 // committed records the results of a step.
 func (w *worker[Tx, S]) committed(b *batch[Tx], p part, aside *setAside, took time.Duration) {
 	w.noteSetAside(aside)
+	w.row.Stamp = b.stampOf(p.new)
 	w.moved(p, max(0, b.effects(p)-aside.items()), took)
 }
 
@@ -244,7 +249,8 @@ func (w *worker[Tx, S]) moved(p part, n int, took time.Duration) {
 	if w.size.doubtful {
 		w.size.expire()
 	}
-	w.row.HighWaterMark, w.row.Stamp, w.lettersMark = p.new, 0, p.new // the stamp is read again before it is used
+	w.row.HighWaterMark = p.new
+	w.lettersMark = p.new
 	if n > 0 {
 		w.inARow, w.row.Release, w.proven = 0, w.a.o.Release, true
 	}

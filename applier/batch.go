@@ -32,6 +32,7 @@ type batch[Tx any] struct {
 	calls   []call
 	keys    []driver.Key
 	after   waltz.ID
+	began   waltz.Stamp // stamp of the transaction at after
 	mark    waltz.ID
 	stamp   waltz.Stamp // stamp of the transaction at mark
 	bytes   int
@@ -174,10 +175,11 @@ func (b *batch[Tx]) stampOf(mark waltz.ID) waltz.Stamp {
 		return b.stamp
 	}
 	next := b.above(mark).from
-	if next == 0 {
-		return 0
+	before := waltz.Committed{ID: b.after, Stamp: b.began}
+	if next > 0 {
+		before = b.items[next-1].c
 	}
-	before, after := b.items[next-1].c, b.stamp
+	after := b.stamp
 	if next < len(b.items) {
 		after = b.items[next].c.Stamp
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/history"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -74,7 +75,7 @@ func compareStamp(ctx context.Context, log Log, row driver.Row) error {
 		return checkNext(ctx, log, row)
 	}
 	if err != nil {
-		return fmt.Errorf("view %s: %w", row.Name, err)
+		return feedError(row, err)
 	}
 	if stamp != 0 && stamp != row.Stamp {
 		return divergedError(row.Name, row.Partition, row.HighWaterMark, waltz.ErrDiverged)
@@ -102,7 +103,7 @@ func checkNext(ctx context.Context, log Log, row driver.Row) error {
 // feedError explains the error of a feed that a view has needed after the mark of a row.
 func feedError(row driver.Row, err error) error {
 	switch {
-	case errors.Is(err, waltz.ErrDiverged):
+	case history.Refused(err):
 		return divergedError(row.Name, row.Partition, row.HighWaterMark, err)
 	case errors.Is(err, waltz.ErrTrimmed):
 		return trimmedError(row, err)

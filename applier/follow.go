@@ -8,19 +8,20 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/history"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// errAgain ends a worker, so that the next one begins. Either the lease was lost, or the
-// mark was set back.
+// errAgain ends a worker, so that the next one begins. The lease was lost, the mark was set
+// back, or the log may have lost its tail.
 var errAgain = errors.New("begin again")
 
 // run applies the partition's transactions. It starts one worker after the other,
 // until ctx ends or something stops the view.
 func (p *partition[Tx, S]) run(ctx context.Context) error {
 	for {
-		err := p.work(ctx)
+		err := p.afterLoss(ctx, p.work(ctx))
 		switch {
 		case ctx.Err() != nil && !p.mustReturn(err):
 			p.setState(StateIdle, Fault{}, nil)
@@ -90,8 +91,14 @@ func (p *partition[Tx, S]) work(ctx context.Context) error {
 	if err := w.begin(ctx); err != nil {
 		return err
 	}
-	began := w.row.HighWaterMark
+	began := w.row
 	err := w.follow(ctx)
+	if _, own := errors.AsType[*TransactionError](err); !own && history.Refused(err) {
+		if w.fed { // the tables may not have what is lost
+			return errFailingOver
+		}
+		return w.confirmDiverged(ctx, began, err)
+	}
 	if !errors.Is(err, waltz.ErrTrimmed) {
 		return err
 	}
@@ -99,7 +106,7 @@ func (p *partition[Tx, S]) work(ctx context.Context) error {
 	if err := w.reload(ctx); err != nil {
 		return err
 	}
-	if w.row.HighWaterMark > began {
+	if w.row.HighWaterMark > began.HighWaterMark {
 		return errAgain
 	}
 	return cmp.Or(w.crossHole(ctx), err)
@@ -113,6 +120,7 @@ type worker[Tx, S any] struct {
 	size        size
 	blocked     time.Time  // since when this instance loses all SQL transactions although the mark does not move; otherwise zero
 	blockedJob  retry.Job  // reports that, after blockedMax
+	fed         bool       // its feed has delivered something; set when that has ended
 	overtaken   bool       // another instance has moved the mark last
 	handlersRan bool       // the last SQL transaction has reached the handlers
 	row         driver.Row // only accept and moved change its mark
@@ -138,6 +146,9 @@ func (w *worker[Tx, S]) begin(ctx context.Context) error {
 	}
 	end, err := w.compare(ctx, w.row)
 	if err != nil {
+		return err
+	}
+	if err := w.checkSeen(ctx); err != nil {
 		return err
 	}
 	w.update(func(s *PartitionStatus) { s.StartMark, s.LogMark = end, max(s.LogMark, end) })
@@ -188,16 +199,19 @@ func (w *worker[Tx, S]) follow(ctx context.Context) error {
 		cancel()
 		return feedError(w.row, err)
 	}
-	q := newQueue(w.a.o, w.emptyBatch(), w.row.HighWaterMark)
+	from := w.row.HighWaterMark
+	q := newQueue(w.a.o, w.emptyBatch(), from)
+	q.filling.began = w.subscription().Stamp
 	w.attach(q)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		q.read(feedCtx, w.a.o.Name, feed)
+		q.read(feedCtx, w.a.o.Name, feed, func(b *waltz.Batch) error { return w.noteLoss(w.seen.AddBatch(b)) })
 	}()
 	defer func() {
 		cancel()
 		<-ended
+		w.fed = q.last > from
 		_ = feed.Close() // nobody reads from it any more
 		w.attach(nil)
 	}()
@@ -368,6 +382,8 @@ func (w *worker[Tx, S]) lost(ctx context.Context) error {
 		w.blocked = time.Now()
 	} else if retry.Sleep(ctx, w.a.o.RetryMin) != nil { // reads and steps may be reaching different servers
 		return ctx.Err()
+	} else if err := w.checkSeen(ctx); err != nil { // a driver.LogHost refuses a lost batch forever
+		return err
 	}
 	if !w.blocked.IsZero() && time.Since(w.blocked) > blockedMax {
 		w.setRetrying(ctx, &w.blockedJob, Fault{Class: ClassBackOff, Code: "locked", Text: "another instance or program keeps the row of the mark locked, or the database file, and the view does not move"}, driver.ErrLost)
@@ -386,6 +402,9 @@ const blockedMax = time.Minute
 func (w *worker[Tx, S]) refresh(ctx context.Context) error {
 	if err := w.reload(ctx); err != nil {
 		return err
+	}
+	if !w.verified.Load() {
+		return errAgain
 	}
 	if w.a.o.Mode == ModeLease && w.row.Owner != w.a.o.Instance {
 		return w.fenced()

@@ -21,6 +21,9 @@ type Hooks struct {
 	// Lost is called when another instance has applied a batch first. mark is the
 	// high-water mark that it has reached.
 	Lost func(p waltz.Partition, mark waltz.ID)
+	// TailLost is called when the log has lost transactions that the applier has seen, perhaps several
+	// times for one loss. Drop what you remember of them. The view continues unless its tables have them.
+	TailLost func(l waltz.Loss)
 	// Dead is called when a transaction has become a dead letter.
 	Dead func(p waltz.Partition, id waltz.ID, f Fault)
 	// Skipped is called when the policy [PolicySkip] has left out a transaction.

@@ -17,6 +17,9 @@ import (
 // database to a worker. A lower mark ends the worker, because its feed has passed transactions that
 // the database now lacks. The next worker subscribes from that mark.
 func (w *worker[Tx, S]) accept(ctx context.Context, row driver.Row, asOf time.Time) error {
+	if err := w.noteLoss(w.seen.Add(row.HighWaterMark, row.Stamp)); err != nil {
+		return err
+	}
 	was := w.row.HighWaterMark
 	w.row = row
 	w.setRow(row)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/history"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
@@ -27,7 +28,8 @@ type partition[Tx, S any] struct {
 
 	wanted chan struct{} // gets a token when somebody begins to wait for the tables
 
-	verified atomic.Bool // the log is known to have the transactions of the view
+	verified atomic.Bool  // the log is known to have the transactions of the view
+	seen     history.Seen // in its feeds, rows and snapshots
 
 	refusedAt atomic.Pointer[time.Time] // when its last attempt began, while a foreign key makes it wait; otherwise nil
 
@@ -51,6 +53,7 @@ type waiter struct {
 func newPartition[Tx, S any](a *Applier[Tx, S], row driver.Row) *partition[Tx, S] {
 	p := &partition[Tx, S]{a: a, ref: row.Ref, lastRow: row, start: waltz.None, highest: waltz.None, turn: make(chan struct{}, 1), wanted: make(chan struct{}, 1)}
 	p.status = PartitionStatus{Partition: row.Partition, Since: time.Now(), HighWaterMark: waltz.None, LogMark: waltz.None, StartMark: waltz.None, IncompleteSince: waltz.None}
+	p.seen.Partition = row.Partition
 	p.setRow(row)
 	p.verified.Store(row.HighWaterMark == waltz.None)
 	return p
@@ -79,6 +82,9 @@ func (p *partition[Tx, S]) verify(ctx context.Context) error {
 // compare checks that the log has the last transaction of a row. It returns the log's high-water mark.
 func (p *partition[Tx, S]) compare(ctx context.Context, row driver.Row) (waltz.ID, error) {
 	end, err := compareEnd(ctx, p.a.log, row)
+	if errors.Is(err, ErrDiverged) {
+		return end, p.confirmDiverged(ctx, row, err)
+	}
 	if err == nil {
 		p.verified.Store(true)
 	}
@@ -304,7 +310,7 @@ func (p *partition[Tx, S]) giveUp(id, from waltz.ID, began time.Time) error {
 		return nil
 	}
 	err := p.a.idleReason()
-	if errors.Is(err, ErrNotRunning) && (mark != from || time.Since(began) < notRunningMax) {
+	if errors.Is(err, ErrNotRunning) && !p.a.isClosed() && (mark != from || time.Since(began) < notRunningMax) {
 		return nil
 	}
 	return err

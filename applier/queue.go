@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/history"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -47,10 +48,13 @@ func newQueue[Tx any](o Options, filling *batch[Tx], mark waltz.ID) *queue[Tx] {
 	}
 }
 
-// read puts everything from the feed into the queue, until ctx or the feed ends.
-func (q *queue[Tx]) read(ctx context.Context, view string, feed driver.Feed) {
+// read puts everything from the feed into the queue, until ctx or the feed ends. see checks each batch first.
+func (q *queue[Tx]) read(ctx context.Context, view string, feed driver.Feed, see func(*waltz.Batch) error) {
 	for {
 		in, err := feed.Next(ctx, chunk)
+		if err == nil {
+			err = see(&in)
+		}
 		if err == nil {
 			err = q.put(ctx, view, in)
 		}
@@ -135,15 +139,16 @@ func (q *queue[Tx]) fullLocked() bool {
 
 // take returns the batch and replaces it by an empty one. It returns nil if the batch
 // would not move the mark. If the feed has ended, it returns the reason after
-// everything else was taken.
+// everything else was taken, or at once if the log has lost its tail.
 func (q *queue[Tx]) take(empty *batch[Tx]) (*batch[Tx], error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	b := q.filling
-	if b.mark == b.after {
+	if b.mark == b.after || history.Refused(q.err) {
 		return nil, q.err
 	}
 	empty.after = b.mark
+	empty.began = b.stamp
 	empty.mark, empty.stamp = b.mark, b.stamp
 	q.filling = empty
 	q.report(waltz.None)

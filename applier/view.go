@@ -37,6 +37,9 @@ func (a *Applier[Tx, S]) Snapshot(ctx context.Context, p waltz.Partition, key st
 	}
 	began := part.now()
 	return a.db.Snapshot(ctx, part.ref, key, func(ctx context.Context, s S, at txcontext.State) error {
+		if err := part.noteLoss(part.seen.Add(at.Mark, at.Stamp)); err != nil {
+			return err
+		}
 		part.setMark(at.Mark, began)
 		return read(ctx, s, at)
 	})
@@ -60,6 +63,9 @@ func (a *Applier[Tx, S]) Lookups(view any) lookup.Func {
 		}
 		began := part.now()
 		result, err := db.LookUp(ctx, part.ref, q)
+		if err == nil {
+			err = part.noteLoss(part.seen.Add(result.Mark, result.Stamp))
+		}
 		if err == nil {
 			part.setMark(result.Mark, began)
 		}

@@ -29,7 +29,7 @@ type Database[Tx, S any] interface {
 
 	// Apply does one step in one SQL transaction, in this order:
 	//
-	//   - If the row still has the mark Old and the epoch Epoch, and the open letters are the
+	//   - If the row still has the mark Old, OldStamp and Epoch, and the open letters are the
 	//     Expected ones, set the mark to New. This is the compare-and-set.
 	//   - Call Work with a handle on the transaction.
 	//   - Store the keys.
@@ -171,6 +171,12 @@ type Step[Tx any] struct {
 	Retried      []waltz.ID  // letters that Work applies, in ascending order; nil in a step that moves the mark
 	Reached      func(Stage) // called at each stage; may be nil
 	Expected     Expectation
+	// OldStamp is the stamp that the row must have with the mark Old, or 0 for any.
+	OldStamp waltz.Stamp
+	// Seen is New or a later transaction of the same history, for a [LogHost]. SeenStamp is its stamp,
+	// or 0 if it is not known.
+	Seen      waltz.ID
+	SeenStamp waltz.Stamp
 }
 
 // Key is a business key and the first transaction that has it.

@@ -30,6 +30,14 @@ type Invalidator interface {
 	Invalidate(ctx context.Context, r Ref, code string, all bool) error
 }
 
+// LogHost is a [Database] that may also store the view's log. If it does, Apply returns [ErrLost] unless
+// that log has [Step.Seen] in the step's own SQL transaction. So the view is never ahead of the log,
+// in any state to which the database can go back.
+type LogHost interface {
+	// LogHas reports whether the database stores the log, with the last transaction of a row.
+	LogHas(ctx context.Context, row Row) (bool, error)
+}
+
 // Expectation says which letters a step expects to be open.
 type Expectation struct {
 	// Compare is false if the step does not depend on the letters.

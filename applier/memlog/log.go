@@ -58,12 +58,13 @@ func (l *Log) Append(p waltz.Partition, txs ...waltz.Transaction) waltz.ID {
 
 // LoseEnd removes all transactions of a partition except the first n, as can happen when
 // a damaged log is repaired by force. Later transactions get the same IDs again, but
-// another stamp.
+// another stamp. A feed that has delivered a lost one ends.
 func (l *Log) LoseEnd(p waltz.Partition, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.partitions[p] = l.partitions[p][:n:n]
 	l.stamp++
+	l.changedLocked()
 }
 
 // Restore returns a log with another ID, as waltz restore makes it from a backup of this one. Each
@@ -136,6 +137,9 @@ func (l *Log) HighWaterMark(_ context.Context, p waltz.Partition) (waltz.ID, err
 func (l *Log) Stamp(_ context.Context, p waltz.Partition, id waltz.ID) (waltz.Stamp, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if int(id) >= len(l.partitions[p]) {
+		return 0, waltz.ErrOutOfRange
+	}
 	return l.partitions[p][id].Stamp, nil
 }
 
@@ -143,8 +147,7 @@ func (l *Log) Stamp(_ context.Context, p waltz.Partition, id waltz.ID) (waltz.St
 func (l *Log) Subscribe(ctx context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	f := &feed{log: l, ctx: ctx, o: o, at: o.From - 1}
-	f.diverged = o.Stamp != 0 && l.partitions[o.Partition][o.From-1].Stamp != o.Stamp
+	f := &feed{log: l, ctx: ctx, o: o, at: o.From - 1, stamp: o.Stamp}
 	if o.Headers != nil {
 		f.wanted = make(map[waltz.Header]bool)
 		for _, h := range o.Headers {
@@ -160,17 +163,18 @@ type feed struct {
 	o      waltz.SubscribeOptions
 	wanted map[waltz.Header]bool // nil: all
 	at     waltz.ID
+	stamp  waltz.Stamp // of at, or 0
 
-	diverged bool // the log has another transaction where the feed begins
+	diverged bool // the log has lost the transaction at which the feed stands
 }
 
 // Next implements driver.Feed.
 func (f *feed) Next(ctx context.Context, max int) (waltz.Batch, error) {
-	if f.diverged {
-		return waltz.Batch{}, waltz.ErrDiverged
-	}
 	for {
 		b, changed := f.take(max)
+		if f.diverged {
+			return waltz.Batch{}, waltz.ErrDiverged
+		}
 		if changed == nil {
 			return b, nil
 		}
@@ -194,7 +198,8 @@ func (f *feed) take(max int) (waltz.Batch, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := l.partitions[f.o.Partition]
-	if l.held || int(f.at)+1 >= len(all) {
+	f.diverged = f.stamp != 0 && (int(f.at) >= len(all) || all[f.at].Stamp != f.stamp)
+	if f.diverged || l.held || int(f.at)+1 >= len(all) {
 		return waltz.Batch{}, l.changed
 	}
 	b := waltz.Batch{Partition: f.o.Partition, Committed: waltz.ID(len(all) - 1)}
@@ -217,5 +222,6 @@ func (f *feed) take(max int) (waltz.Batch, <-chan struct{}) {
 		}
 	}
 	b.HighWaterMark, b.Stamp = f.at, all[f.at].Stamp
+	f.stamp = b.Stamp
 	return b, nil
 }

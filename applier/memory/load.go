@@ -106,7 +106,7 @@ func (p *partition[S]) lastChange(all []entity) waltz.ID {
 func (p *partition[S]) ofTables(ctx context.Context, key string) (at txcontext.State, err error) {
 	err = p.v.tables.Snapshot(ctx, p.number, key, func(_ context.Context, _ S, state txcontext.State) error {
 		at = state
-		return nil
+		return p.seen.Add(at.Mark, at.Stamp)
 	})
 	return at, err
 }
@@ -134,6 +134,9 @@ func (p *partition[S]) fromTables(ctx context.Context, asked []*request, all []e
 		at = result.State
 	default:
 		err = p.v.tables.Snapshot(ctx, p.number, "", read)
+	}
+	if err == nil {
+		err = p.seen.Add(at.Mark, at.Stamp)
 	}
 	if err != nil {
 		return nil, at, err

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/history"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -25,8 +26,10 @@ type partition[S any] struct {
 	random *rand.Rand    // chooses the values to check
 	loads  loads
 	stats  stats
+	seen   history.Seen // in the feed and in the tables
 
 	position atomic.Int64 // everything up to here has been counted; changes only under mu
+	stamp    atomic.Int64 // of position, or of a later transaction
 	tables   atomic.Int64 // the tables have had everything up to here
 
 	cold     atomic.Int32  // for how many more executions the partition counts as cold
@@ -56,6 +59,7 @@ type waiter struct {
 
 func newPartition[S any](v *View[S], n waltz.Partition) *partition[S] {
 	p := &partition[S]{v: v, number: n, begun: make(chan struct{}), waiters: map[*waiter]struct{}{}}
+	p.seen.Partition = n
 	p.lookedUp = make(chan struct{}, 1)
 	p.lettersTurn = semaphore.NewWeighted(1)
 	p.random = rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), uint64(n)))
@@ -75,11 +79,14 @@ func (p *partition[S]) at() waltz.ID { return waltz.ID(p.position.Load()) }
 
 // follow counts the transactions of the log from its present end on.
 func (p *partition[S]) follow(ctx context.Context) error {
-	end, err := p.v.log.HighWaterMark(ctx, p.number)
+	end, stamp, err := p.logEnd(ctx)
+	if err == nil {
+		err = p.seen.Add(end, stamp)
+	}
 	if err != nil {
 		return err
 	}
-	feed, err := p.v.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: end + 1, Headers: p.v.o.Headers})
+	feed, err := p.v.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: end + 1, Stamp: stamp, Headers: p.v.o.Headers})
 	if err != nil {
 		return err
 	}
@@ -87,6 +94,7 @@ func (p *partition[S]) follow(ctx context.Context) error {
 	p.mu.Lock()
 	p.recent = newWindow(4*p.v.o.BehindMax, p.values.bytesMax, end)
 	p.start = end
+	p.stamp.Store(int64(stamp))
 	p.position.Store(int64(end))
 	p.mu.Unlock()
 	close(p.begun)
@@ -95,11 +103,26 @@ func (p *partition[S]) follow(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		if err == nil {
+			err = p.seen.AddBatch(&b)
+		} else if history.Refused(err) {
+			err = fmt.Errorf("%w: %w", &history.LostError{Loss: p.seen.Last()}, err)
+		}
 		if err != nil {
 			return fmt.Errorf("follow partition %d: %w", p.number, err)
 		}
 		p.advance(b)
 	}
+}
+
+// logEnd returns the last transaction, and its stamp if the log tells that without a read.
+func (p *partition[S]) logEnd(ctx context.Context) (waltz.ID, waltz.Stamp, error) {
+	if log, can := p.v.log.(interface{ Unwrap() *waltz.Client }); can {
+		b, err := log.Unwrap().Bounds(ctx, p.number)
+		return b.HighWaterMark, b.Stamp, err
+	}
+	end, err := p.v.log.HighWaterMark(ctx, p.number)
+	return end, 0, err
 }
 
 // advance counts the transactions of a batch.
@@ -125,8 +148,11 @@ func (p *partition[S]) advance(b waltz.Batch) {
 		}
 		p.recent.add(t)
 	}
+	was := waltz.Stamp(p.stamp.Swap(int64(b.Stamp)))
 	p.position.Store(int64(b.HighWaterMark))
-	if unreadable { // it may have changed anything, and the tables will tell
+	// An unreadable transaction may have changed anything. Omitted ones hide where a new stamp has
+	// begun, so an earlier snapshot may be of a lost history.
+	if unreadable || b.Omitted > 0 && was != 0 && was != b.Stamp {
 		p.forget()
 	}
 	p.wakeLocked()

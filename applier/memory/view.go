@@ -130,7 +130,8 @@ const lettersEvery = 100 * time.Millisecond
 
 // Run follows the log until ctx ends. Then it returns nil. Contexts wait until Run has begun, but if nobody
 // calls it, they fail with applier.ErrNotRunning after some seconds. They also fail when it has ended. Run
-// can be called once. It returns an applier.ErrInconsistent if it finds a gap in the tables.
+// can be called once. It returns an applier.ErrInconsistent if it finds a gap in the tables. It also
+// fails if the log has lost transactions that the view has seen. Then make a new view.
 func (v *View[S]) Run(ctx context.Context) error {
 	err := ErrEnded
 	v.once.Do(func() { err = v.run(ctx) })
@@ -214,7 +215,7 @@ func (v *View[S]) execute(ctx context.Context, p waltz.Partition, read func(*Rea
 }
 
 func (r *Reads[S]) state(done waltz.ID) txcontext.State {
-	return txcontext.State{Mark: r.at, Done: done, Open: r.p.unreadable()}
+	return txcontext.State{Mark: r.at, Stamp: waltz.Stamp(r.p.stamp.Load()), Done: done, Open: r.p.unreadable()}
 }
 
 // coldFor is the number of executions without a miss after which a partition is warm again.

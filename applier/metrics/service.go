@@ -31,6 +31,7 @@ var (
 	decisions = ofService("decisions_total", "Requests for a decision, by how they have ended.", "code")
 	durations = ofService("decision_seconds", "Time from a request for a decision to its end.")
 	retries   = ofService("retries_total", "Executions that were repeated, because another transaction has come between.")
+	losses    = ofService("log_losses_total", "Times that the log has lost transactions which this instance had seen. It should be 0.")
 	rested    = ofService("chained_total", "Transactions that were decided on top of others in flight.")
 )
 
@@ -62,7 +63,7 @@ var ofReactions = []struct {
 	{ofService("reaction_late_seconds", "Time since the oldest open task became due.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return s.Late.Seconds() }},
 	{ofService("reaction_hung_calls", "Calls that have not returned, although their context has ended.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return float64(s.Hung) }},
 	{ofService("reaction_held", "1 if this instance does not run the reaction, because it is held or fenced.", "reaction"), prometheus.GaugeValue, held},
-	{ofService("reaction_awaits_release", "1 if the log was restored, and the reaction waits for waltz reaction release.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return gauges.OneIf(s.AwaitsRelease) }},
+	{ofService("reaction_awaits_release", "1 if the log was restored or has lost transactions, and the reaction waits for waltz reaction release.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return gauges.OneIf(s.AwaitsRelease) }},
 }
 
 func held(s service.ReactionStats) float64 { return gauges.OneIf(s.Held) }
@@ -70,7 +71,7 @@ func held(s service.ReactionStats) float64 { return gauges.OneIf(s.Held) }
 // Describe implements prometheus.Collector.
 func (c *services) Describe(to chan<- *prometheus.Desc) {
 	c.views.Describe(to)
-	for _, d := range []*prometheus.Desc{decisions, durations, retries, rested} {
+	for _, d := range []*prometheus.Desc{decisions, durations, retries, rested, losses} {
 		to <- d
 	}
 	for _, m := range ofMemory {
@@ -99,6 +100,7 @@ func (c *services) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstHistogram(durations, count, stats.Took.Seconds(), buckets, s.Name())
 		to <- prometheus.MustNewConstMetric(retries, prometheus.CounterValue, float64(stats.Retries), s.Name())
 		to <- prometheus.MustNewConstMetric(rested, prometheus.CounterValue, float64(stats.Rested), s.Name())
+		to <- prometheus.MustNewConstMetric(losses, prometheus.CounterValue, float64(stats.Losses), s.Name())
 		for _, r := range stats.Reactions {
 			for _, m := range ofReactions {
 				to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(r), s.Name(), r.Name)

@@ -48,7 +48,7 @@ func (d *database) Fault(err error) (driver.Fault, bool) {
 }
 
 // readState is the first query of a snapshot. It also looks up the business key.
-const readState = "SELECT high_water_mark, open_letters, epoch,\n" +
+const readState = "SELECT high_water_mark, greatest(stamp, 0), open_letters, epoch,\n" +
 	"	coalesce((SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = ?), -1)\n" +
 	"FROM waltz_high_water_marks m WHERE " + tables.IsRow
 
@@ -66,7 +66,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		return err
 	}
 	var at txcontext.State
-	if err := c.queryRow(ctx, readState, tables.WithRow(r, []byte(key)), &at.Mark, &at.Open, &at.Epoch, &at.Done); err != nil {
+	if err := c.queryRow(ctx, readState, tables.WithRow(r, []byte(key)), &at.Mark, &at.Stamp, &at.Open, &at.Epoch, &at.Done); err != nil {
 		return err
 	}
 	if at.Open > 0 && digest.Wanted(ctx) {

@@ -17,7 +17,7 @@ const compareAndSet = "UPDATE waltz_high_water_marks m SET\n" +
 	"	high_water_mark = ?, owner = ?, lease_until = " + never + ", stamp = -1 - ?,\n" +
 	"	applied = applied + ?, open_letters = open_letters + ?, skipped = skipped + ?, meaning_hash = ?,\n" +
 	"	state = 'applying', last_error_code = '', updated_at = " + now + "\n" +
-	"WHERE high_water_mark = ? AND " + tables.Unchanged
+	"WHERE high_water_mark = ? AND ? IN (0, stamp) AND " + tables.Unchanged
 
 // raiseEpoch is the first statement of a step that changes letters and not the mark.
 // The new epoch stops instances that still have an old list of the letters.
@@ -94,7 +94,7 @@ func begin(ctx context.Context, c *conn, step *driver.Step[*Tx]) error {
 	}
 	return expectOne(ctx, c, compareAndSet, tables.Expecting(step,
 		int64(step.New), step.Owner, int64(step.Stamp), step.Transactions, len(step.Letters), step.Skipped, step.Release,
-		int64(step.Old))...)
+		int64(step.Old), int64(step.OldStamp))...)
 }
 
 // lockTimeout is the error number for a row that somebody else has locked for too

@@ -25,6 +25,8 @@ type database struct {
 	local   string            // statement that sets the timeouts for one SQL transaction; "" if the connections have them
 	mode    pgx.QueryExecMode // how queries of handlers are executed
 
+	logSchema string // quoted; "" unless the view's log is in this database
+
 	id           string // part of statement names, so that they differ from those of other processes
 	names        atomic.Int64
 	descriptions descriptions // empty unless pooled

@@ -47,7 +47,7 @@ type session struct {
 	failed error // first error of the server or the connection; a handler may return another one
 
 	tag pgconn.CommandTag // tag of the last answer
-	row [4]int64          // last answer to a wantRow, with none for NULL
+	row [5]int64          // last answer to a wantRow, with none for NULL
 }
 
 // sent is a statement whose answer was not read yet.
@@ -63,7 +63,7 @@ const (
 	wantMark               // a compare-and-set; if its table stays locked, the step is lost
 	wantWait               // awaitRow; a role that can't use PL/pgSQL loses the step, and the applier tries again
 	wantCommit             // COMMIT
-	wantRow                // returns one row of four integers
+	wantRow                // returns one row of five integers
 	wantSync               // end of a piece
 	wantKeys               // inserts new keys; if one exists already, that is not an error of the data
 )
@@ -227,7 +227,7 @@ func (s *session) next() error {
 // none stands for NULL, as waltz.None stands for no ID.
 const none = int64(waltz.None)
 
-func integers(rows *pgconn.ResultReader) (row [4]int64, err error) {
+func integers(rows *pgconn.ResultReader) (row [5]int64, err error) {
 	if !rows.NextRow() {
 		return row, pgx.ErrNoRows
 	}

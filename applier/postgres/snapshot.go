@@ -13,7 +13,8 @@ import (
 const (
 	// readState is the first query of a snapshot. It also looks up the business key.
 	readState = `
-SELECT m.high_water_mark, m.open_letters, m.epoch, (SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = $5)
+SELECT m.high_water_mark, m.open_letters, m.epoch, (SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = $5),
+	greatest(m.stamp, 0)
 FROM waltz_high_water_marks m WHERE ` + isRow
 
 	readDigest = `SELECT (` + tables.DigestUpTo + `m.high_water_mark)::bigint FROM waltz_high_water_marks m WHERE m.number = $1`
@@ -40,7 +41,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 	h := &handle{s: c.session}
 	defer func() { _ = h.end(err) }() // if the reader goes on after an error, that does no harm
 	s := &Snapshot{h}
-	at := txcontext.State{Mark: waltz.ID(c.row[0]), Open: int(c.row[1]), Epoch: c.row[2], Done: waltz.ID(c.row[3])}
+	at := txcontext.State{Mark: waltz.ID(c.row[0]), Open: int(c.row[1]), Epoch: c.row[2], Done: waltz.ID(c.row[3]), Stamp: waltz.Stamp(c.row[4])}
 	if at.Open > 0 && digest.Wanted(ctx) {
 		if err := s.QueryRow(ctx, readDigest, r.Number).Scan(&at.Digest); err != nil {
 			return err

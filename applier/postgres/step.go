@@ -19,7 +19,7 @@ UPDATE waltz_high_water_marks SET high_water_mark = $10,
 	owner = $11, lease_until = 'epoch', stamp = $12,
 	applied = applied + $13, open_letters = open_letters + $14, skipped = skipped + $15, meaning_hash = $16,
 	state = 'applying', last_error_code = '', updated_at = ` + now + `
-WHERE number = (` + expectedRow + ` AND high_water_mark = $9 ` + unlessLocked + `)`
+WHERE number = (` + expectedRow + ` AND high_water_mark = $9 AND (SELECT $17::bigint) IN (0, stamp) ` + unlessLocked + `)`
 
 // The conditions that all steps share. expecting returns their arguments. The SELECT hides $6 from the
 // planner, which would otherwise find a cheaper plan for its value, and so plan each step again.
@@ -166,12 +166,14 @@ func takeRow(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
 // compare executes the compare-and-set once.
 func compare(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
 	if step.Retried != nil {
-		return s.expect(ctx, 1, raiseEpoch, expecting(step, len(step.Retried)))
+		query, args := s.d.ifInLog(step, raiseEpoch, expecting(step, len(step.Retried)))
+		return s.expect(ctx, 1, query, args)
 	}
-	return s.expect(ctx, 1, compareAndSet, expecting(step,
+	query, args := s.d.ifInLog(step, compareAndSet, expecting(step,
 		int64(step.Old), int64(step.New), step.Owner, int64(step.Stamp),
-		step.Transactions, len(step.Letters), step.Skipped, step.Release,
+		step.Transactions, len(step.Letters), step.Skipped, step.Release, int64(step.OldStamp),
 	))
+	return s.expect(ctx, 1, query, args)
 }
 
 const (

@@ -66,17 +66,18 @@ type call struct {
 //
 // [Service.CodeOf] and txcontext.OutcomeOf say what the error means for the caller.
 func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decision) error) (txcontext.Result, error) {
-	c := s.decider.newCall(ctx, key, decide)
+	in := s.current()
+	c := in.decider.newCall(ctx, key, decide)
 	began := time.Now()
 	ctx = c.startTrace(ctx, "")
 	defer c.leaveTrace()
 	c.place(ctx)
 	res, err := c.run(ctx)
 	if err == nil {
-		res, err = s.decider.checkKeyOwner(ctx, res)
+		res, err = in.decider.checkKeyOwner(ctx, res)
 	}
 	c.endTrace(res, err)
-	s.decider.count(res, err, began)
+	in.decider.count(res, err, began)
 	return res, err
 }
 
@@ -122,10 +123,17 @@ func (d *Decision) execute() (err error) {
 }
 
 // run executes the decision until it ends.
-func (c *call) run(ctx context.Context) (_ txcontext.Result, err error) {
+func (c *call) run(ctx context.Context) (res txcontext.Result, err error) {
 	defer func() { err = c.by.explainWait(err) }()
 	defer c.storeViolations(ctx)
 	nothing := txcontext.Result{Partition: c.partition, ID: waltz.None, Mark: waltz.None}
+	defer func() { // only the log's own answer does not depend on what the instance remembers
+		appended := err == nil && res.ID != waltz.None && !res.AlreadyDone || txcontext.OutcomeOf(err) == txcontext.Unknown
+		if !appended && c.by.witness.Err() != nil {
+			res = nothing
+			err = c.by.witness.Err()
+		}
+	}()
 	if len(c.key) > keyMax || !utf8.ValidString(c.key) {
 		return nothing, model.Refusal{Reason: fmt.Errorf("%w: the key must be UTF-8, and have at most %d bytes", waltz.ErrInvalid, keyMax)}
 	}

@@ -49,11 +49,12 @@ type decider struct {
 	// started waits until what is committed in a partition gets its reactions.
 	started  func(ctx context.Context, p waltz.Partition) error
 	running  ambient.Tracker[Decision]
-	counters counters
+	counters *counters
 }
 
 func newDecider(e *environment, o *Options, decoder *project.Decoder, t *tables, c *takeover.Controller) (_ *decider, err error) {
 	d := &decider{environment: e, decoder: decoder, tables: t, takeover: c, fenceLock: fence.Lock(e.name), locksMax: cmp.Or(e.log.Limits().LocksMax, math.MaxInt)}
+	d.counters = new(counters)
 	d.expiry = d.newExpiry(o)
 	d.sources = tableSources{t.Store}
 	d.runs = txcontext.Options{Logger: o.Logger}

@@ -21,7 +21,7 @@ const declareWait = time.Second
 
 // declare tells the log the names of the service's kinds. It reports whether that is settled. It is
 // not if ctx has ended first.
-func (s *Service) declare(ctx context.Context) (settled bool) {
+func (s *instance) declare(ctx context.Context) (settled bool) {
 	var names []string
 	for _, e := range s.program.Kinds {
 		// A name can't stand for a header that was chosen freely. That of a followed kind is its writer's.

@@ -92,6 +92,9 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		projector.Cache = project.NewCache(e.partitioner.Count, bytes/e.usedPartitions())
 	}
 	apply := func(ctx context.Context, tx model.View, batch []*model.Transaction) error {
+		if err := e.witness.Err(); err != nil { // the cached rows and the fence may be of the lost history
+			return applier.WithClass(applier.ClassBackOff, err)
+		}
 		e.tracer.applying(ctx, batch)
 		if err := projector.Apply(ctx, tx, batch); err != nil {
 			return err
@@ -99,6 +102,13 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		return t.samples.Applied(ctx, tx, batch)
 	}
 	applying := o.applier()
+	own := applying.Hooks.TailLost
+	applying.Hooks.TailLost = func(l waltz.Loss) {
+		e.witness.Note(l)
+		if own != nil {
+			own(l)
+		}
+	}
 	t.Store, err = database.open(ctx, e.log, e.tracer.watching(applying), handler{e.program.Names(), decoder.Decode, decoder.QuarantineKeys, apply})
 	if errors.Is(err, applier.ErrImplicitCommit) {
 		return nil, fmt.Errorf("%w; or waltz service drop was interrupted: then run it again", err)

@@ -92,11 +92,12 @@ func (e *Entity[K, V]) Read(d *Decision, key K) (value V, err error) {
 //
 // With the context of a decision in the same partition, Get does the same as [Entity.Read].
 func (e *Entity[K, V]) Get(ctx context.Context, s *Service, key K) (value V, err error) {
+	in := s.current()
 	u := e.use(e.normal(key))
-	if s.decider.within(ctx, "Entity.Get", &u, func(d *Decision) { value, err = e.Read(d, key) }) {
+	if in.decider.within(ctx, "Entity.Get", &u, func(d *Decision) { value, err = e.Read(d, key) }) {
 		return value, err
 	}
-	v, err := s.decider.getEntity(ctx, &u)
+	v, err := in.decider.getEntity(ctx, &u)
 	value, _ = v.(V) // v is nil after an error, and can be if V is an interface
 	return value, err
 }

@@ -100,11 +100,12 @@ func (g *Group[K, R, V, O]) First(d *Decision, value V, r Range[O]) (e Entry[K, 
 // Get returns rows of a group outside of a decision. Each page is of one moment, and has the effects of
 // everything that was committed before the call. Otherwise it is like [Table.Get].
 func (g *Group[K, R, V, O]) Get(ctx context.Context, s *Service, value V, r Range[O]) (page Page[K, R], _ error) {
+	in := s.current()
 	q, err := g.query(value, &r)
-	if err != nil || s.decider.within(ctx, "Group.Get", &q.Value, func(d *Decision) { page, err = g.List(d, value, r) }) {
+	if err != nil || in.decider.within(ctx, "Group.Get", &q.Value, func(d *Decision) { page, err = g.List(d, value, r) }) {
 		return page, err
 	}
-	found, err := s.decider.getList(ctx, q)
+	found, err := in.decider.getList(ctx, q)
 	if err != nil {
 		return page, err
 	}

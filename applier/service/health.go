@@ -31,8 +31,10 @@ const (
 // new unique index has duplicates, whose version has not served yet and has dead letters, or whose decisions wait
 // for the log's archive. The error may be shown to anybody. Use Check for the health service of gRPC;
 // [Service.Ready] does so for HTTP.
-func (s *Service) Check(ctx context.Context) error {
-	if err := s.archived.Err(); err != nil {
+func (s *Service) Check(ctx context.Context) error { return s.current().ready(ctx) }
+
+func (s *instance) ready(ctx context.Context) error {
+	if err := cmp.Or(s.witness.Err(), s.archived.Err()); err != nil {
 		return err
 	}
 	err := s.check(ctx)
@@ -45,7 +47,7 @@ func (s *Service) Check(ctx context.Context) error {
 	return nil
 }
 
-func (s *Service) check(ctx context.Context) error {
+func (s *instance) check(ctx context.Context) error {
 	if err := cmp.Or(s.takeover.Problem(), s.tables.indexes.Problem()); err != nil {
 		return err
 	}
@@ -54,7 +56,7 @@ func (s *Service) check(ctx context.Context) error {
 	var all errgroup.Group
 	all.SetLimit(16)
 	marks := slices.Repeat([]waltz.ID{waltz.None}, s.partitioner.Count)
-	for _, p := range s.Status() {
+	for _, p := range s.tables.Status() {
 		marks[p.Partition] = p.HighWaterMark
 		all.Go(func() error {
 			if p.State != applier.StateApplying && p.State != applier.StateStandingBy {
@@ -100,7 +102,7 @@ func (d *decider) checkLetters(ctx context.Context, p applier.PartitionStatus) e
 }
 
 // checkReactions returns an error while decisions wait for the start of the reactions.
-func (s *Service) checkReactions(ctx context.Context) error {
+func (s *instance) checkReactions(ctx context.Context) error {
 	for _, p := range s.partitions() {
 		if s.reactions.started(ctx, p) != nil {
 			return fmt.Errorf("the reactions have not started in partition %d yet", p)
@@ -133,6 +135,9 @@ type Stats struct {
 	// Reactions has one for each reaction. Their decisions don't count as Decisions.
 	Reactions []ReactionStats
 	Reports   []ReportStats // in the order of their declarations
+	// Losses counts how often the log has lost transactions that the instance had seen. Rested, Memory,
+	// Reactions and Reports count from the last such time.
+	Losses uint64
 }
 
 // durations are the limits of Stats.Within.
@@ -146,6 +151,7 @@ type counters struct {
 	within    [len(durations) + 1]atomic.Uint64
 	retries   atomic.Uint64
 	took      atomic.Int64
+	losses    atomic.Uint64
 	streak    vitals.Streak
 }
 
@@ -164,10 +170,12 @@ func (d *decider) count(res txcontext.Result, err error, began time.Time) {
 
 // Stats returns what this instance has done.
 func (s *Service) Stats() Stats {
-	c := &s.decider.counters
+	in := s.current()
+	c := in.decider.counters
 	stats := Stats{Decisions: map[Code]uint64{}, Within: map[time.Duration]uint64{}, Retries: c.retries.Load(), Took: time.Duration(c.took.Load())}
-	stats.Reactions = s.reactions.stats()
-	stats.Reports = s.tables.reports.stats()
+	stats.Losses = c.losses.Load()
+	stats.Reactions = in.reactions.stats()
+	stats.Reports = in.tables.reports.stats()
 	var sum uint64
 	for i, limit := range durations {
 		sum += c.within[i].Load()
@@ -176,13 +184,13 @@ func (s *Service) Stats() Stats {
 	for code := range c.decisions {
 		stats.Decisions[Code(code)] = c.decisions[code].Load()
 	}
-	for _, p := range s.decider.inFlight {
+	for _, p := range in.decider.inFlight {
 		if p != nil {
 			stats.Rested += uint64(p.Rested())
 		}
 	}
-	if s.decider.memory != nil {
-		stats.Memory = s.decider.memory.Stats()
+	if in.decider.memory != nil {
+		stats.Memory = in.decider.memory.Stats()
 	}
 	return stats
 }

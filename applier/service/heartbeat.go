@@ -98,17 +98,18 @@ func (r *reporter) stop(reason error) {
 }
 
 // describe adds to a heartbeat what only a running instance knows.
-func (s *Service) describe(ctx context.Context, state *heartbeat.State) {
+func (s *instance) describe(ctx context.Context, state *heartbeat.State) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.life, cancel)()
-	err := s.Check(ctx)
+	err := s.ready(ctx)
 	s.reporter.readiness.Describe(state, err)
 	knowsFence := !state.Starting || errors.Is(err, ErrFenced) // a rebuild passes through old fences
 	if refusal := s.takeover.Fences.Refusal(); refusal != nil && knowsFence {
 		state.Waiting = refusal.Error()
 		state.Admit = s.takeover.Fences.AdmitFlags()
 	}
+	state.Losses = s.decider.counters.losses.Load()
 	s.decider.counters.streak.Describe(state)
 	if s.decider.memory != nil {
 		for _, p := range s.decider.memory.Stats() {
@@ -132,7 +133,7 @@ func redacted(err error) error {
 	if network, is := errors.AsType[*net.OpError](err); is {
 		return network
 	}
-	for _, cause := range []error{ErrOutdated, ErrFenced, waltz.ErrDenied, waltz.ErrSealed, waltz.ErrStorageFull, waltz.ErrUnavailable, context.DeadlineExceeded} {
+	for _, cause := range []error{applier.ErrDiverged, ErrOutdated, ErrFenced, waltz.ErrDenied, waltz.ErrSealed, waltz.ErrStorageFull, waltz.ErrUnavailable, context.DeadlineExceeded} {
 		if errors.Is(err, cause) {
 			return fmt.Errorf("%w; see its log output", cause)
 		}

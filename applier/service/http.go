@@ -32,14 +32,14 @@ const bodyMax = 1 << 20
 // fields. In edition 2, [Service.Run] and [Service.Serve] refuse to start if the name of a field looks like a secret,
 // and the field has neither that tag nor `waltz:"notsecret"`. So call Handle before them.
 func Handle[T any](s *Service, decide func(d *Decision, request T) error) http.Handler {
-	s.handlers.addRequest(s.environment, reflect.TypeFor[T]())
+	s.current().handlers.addRequest(s.current().environment, reflect.TypeFor[T]())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		once, request, err := readRequest[T](s, w, r)
 		if err != nil {
 			s.Answer(w, nil, err)
 			return
 		}
-		res, _, err := s.decider.once(r.Context(), once, func(d *Decision) error { return decide(d, request()) })
+		res, _, err := s.current().decider.once(r.Context(), once, func(d *Decision) error { return decide(d, request()) })
 		s.Answer(w, done{res.Partition, res.ID, res.AlreadyDone, res.ID == waltz.None}, err)
 	})
 }
@@ -47,7 +47,8 @@ func Handle[T any](s *Service, decide func(d *Decision, request T) error) http.H
 // Respond is like [Handle], but the answer is what decide returns, as with [Do]. The answer to a
 // repeated request has the header Idempotent-Replayed: true.
 func Respond[T, Answer any](s *Service, decide func(d *Decision, request T) (Answer, error)) http.Handler {
-	s.handlers.addRequest(s.environment, reflect.TypeFor[T]())
+	in := s.current()
+	in.handlers.addRequest(in.environment, reflect.TypeFor[T]())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		once, request, err := readRequest[T](s, w, r)
 		if err != nil {
@@ -64,6 +65,7 @@ func Respond[T, Answer any](s *Service, decide func(d *Decision, request T) (Ans
 
 // readRequest reads the body and the key. Each call of request returns a value of its own, which an execution may change.
 func readRequest[T any](s *Service, w http.ResponseWriter, r *http.Request) (_ *keyed, request func() T, _ error) {
+	in := s.current()
 	unused := new(T)
 	body, err := readJSON(http.MaxBytesReader(w, r.Body, bodyMax), unused)
 	if errors.Is(err, io.EOF) && needsNoBody(reflect.TypeFor[T]()) {
@@ -79,12 +81,12 @@ func readRequest[T any](s *Service, w http.ResponseWriter, r *http.Request) (_ *
 			f := fingerprint.Of(body, decoded)
 			f.AddRoute(r, pattern, reflect.TypeFor[T]())
 			request := new(keyed)
-			request.identify(s.environment, pattern, key, f)
+			request.identify(in.environment, pattern, key, f)
 			return request
 		}
 		once = under(r.Pattern)
 		if strings.Contains(r.Pattern, "{") {
-			once.wildcards = &wildcardRequest{by: s.decider, muxes: &s.handlers, request: r, under: under}
+			once.wildcards = &wildcardRequest{by: in.decider, muxes: &in.handlers, request: r, under: under}
 		}
 	}
 	once.call = func(c *call) { c.request = r }
@@ -183,10 +185,10 @@ func (s *Service) Ready(w http.ResponseWriter, r *http.Request) {
 //
 // Like Serve, it takes nil for http.DefaultServeMux, and hides the debug pages of that mux.
 func (s *Service) Limit(handler http.Handler) http.Handler {
-	s.handlers.addRouter(handler)
+	s.current().handlers.addRouter(handler)
 	handler = withoutDebugPages(handler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), s.requestMax)
+		ctx, cancel := context.WithTimeout(r.Context(), s.current().requestMax)
 		defer cancel()
 		handler.ServeHTTP(w, r.WithContext(ctx))
 	})

@@ -77,7 +77,7 @@ func (c Code) String() string { return meanings[c].name }
 func (c Code) HTTPStatus() int { return meanings[c].http }
 
 // CodeOf says what the error of a decision or of a read means for the caller.
-func (s *Service) CodeOf(err error) Code { return s.decider.codeOf(err) }
+func (s *Service) CodeOf(err error) Code { return s.current().decider.codeOf(err) }
 
 func (d *decider) codeOf(err error) Code {
 	err = txcontext.Final(err)
@@ -123,18 +123,19 @@ func (d *decider) passes(err error) bool {
 
 // Explain returns the code of an error, and a text that may be shown to the caller. What the caller must not see is logged.
 func (s *Service) Explain(err error) (Code, string) {
+	in := s.current()
 	code := s.CodeOf(err)
 	switch code {
 	case CodeOK:
 	case CodeUnavailable, CodeUnknown:
-		s.logger.Warn("request not done", "error", err)
+		in.logger.Warn("request not done", "error", err)
 	case CodeInternal:
-		s.logger.Error("request failed; to refuse it on purpose, return service.Decline", "error", err)
+		in.logger.Error("request failed; to refuse it on purpose, return service.Decline", "error", err)
 	case CodeMisdirected:
 		return code, "nothing was done: " + misdirected(err).Error()
 	default:
 		if errors.Is(err, waltz.ErrTooManyLocks) {
-			s.logger.Once("too many rows", "", "a request was refused, because it reads or changes more rows than a transaction can lock: divide it, for example with ForEach, or raise --locks-max of the log's servers", "error", err)
+			in.logger.Once("too many rows", "", "a request was refused, because it reads or changes more rows than a transaction can lock: divide it, for example with ForEach, or raise --locks-max of the log's servers", "error", err)
 		}
 		return code, reasonOf(err).Error()
 	}

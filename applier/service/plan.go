@@ -54,7 +54,7 @@ func (f *preflight) plan(ctx context.Context) (*DeployPlan, error) {
 
 // withPreflight connects to the log and reads the databases, for a caller that starts no instance.
 func withPreflight(ctx context.Context, o Options, all []Event, use func(*preflight) error) error {
-	c, err := newCandidate(ctx, o, all)
+	c, err := newCandidate(ctx, o, all, nil)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 // CatchUp waits until the tables have the effects of everything that was committed before the call.
 // Use it before you read them with other tools.
 func (s *Service) CatchUp(ctx context.Context) error {
-	return s.tables.CatchUpConfirmed(ctx)
+	return s.current().tables.CatchUpConfirmed(ctx)
 }
 
 // Read calls read with the tables as they are now. They have the effects of everything that was
@@ -31,7 +31,7 @@ func (s *Service) CatchUp(ctx context.Context) error {
 // If the tables lack dead letters, read is still called, and then Read returns a *txcontext.IncompleteError.
 // See [Service.ReadIncomplete]. While the log can't be reached, Read waits: see [AllowStale].
 func (s *Service) Read(ctx context.Context, read func(ctx context.Context, view View) error) error {
-	incomplete, err := s.read(ctx, "Service.Read", read)
+	incomplete, err := s.current().read(ctx, "Service.Read", read)
 	if err == nil && len(incomplete) > 0 {
 		return incomplete[0]
 	}
@@ -42,14 +42,14 @@ func (s *Service) Read(ctx context.Context, read func(ctx context.Context, view 
 // although there are dead letters. missing is the number of transactions that the tables lack: the rows
 // that these transactions change are missing or out of date, and all others are right.
 func (s *Service) ReadIncomplete(ctx context.Context, read func(ctx context.Context, view View) error) (missing int, _ error) {
-	incomplete, err := s.read(ctx, "Service.ReadIncomplete", read)
+	incomplete, err := s.current().read(ctx, "Service.ReadIncomplete", read)
 	for _, p := range incomplete {
 		missing += p.Open
 	}
 	return missing, err
 }
 
-func (s *Service) read(ctx context.Context, method string, read func(context.Context, View) error) ([]*txcontext.IncompleteError, error) {
+func (s *instance) read(ctx context.Context, method string, read func(context.Context, View) error) ([]*txcontext.IncompleteError, error) {
 	s.decider.noteQuery(ctx, method)
 	read = s.decider.guardFollowed(ctx, read)
 	return s.decider.readAll(ctx, func(ctx context.Context, v model.View) error {

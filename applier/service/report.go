@@ -55,24 +55,25 @@ func (r *Report[R]) Get(ctx context.Context, s *Service, clauses string, args ..
 		defer in.noteQuery(method)
 		return r.In(in.by.sandbox, clauses, args...)
 	}
-	if err := r.declaredIn(s.program); err != nil {
+	in := s.current()
+	if err := r.declaredIn(in.program); err != nil {
 		return nil, err
 	}
-	if t := s.program.FollowedBy(&r.report); t != nil {
-		if err := s.decider.refuseInDecision(ctx, t); err != nil {
+	if t := in.program.FollowedBy(&r.report); t != nil {
+		if err := in.decider.refuseInDecision(ctx, t); err != nil {
 			return nil, err
 		}
 	}
-	s.decider.noteQuery(ctx, method)
-	ctx, cancel := context.WithTimeout(ctx, s.requestMax)
+	in.decider.noteQuery(ctx, method)
+	ctx, cancel := context.WithTimeout(ctx, in.requestMax)
 	defer cancel()
 	rows := []R{}
-	incomplete, err := s.decider.readAll(ctx, func(ctx context.Context, v model.View) error {
-		source, err := s.tables.reports.keeper.Source(ctx, v, &r.report)
+	incomplete, err := in.decider.readAll(ctx, func(ctx context.Context, v model.View) error {
+		source, err := in.tables.reports.keeper.Source(ctx, v, &r.report)
 		if err != nil {
 			return err
 		}
-		return s.tables.reports.readers[&r.report].Read(ctx, v, source, clauses, args, reflect.ValueOf(&rows).Elem())
+		return in.tables.reports.readers[&r.report].Read(ctx, v, source, clauses, args, reflect.ValueOf(&rows).Elem())
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read report %s: %w", r.report.Name, err)
@@ -86,12 +87,13 @@ func (r *Report[R]) Get(ctx context.Context, s *Service, clauses string, args ..
 // Verify lets the database run the SELECT of the report, and returns an error with some of the rows that
 // differ. It reads all rows that the SELECT reads, and keeps no batch waiting.
 func (r *Report[R]) Verify(ctx context.Context, s *Service) error {
-	if err := r.declaredIn(s.program); err != nil {
+	in := s.current()
+	if err := r.declaredIn(in.program); err != nil {
 		return err
 	}
 	err := s.CatchUp(ctx)
 	if err == nil {
-		err = s.tables.reports.keeper.Verify(ctx, &r.report)
+		err = in.tables.reports.keeper.Verify(ctx, &r.report)
 	}
 	if err != nil {
 		return fmt.Errorf("verify report %s: %w", r.report.Name, err)

@@ -87,7 +87,7 @@ func (r Request) keyed(e *environment) (*keyed, error) {
 //
 // Do waits at most for [Options.RequestMax]. It is meant for gRPC and other servers: see [Service.GRPCError].
 func Do[T any](ctx context.Context, s *Service, r Request, decide func(d *Decision) (T, error)) (answer T, _ txcontext.Result, _ error) {
-	once, err := r.keyed(s.environment)
+	once, err := r.keyed(s.current().environment)
 	if err != nil {
 		return answer, txcontext.Result{ID: waltz.None, Mark: waltz.None}, err
 	}
@@ -103,10 +103,11 @@ func Putting[T any](decide func(d *Decision) (T, error)) func(d *Decision) error
 }
 
 func answered[T any](ctx context.Context, s *Service, r *keyed, decide func(*Decision) (T, error)) (answer T, _ txcontext.Result, _ error) {
+	in := s.current()
 	var returned T
 	r.answers = true
-	r.separate = separateAnswer[T](s.program)
-	res, transaction, err := s.decider.once(ctx, r, func(d *Decision) (err error) {
+	r.separate = separateAnswer[T](in.program)
+	res, transaction, err := in.decider.once(ctx, r, func(d *Decision) (err error) {
 		returned, err = answerOf(d, decide)
 		return err
 	})
@@ -231,6 +232,9 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 // first returns the transaction that has the key of a request, if it has come from the same request.
 func (d *decider) first(ctx context.Context, res txcontext.Result, r *keyed) (*waltz.Committed, error) {
 	all, err := d.log.Fetch(ctx, res.Partition, []waltz.ID{res.ID})
+	if err == nil {
+		_, err = d.logEnd(ctx, res.Partition) // after a lost tail, the ID may be that of another request
+	}
 	if err != nil {
 		return nil, &waltz.UnknownError{Partition: res.Partition, Err: err}
 	}

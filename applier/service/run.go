@@ -10,8 +10,11 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/history"
+	"github.com/waltz-log/waltz/applier/service/internal/loss"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -19,6 +22,9 @@ import (
 // Run applies committed transactions to the tables, and runs the reactions, until ctx ends. Then it finishes the decisions and reactions
 // that have begun, closes the service and returns nil. If a transaction can't be applied, Run
 // returns the reason. At a transaction that the service does not fully understand, Run returns [ErrOutdated].
+//
+// If the log loses its last transactions, the service starts again from its tables within Run, and its reactions
+// wait for waltz reaction release. If the tables still have such a transaction, Run returns applier.ErrDiverged.
 func (s *Service) Run(ctx context.Context) error {
 	return s.run(ctx, func(ctx context.Context) error {
 		<-ctx.Done()
@@ -33,15 +39,15 @@ func (s *Service) Serve(ctx context.Context, address string, handler http.Handle
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		err = fmt.Errorf("serve HTTP: %w", err)
-		s.reporter.stop(err)
+		s.current().reporter.stop(err)
 		return errors.Join(err, s.Close())
 	}
 	defer listener.Close() // the instance may be refused before it serves
-	server := &http.Server{Handler: s.Limit(handler), ReadHeaderTimeout: s.requestMax}
+	server := &http.Server{Handler: s.Limit(handler), ReadHeaderTimeout: s.current().requestMax}
 	return s.run(ctx, func(ctx context.Context) error {
 		served := make(chan error, 1)
 		go func() { served <- server.Serve(listener) }()
-		s.logger.Info("serving HTTP", "address", "http://"+listener.Addr().String())
+		s.current().logger.Info("serving HTTP", "address", "http://"+listener.Addr().String())
 		select {
 		case err := <-served:
 			return fmt.Errorf("serve HTTP: %w", err)
@@ -63,10 +69,26 @@ const drainMax = 10 * time.Second
 // run applies the log while work runs. work ends when its context does. That is when ctx ends or
 // when the view stops.
 func (s *Service) run(ctx context.Context, work func(context.Context) error) error {
-	if err := s.handlers.close(); err != nil {
-		s.reporter.stop(err)
-		return errors.Join(err, s.Close())
+	err := s.current().handlers.close()
+	if err == nil {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		var failed error
+		stopWork := parallel.Start(ctx, func(ctx context.Context) {
+			defer cancel()
+			failed = work(ctx)
+		})
+		err = s.runInstances(ctx, stopWork)
+		stopWork()
+		err = errors.Join(failed, err)
 	}
+	s.current().reporter.stop(err)
+	return errors.Join(err, s.Close())
+}
+
+// run runs an instance until ctx ends or the view stops. Then it calls drain, and finishes what has
+// begun. If the log has lost its tail, it finishes nothing, and returns the next instance's witness.
+func (s *instance) run(ctx context.Context, drain func()) (*loss.Witness, error) {
 	ctx = retry.WithBoard(ctx, &s.reporter.board)
 	s.reporter.describe.Store(new(s.describe))
 	working, stopWork := context.WithCancel(ctx)
@@ -92,19 +114,29 @@ func (s *Service) run(ctx context.Context, work func(context.Context) error) err
 		}
 		reacted <- err
 	}()
-	err := work(working)
-	stopWork()
-	drain, cancel := context.WithTimeout(applying, drainMax)
+	if s.witness.Wait(working) || s.hasLost(ctx) {
+		s.end()
+		stopWork()
+		stopApplying()
+		next, err := s.reportLoss(ctx)
+		<-reacted
+		<-applied // the next instance meets an error again, unless the loss has caused it
+		return next, err
+	}
+	drain()
+	draining, cancel := context.WithTimeout(applying, drainMax)
 	defer cancel()
-	err = errors.Join(err, s.decider.runner.Shutdown(drain), <-reacted)
+	err := errors.Join(s.decider.runner.Shutdown(draining), <-reacted)
 	stopApplying()
-	err = errors.Join(err, <-applied)
-	s.reporter.stop(err)
-	return errors.Join(err, s.Close())
+	if s.witness.Err() != nil {
+		_, failed := s.reportLoss(ctx)
+		err = errors.Join(err, failed)
+	}
+	return nil, errors.Join(err, <-applied)
 }
 
 // follow brings committed transactions into the tables and into the memory.
-func (s *Service) follow(ctx context.Context) error {
+func (s *instance) follow(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, s.end)
@@ -127,7 +159,7 @@ func (s *Service) follow(ctx context.Context) error {
 	others.Go(func() { s.tables.reports.run(ctx) })
 	others.Go(func() { s.handlers.warnOfGoneRoutes(ctx, s.decider) })
 	others.Go(func() { s.decider.expiry.Run(ctx) })
-	others.Go(func() { s.archived.Watch(ctx, s.Status) })
+	others.Go(func() { s.archived.Watch(ctx, s.tables.Status) })
 	others.Go(func() { s.copier.Run(ctx, s.tables.Store) })
 	if !s.whole {
 		others.Go(func() {
@@ -142,6 +174,9 @@ func (s *Service) follow(ctx context.Context) error {
 			defer cancel()
 			if s.takeover.MayApply(ctx) {
 				remembered = s.decider.memory.Run(ctx)
+			}
+			if lost, is := errors.AsType[*history.LostError](remembered); is {
+				s.witness.Note(lost.Loss)
 			}
 		})
 	}
@@ -173,7 +208,13 @@ func (s *Service) follow(ctx context.Context) error {
 // Close closes a service at once, without waiting for decisions to end. After Run or Serve it does
 // nothing.
 func (s *Service) Close() error {
+	s.closed.Store(true)
+	return errors.Join(s.current().close(), s.Log().Close())
+}
+
+// close closes everything but the log.
+func (s *instance) close() error {
 	s.end()
 	s.reporter.stop(nil)
-	return errors.Join(s.decider.runner.Close(), s.reactions.close(), s.tables.Close(), s.log.Close())
+	return errors.Join(s.decider.runner.Close(), s.reactions.close(), s.tables.Close())
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/archived"
 	"github.com/waltz-log/waltz/applier/service/internal/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/freshness"
+	"github.com/waltz-log/waltz/applier/service/internal/loss"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/patterns"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
@@ -27,7 +29,7 @@ import (
 )
 
 // Service is an open service. All methods may be called concurrently.
-type Service struct{ *instance } // a pointer, so that the type stays comparable
+type Service struct{ *supervisor } // a pointer, so that the type stays comparable
 
 // instance holds the parts of a service. Each part knows only those above it.
 type instance struct {
@@ -38,7 +40,7 @@ type instance struct {
 	takeover  *takeover.Controller
 	decider   *decider
 	reactions *reactions // nil: none
-	handlers  handlerChecks
+	handlers  *handlerChecks
 
 	end      context.CancelFunc // ends life
 	declared bool               // Open has told the log the names of the kinds
@@ -58,6 +60,7 @@ type environment struct {
 	ends        []freshness.Partition // where each partition of the log has ended lately
 	archived    *archived.Waits       // nil in a sandbox
 	copier      *archived.Copier      // nil in a sandbox
+	witness     *loss.Witness         // nil in a sandbox
 	patterns    *patterns.Registry
 	reporter    reporter
 
@@ -81,25 +84,36 @@ func (e *environment) usedPartitions() int {
 // tells the log the names of the kinds. It does not apply or serve anything yet: call [Service.Serve] or [Service.Run]
 // for that. Decisions wait until one of them was called.
 func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
-	c, err := newCandidate(ctx, o, all)
+	c, err := newCandidate(ctx, o, all, nil)
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{&instance{environment: c.environment, checks: &startChecks{candidate: c}}}
+	in, err := openInstance(ctx, c, loss.New(c.log))
+	if err != nil {
+		return nil, errors.Join(err, c.log.Close())
+	}
+	s := &Service{&supervisor{options: o, events: slices.Clone(all)}}
+	s.present.Store(in)
+	return s, nil
+}
+
+func openInstance(ctx context.Context, c candidate, witness *loss.Witness) (_ *instance, err error) {
+	s := &instance{environment: c.environment, checks: &startChecks{candidate: c}, handlers: new(handlerChecks)}
+	s.witness = witness
 	if s.whole, err = checkWholeLogSoon(ctx, s.log); err != nil {
-		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), s.log.Close())
+		return nil, fmt.Errorf("open service %s: %w", s.name, err)
 	}
 	ctx = retry.WithBoard(ctx, &s.reporter.board)
 	s.life, s.end = context.WithCancel(retry.WithBoard(context.Background(), &s.reporter.board))
 	untie := context.AfterFunc(ctx, s.end)
 	err = s.openParts(ctx, c.options, c.reactions)
 	if !untie() && err == nil {
-		return nil, errors.Join(context.Cause(ctx), s.Close())
+		return nil, errors.Join(context.Cause(ctx), s.close())
 	}
 	if err != nil {
 		s.end()
 		s.reporter.stop(err)
-		return nil, errors.Join(err, s.log.Close())
+		return nil, err
 	}
 	declaring, cancel := context.WithTimeout(ctx, declareWait)
 	defer cancel()
@@ -112,8 +126,9 @@ type programError struct{ error }
 
 func (e programError) Unwrap() error { return e.error }
 
-// newCandidate checks the options and the declarations, and connects to the log. The caller closes the log.
-func newCandidate(ctx context.Context, o Options, all []Event) (candidate, error) {
+// newCandidate checks the options and the declarations, and connects to the log if log is nil. The
+// caller closes the log.
+func newCandidate(ctx context.Context, o Options, all []Event, log *waltz.Client) (candidate, error) {
 	o, err := o.filled()
 	if err != nil {
 		return candidate{}, programError{err}
@@ -125,9 +140,11 @@ func newCandidate(ctx context.Context, o Options, all []Event) (candidate, error
 	if err != nil {
 		return candidate{}, fmt.Errorf("open service %s: %w", o.Name, programError{err})
 	}
-	log, err := waltz.Dial(ctx, o.Log, waltz.Options{Schemes: o.Schemes, Logger: o.Logger})
-	if err != nil {
-		return candidate{}, err
+	if log == nil {
+		log, err = waltz.Dial(ctx, o.Log, waltz.Options{Schemes: o.Schemes, Logger: o.Logger})
+		if err != nil {
+			return candidate{}, err
+		}
 	}
 	e := &environment{
 		name: o.Name, edition: o.Edition, program: program, signature: model.NewSignature(o.Name, o.Version),
@@ -168,10 +185,10 @@ func Migrate(ctx context.Context, o Options, all ...Event) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.tables.reports.fill(ctx), s.Close())
+	return errors.Join(s.current().tables.reports.fill(ctx), s.Close())
 }
 
-func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reaction) (err error) {
+func (s *instance) openParts(ctx context.Context, o *Options, reactions []*reaction) (err error) {
 	records := func(state viewstate.Store) fence.Fetcher {
 		reader := copies.In(state, o.Name, s.log)
 		reader.Rest = s.archived.To("read the records of its fence and of expiring keys")
@@ -179,6 +196,7 @@ func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reacti
 	}
 	fences := takeover.NewFences(o.Name, newTerms(o, s.program), records, s.partitioner.Count)
 	fences.Limit(s.set)
+	fences.Lost = s.witness.Err
 	s.decoder = s.newDecoder(o, func(c *waltz.Committed) (*fence.Terms, error) {
 		s.ends[c.Partition].Note(c.ID, c.Time)
 		s.patterns.Observe(c.Key)
@@ -211,18 +229,18 @@ func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reacti
 	return nil
 }
 
-func (s *Service) pauseReactions(paused bool) {
+func (s *instance) pauseReactions(paused bool) {
 	if s.reactions != nil {
 		s.reactions.SetPaused(paused)
 	}
 }
 
 // Log returns the client of the log, for example to subscribe to it.
-func (s *Service) Log() *waltz.Client { return s.log }
+func (s *Service) Log() *waltz.Client { return s.current().log }
 
 // Name returns the name of the service.
-func (s *Service) Name() string { return s.name }
+func (s *Service) Name() string { return s.current().name }
 
 // Status returns how far the tables are, for each of their partitions. With Name and Status, a Service can be
 // given to metrics.New of package applier/metrics.
-func (s *Service) Status() []applier.PartitionStatus { return s.tables.Status() }
+func (s *Service) Status() []applier.PartitionStatus { return s.current().tables.Status() }

@@ -157,6 +157,9 @@ func (e *environment) logBounds(ctx context.Context, p waltz.Partition) (waltz.B
 	asked := time.Now()
 	bounds, err := e.log.Bounds(ctx, p)
 	if err == nil {
+		err = e.witness.Err()
+	}
+	if err == nil {
 		e.ends[p].Note(bounds.HighWaterMark, asked)
 	}
 	return bounds, err

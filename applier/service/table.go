@@ -127,14 +127,15 @@ func (t *Table[K, R]) Has(d *Decision, key K) bool {
 //
 // With the context of a decision, Get does the same as [Table.Read].
 func (t *Table[K, R]) Get(ctx context.Context, s *Service, key K) (row R, _ error) {
-	if err := s.program.CheckDeclared(&t.table); err != nil {
+	in := s.current()
+	if err := in.program.CheckDeclared(&t.table); err != nil {
 		return row, err
 	}
 	u, err := t.use(key)
-	if err != nil || s.decider.within(ctx, "Table.Get", &u, func(d *Decision) { row, err = t.Read(d, key) }) {
+	if err != nil || in.decider.within(ctx, "Table.Get", &u, func(d *Decision) { row, err = t.Read(d, key) }) {
 		return row, err
 	}
-	packed, err := s.decider.getRow(ctx, &u)
+	packed, err := in.decider.getRow(ctx, &u)
 	if _, blocked := errors.AsType[*txcontext.IncompleteError](err); blocked {
 		return row, err
 	} else if err != nil {

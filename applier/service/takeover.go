@@ -92,6 +92,9 @@ func (d *decider) admitAtEnd(ctx context.Context, p waltz.Partition) error {
 
 // learnFence waits until the records of the fence and of the horizon that a source has are known.
 func (d *decider) learnFence(ctx context.Context, p waltz.Partition, from source) error {
+	if err := d.witness.Err(); err != nil {
+		return err
+	}
 	fences := d.takeover.Fences
 	at := from.position()
 	if fences.Knows(p, at) {

@@ -18,7 +18,7 @@ import (
 )
 
 // takeoverChecks returns the checks that Open can't finish, in their order.
-func takeoverChecks(s *Service) []takeover.Check {
+func takeoverChecks(s *instance) []takeover.Check {
 	c := &instanceChecks{environment: s.environment, tables: s.tables, whole: s.whole, finish: s.checks.finish}
 	return []takeover.Check{
 		c.checkRetention,

@@ -69,12 +69,13 @@ func (u *Unique[K, R, V]) Read(d *Decision, value V) (Entry[K, R], error) {
 
 // Get returns the row that has a value, outside of a decision. Otherwise it is like [Table.Get].
 func (u *Unique[K, R, V]) Get(ctx context.Context, s *Service, value V) (e Entry[K, R], _ error) {
+	in := s.current()
 	use, err := u.of.use(value)
-	if err != nil || s.decider.within(ctx, "Unique.Get", &use, func(d *Decision) { e, err = u.Read(d, value) }) {
+	if err != nil || in.decider.within(ctx, "Unique.Get", &use, func(d *Decision) { e, err = u.Read(d, value) }) {
 		return e, err
 	}
 	q := index.Whole(&use)
-	r, err := s.decider.getList(ctx, &q)
+	r, err := in.decider.getList(ctx, &q)
 	if err != nil {
 		return e, err
 	}

@@ -71,7 +71,7 @@ func (d *database) Fault(err error) (driver.Fault, bool) { return fault(err) }
 const readState = `
 SELECT high_water_mark, open_letters, epoch,
 	coalesce((SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = ?), -1),
-	CASE WHEN open_letters = 0 OR NOT ? THEN 0 ELSE (` + tables.DigestUpTo + `m.high_water_mark) END
+	CASE WHEN open_letters = 0 OR NOT ? THEN 0 ELSE (` + tables.DigestUpTo + `m.high_water_mark) END, max(stamp, 0)
 FROM waltz_high_water_marks m WHERE ` + tables.IsRow
 
 // Snapshot implements driver.Database. The first read of a deferred transaction
@@ -82,13 +82,13 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		if _, err := s.exec("BEGIN"); err != nil {
 			return err
 		}
-		row, err := s.integers(readState, tables.WithRow(r, key, digest.Wanted(ctx)), 5)
+		row, err := s.integers(readState, tables.WithRow(r, key, digest.Wanted(ctx)), 6)
 		if err != nil {
 			return errors.Join(err, rollBack(s))
 		}
 		h := s.handle(ctx, nil)
 		defer func() { _ = h.End(inner) }() // also if read panics
-		inner = read(ctx, Snapshot{h}, txcontext.State{Mark: waltz.ID(row[0]), Open: int(row[1]), Epoch: row[2], Done: waltz.ID(row[3]), Digest: row[4]})
+		inner = read(ctx, Snapshot{h}, txcontext.State{Mark: waltz.ID(row[0]), Open: int(row[1]), Epoch: row[2], Done: waltz.ID(row[3]), Digest: row[4], Stamp: waltz.Stamp(row[5])})
 		_ = h.End(inner) // if the reader goes on after an error, that does no harm
 		return rollBack(s)
 	})

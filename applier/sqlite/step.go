@@ -15,7 +15,7 @@ UPDATE waltz_high_water_marks AS m SET
 	high_water_mark = ?, owner = ?, lease_until = 0, stamp = ?,
 	applied = applied + ?, open_letters = open_letters + ?, skipped = skipped + ?, meaning_hash = ?,
 	state = 'applying', last_error_code = '', updated_at = ` + now + `
-WHERE high_water_mark = ? AND ` + tables.Unchanged
+WHERE high_water_mark = ? AND ? IN (0, stamp) AND ` + tables.Unchanged
 
 // extendLease is the last statement of a step with a lease.
 const extendLease = `UPDATE waltz_high_water_marks SET lease_until = ` + now + ` + ? WHERE number = ?`
@@ -66,7 +66,7 @@ func begin(s *session, step *driver.Step[Tx]) error {
 	}
 	return expectOne(s, compareAndSet, tables.Expecting(step,
 		int64(step.New), step.Owner, int64(step.Stamp), step.Transactions, len(step.Letters), step.Skipped, step.Release,
-		int64(step.Old))...)
+		int64(step.Old), int64(step.OldStamp))...)
 }
 
 // expectOne executes a statement that must change one row. If it doesn't, another

@@ -17,17 +17,20 @@ func newReactionRelease() *command {
 	var flags taskFlags
 	cmd := newCommand(flags.runReactionRelease, &cobra.Command{
 		Use:   "release",
-		Short: "Let the reactions of a service run after a restore",
+		Short: "Let the reactions of a service run after a restore or a loss",
 		Long: `Let the reactions of a service run after a restore. A restore loses the last transactions,
 but providers remember what they did. So in a restored log, a service of edition 2 serves
 requests, and runs no effect, timer or follow-up before this command.
+
+The same holds, in every edition, when an instance has seen a failover lose the log's last
+transactions. This command also ends the report of that loss in "waltz status".
 
 Start the service first. Compare "waltz reaction list --open" with what providers have
 done, and end the tasks that must not run again with "waltz reaction discard --open".
 Don't release a trial restore that can reach real providers.
 
 Running instances continue at once. The release can't be undone. It applies only to this
-log, so the reactions wait again after the next restore.`,
+log, so the reactions wait again after the next restore or loss.`,
 		Example: `  waltz reaction release --db postgres://app@localhost/app --log waltz://127.0.0.1:7171`,
 		Args:    cobra.NoArgs,
 	})
@@ -76,7 +79,7 @@ func (flags *taskFlags) runReactionRelease(ctx context.Context, cmd *invocation,
 // warnOfHeld names the command for services whose reactions wait for their release.
 func warnOfHeld(cmd *invocation, services []string) {
 	for _, service := range services {
-		warnf(cmd, "the log was restored, so the reactions of %s are held; to let them run: waltz reaction release%s%s%s",
+		warnf(cmd, "the log was restored or has lost transactions, so the reactions of %s are held; to let them run: waltz reaction release%s%s%s",
 			service, sameFlag("db", cmd.db), cmp.Or(sameFlag("log", cmd.log), " --log <address>"), sameFlag("service", service))
 	}
 }

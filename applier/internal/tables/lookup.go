@@ -37,7 +37,7 @@ func (t *Tables) Answer(ctx context.Context, r driver.Ref, q *lookup.Request, se
 	if state == "" {
 		return result, lostRow(r)
 	}
-	_, err = fmt.Sscan(state, &result.Mark, &result.Open, &result.Epoch, &result.Applied, &result.Digest)
+	_, err = fmt.Sscan(state, &result.Mark, &result.Stamp, &result.Open, &result.Epoch, &result.Applied, &result.Digest)
 	return result, err
 }
 
@@ -46,7 +46,7 @@ func (t *Tables) stateQuery(ctx context.Context) string {
 	if digest.Wanted(ctx) {
 		letters = "CASE WHEN open_letters = 0 THEN 0 ELSE (" + DigestUpTo + "m.high_water_mark) END"
 	}
-	return t.Dialect.Placeholders("SELECT concat_ws(' ', high_water_mark, open_letters, epoch, applied, " + letters + ") FROM waltz_high_water_marks m WHERE " + IsRow)
+	return t.Dialect.Placeholders("SELECT concat_ws(' ', high_water_mark, greatest(stamp, 0), open_letters, epoch, applied, " + letters + ") FROM waltz_high_water_marks m WHERE " + IsRow)
 }
 
 var keyColumns = []sqltable.Column{

@@ -35,6 +35,7 @@ type chain struct {
 	sent   chan *link
 	room   *semaphore.Weighted
 	lastID atomic.Int64 // of the last record with an answer
+	stamp  atomic.Int64 // of that record or a later one, so no record follows one that the log has lost
 }
 
 // link is a record of a chain.
@@ -47,12 +48,13 @@ type link struct {
 }
 
 // newChain returns a chain that fails if another has appended above a high-water mark.
-func newChain(log *waltz.Client, name capture.Name, mark waltz.ID, stored func(capture.LSN, int)) *chain {
+func newChain(log *waltz.Client, name capture.Name, end waltz.Bounds, stored func(capture.LSN, int)) *chain {
 	c := &chain{
 		log: log, lock: captureLock.Text(string(name)), stored: stored,
 		sent: make(chan *link, unansweredMax), room: semaphore.NewWeighted(unansweredBytesMax),
 	}
-	c.lastID.Store(int64(mark))
+	c.lastID.Store(int64(end.HighWaterMark))
+	c.stamp.Store(int64(end.Stamp))
 	return c
 }
 
@@ -73,6 +75,7 @@ func (c *chain) append(ctx context.Context, header waltz.Header, data []byte, po
 		}
 	}
 	tx := waltz.Transaction{Header: header, Data: data, Locks: []waltz.Lock{c.lock.Write()}, Unseen: waltz.ID(c.lastID.Load()) + 1}
+	tx.Stamp = waltz.Stamp(c.stamp.Load())
 	if c.log.Limits().LocksMax != 1 {
 		tx.Locks = append(tx.Locks, waltz.LockName(txn.BookkeepingLock).ID(0).Append())
 	}
@@ -108,6 +111,7 @@ func (c *chain) await(ctx context.Context) error {
 				return fmt.Errorf("append to the log: %w", err)
 			}
 			l.id = id
+			c.stamp.Store(int64(l.pending.Stamp()))
 			c.lastID.Store(int64(id))
 			c.stored(l.position, l.bytes)
 			close(l.done)
@@ -123,11 +127,11 @@ func (c *chain) abandon(ctx context.Context) {
 	}
 }
 
-// overtaken reports whether the log has refused a record because it may have later ones.
+// overtaken reports whether the log has refused a record because it may have later ones, or has lost earlier ones.
 func overtaken(err error) bool {
 	_, conflict := errors.AsType[*waltz.LockConflictError](err)
 	_, stale := errors.AsType[*waltz.StaleError](err)
-	return conflict || stale
+	return conflict || stale || errors.Is(err, waltz.ErrDiverged)
 }
 
 func (l *link) weight() int64 {

@@ -180,7 +180,7 @@ func (o *opener) begin(ctx context.Context) (_ *session, err error) {
 	m.Position = now
 	m.Publication = c.state.Publication
 	m.Answered = max(m.Answered, head.Bounds.First-1)
-	return newSession(o, c, m, head.Bounds.HighWaterMark, slot.Confirmed, why), nil
+	return newSession(o, c, m, head.Bounds, slot.Confirmed, why), nil
 }
 
 // claim waits until no other capturer uses the slot. One that writes to another log is a problem, because

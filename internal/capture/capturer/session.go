@@ -46,8 +46,8 @@ type session struct {
 	stuck     bool        // the slot can't be read
 }
 
-// newSession returns a session that continues a manifest, unless another capturer has appended above mark.
-func newSession(o *opener, c *catalog, m *capture.Manifest, mark waltz.ID, confirmed capture.LSN, why causes) *session {
+// newSession returns a session that continues a manifest, unless another capturer has appended above end.
+func newSession(o *opener, c *catalog, m *capture.Manifest, end waltz.Bounds, confirmed capture.LSN, why causes) *session {
 	r := &recorder{
 		catalog: c, routes: newRoutes(), board: o.board, manifest: invertKeys(*m),
 		passed: m.Position.LSN, passedTime: c.last.Time, witness: m.Position.Witness,
@@ -58,7 +58,7 @@ func newSession(o *opener, c *catalog, m *capture.Manifest, mark waltz.ID, confi
 		copier: &copier{recorder: r, options: o.Options, source: o.source, jobs: map[int64]*job{}, reported: time.Now()},
 	}
 	s.repairer = &repairer{copier: s.copier, progress: map[int64]repairProgress{}}
-	r.out = newWriter(newChain(o.Log, o.Name, mark, s.stored), o.Name, m.Position)
+	r.out = newWriter(newChain(o.Log, o.Name, end, s.stored), o.Name, m.Position)
 	return s
 }
 

@@ -23,7 +23,7 @@ type Reaction struct {
 	Last       *Task     `json:"last"`       // with the last error, or null
 	Tasks      []Task    `json:"tasks"`      // the first dead ones
 	Findings   []Finding `json:"advice"`
-	// AwaitsRelease says that the log was restored, and that the reaction waits for an operator.
+	// AwaitsRelease says that the log was restored or has lost its tail, and that the reaction waits for an operator.
 	AwaitsRelease bool `json:"awaits_release,omitempty"`
 
 	db      string        // the flag that names its database

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
@@ -13,10 +14,12 @@ import (
 // addStopped adds one finding for each cause that stops reactions of the service.
 func (t *tally) addStopped(all []*Reaction) {
 	add := func(text, command string) {
-		command = fmt.Sprintf("waltz reaction %s %s %s --service %s", command, all[0].db, t.o.LogFlags, shell.Quote(t.view.Name))
+		command = fmt.Sprintf("waltz reaction %s %s %s --service %s", command, dbFlag(viewdb.Place{Address: t.source.DB}), t.o.LogFlags, shell.Quote(t.view.Name))
 		t.ReactionFindings = append(t.ReactionFindings, Finding{Level: Bad, About: "service " + t.view.Name, Text: text, Command: command})
 	}
-	if slices.ContainsFunc(all, func(r *Reaction) bool { return r.AwaitsRelease && !r.Dropped }) {
+	if t.lost {
+		add("The log has lost committed transactions, as after a failover of its database, so any reactions are held. Find out what callers and providers were told. Then:", "release")
+	} else if slices.ContainsFunc(all, func(r *Reaction) bool { return r.AwaitsRelease && !r.Dropped }) {
 		add("The log was restored, so its reactions are held. Unless this is a trial, compare the open tasks with what providers have done. Then:", "release")
 	}
 	byCause := map[string][]string{}

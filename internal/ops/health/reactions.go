@@ -65,6 +65,7 @@ type tally struct {
 	versions []*reaction.Index
 	byName   map[string]*Reaction
 	settled  map[reaction.Lane]waltz.ID
+	lost     bool             // the log has lost its tail, and no operator has accepted that
 	beats    []heartbeat.Beat // of the instances that run, in all versions
 }
 
@@ -78,6 +79,11 @@ func (t *tally) reaction(name string) *Reaction {
 // count counts what it can, and returns the first error.
 func (t *tally) count(ctx context.Context) error {
 	x := t.versions[0]
+	losses, err := x.Losses(ctx)
+	if err != nil {
+		return err
+	}
+	t.lost = losses.Open() != nil
 	names, err := x.Names(ctx, x.Set().First())
 	if err != nil || len(names) == 0 {
 		return err
@@ -86,7 +92,7 @@ func (t *tally) count(ctx context.Context) error {
 	hold, holdErr := x.Hold(ctx, t.view.rows[0].LogID, x.Set()...)
 	for _, name := range names {
 		if name != reaction.StableMarker {
-			t.reaction(name).AwaitsRelease = holdErr == nil && hold.Applies()
+			t.reaction(name).AwaitsRelease = t.lost || holdErr == nil && hold.Applies()
 			t.reaction(name).Dropped = releases.Ignores(name) || slices.Contains(t.o.Dropped, t.view.Name+"/"+name)
 		}
 	}

@@ -22,14 +22,18 @@ func (t *Set) Held(ctx context.Context) (services []string, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		if hold.Applies() {
+		losses, err := x.Losses(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if hold.Applies() || losses.Open() != nil {
 			services = append(services, service)
 		}
 	}
 	return services, nil
 }
 
-// Release releases the services that have reactions, in the partitions of their databases, and returns
+// Release releases the services that have reactions or losses, in the partitions of their databases, and returns
 // their names. Call [Set.KeepFollowers] first.
 func (t *Set) Release(ctx context.Context, c *waltz.Client) (services []string, _ error) {
 	for _, service := range t.Services() {
@@ -41,11 +45,15 @@ func (t *Set) Release(ctx context.Context, c *waltz.Client) (services []string, 
 		if err != nil {
 			return services, err
 		}
-		if len(names) == 0 {
+		losses, err := x.Losses(ctx)
+		if err != nil {
+			return services, err
+		}
+		if len(names)+len(losses) == 0 {
 			continue
 		}
 		limited, cancel := t.o.Limit(ctx)
-		err = Release(limited, c, service, x.Set())
+		err = Release(limited, c, service, x.Set(), losses.Open()...)
 		cancel()
 		if err != nil {
 			return services, err
@@ -55,11 +63,20 @@ func (t *Set) Release(ctx context.Context, c *waltz.Client) (services []string, 
 	return services, nil
 }
 
-// Release lets the reactions of a service run in a restored log. Each of some partitions gets a record, so
-// that an instance can start while another partition is away. A second call does no harm.
-func Release(ctx context.Context, c *waltz.Client, service string, partitions []waltz.Partition) error {
-	record := &reaction.Record{Step: reaction.Released, Service: service}
-	key := reaction.ReleaseKey(service, c.LogID(), time.Now())
+// Release lets the reactions of a service run in a restored log, and accepts some losses. A second call
+// does no harm.
+func Release(ctx context.Context, c *waltz.Client, service string, partitions []waltz.Partition, losses ...string) error {
+	err := appendToEach(ctx, c, service, partitions, reaction.Released, reaction.ReleaseKey(service, c.LogID(), time.Now()))
+	for _, name := range losses {
+		key := reaction.LossKey(service, reaction.Accepted, name, time.Now())
+		err = errors.Join(err, appendToEach(ctx, c, service, partitions, reaction.Accepted, key))
+	}
+	return err
+}
+
+// appendToEach gives each partition a record, so that an instance can start while another partition is away.
+func appendToEach(ctx context.Context, c *waltz.Client, service string, partitions []waltz.Partition, step reaction.Step, key string) error {
+	record := &reaction.Record{Step: step, Service: service}
 	errs := make([]error, len(partitions))
 	var appending sync.WaitGroup
 	for i, p := range partitions {
@@ -75,9 +92,9 @@ func Release(ctx context.Context, c *waltz.Client, service string, partitions []
 
 // appendRecord appends a record whose idempotency key is new.
 func appendRecord(ctx context.Context, c *waltz.Client, p waltz.Partition, key string, r *reaction.Record) (waltz.ID, error) {
-	end, err := c.HighWaterMark(ctx, p)
+	end, err := c.Bounds(ctx, p)
 	if err != nil {
 		return waltz.None, err
 	}
-	return c.Append(ctx, p, waltz.Transaction{Header: reaction.Header, Data: r.Data(), Key: key, Unseen: end + 1})
+	return c.Append(ctx, p, waltz.Transaction{Header: reaction.Header, Data: r.Data(), Key: key, Unseen: end.HighWaterMark + 1, Stamp: end.Stamp})
 }

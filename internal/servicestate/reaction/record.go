@@ -58,6 +58,8 @@ const (
 	Held      Step = "held"      // the log was restored, and the service's reactions wait
 	Released  Step = "released"  // an operator lets them run
 	Described Step = "described" // where the subjects of tasks are
+	Lost      Step = "lost"      // the log has lost its tail: see [Losses]
+	Accepted  Step = "accepted"  // an operator has dealt with that
 )
 
 // Record is the data of a record. Readers leave out steps and fields that they don't know.

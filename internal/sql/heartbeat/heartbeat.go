@@ -75,6 +75,7 @@ type State struct {
 	Held     bool     `json:"held,omitempty"`      // its options hold the reactions
 	Starting bool     `json:"starting,omitempty"`  // it has not been ready yet
 	Wrong    int64    `json:"wrong,omitempty"`     // the number of values in memory that differed from the tables
+	Losses   uint64   `json:"losses,omitempty"`    // how often the log has lost transactions that it had seen
 
 	Reactions []string `json:"reactions,omitempty"` // that its program declares
 }

@@ -67,6 +67,7 @@ type hub struct {
 	kept  []piece     // what was fetched last, without gaps
 	bytes int
 	end   waltz.ID      // high-water mark of the last piece
+	stamp waltz.Stamp   // of end
 	grown chan struct{} // closed and replaced when there is a new piece, or the feed has failed
 }
 
@@ -101,6 +102,7 @@ type feed struct {
 	mark    waltz.ID
 	stamp   waltz.Stamp
 	alone   driver.Feed // nil while it follows the shared subscription
+	joined  driver.Feed // that subscription; a later one may be of another history
 }
 
 // Next implements [driver.Feed].
@@ -127,7 +129,7 @@ func (f *feed) join(ctx context.Context) error {
 	h := f.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.feed == nil || f.mark > h.end { // those who followed it have ended, or notice that it is closed
+	if h.feed == nil || f.mark > h.end || f.stamp > h.stamp { // those who followed it have ended, or notice that it is closed
 		if h.feed != nil {
 			_ = h.feed.Close()
 		}
@@ -139,10 +141,12 @@ func (f *feed) join(ctx context.Context) error {
 			return err
 		}
 		h.feed, h.end, h.kept, h.bytes = shared, f.mark, nil, 0
+		h.stamp = f.stamp
 	}
-	if !h.has(f.mark) {
+	if !h.has(f.mark) || f.stamp != h.stamp { // the log may have lost what one of them has
 		return nil
 	}
+	f.joined = h.feed
 	err := f.alone.Close()
 	f.alone = nil
 	return err
@@ -158,7 +162,7 @@ func (h *hub) has(mark waltz.ID) bool {
 func (f *feed) shared(ctx context.Context, most int) (b waltz.Batch, found bool, err error) {
 	h := f.hub
 	h.mu.Lock()
-	if !h.has(f.mark) {
+	if !h.has(f.mark) || h.feed != f.joined {
 		h.mu.Unlock()
 		o := f.o
 		o.From, o.Stamp = f.mark+1, f.stamp
@@ -213,6 +217,7 @@ func (h *hub) fetch(ctx context.Context, upstream driver.Feed, mark waltz.ID, mo
 
 func (h *hub) keep(p piece) {
 	h.kept, h.end = append(h.kept, p), p.HighWaterMark
+	h.stamp = p.Stamp
 	h.bytes += p.size()
 	for len(h.kept) > 1 && h.bytes > keptMax {
 		h.bytes -= h.kept[0].size()

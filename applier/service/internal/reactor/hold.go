@@ -11,13 +11,14 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
-// restoreHold collects what the lanes know about a restore of the log. Each lane reports before it
+// restoreHold collects what the lanes know about a restore or a lost tail. Each lane reports before it
 // runs, so a partition that is away delays no other partition of an ordinary log.
 type restoreHold struct {
 	complete chan struct{} // closed when all lanes have reported
 
 	mu      sync.Mutex
 	state   reaction.Hold
+	losses  reaction.Losses
 	missing int // lanes that have not reported
 }
 
@@ -28,18 +29,29 @@ func (r *Reactor) learn(change func(*restoreHold)) {
 	defer h.mu.Unlock()
 	change(h)
 	r.pause.set(byRestore, r.HoldRestored && h.state.Applies())
+	lost := h.losses.Open() != nil
+	if lost && !r.pause.has(byLoss) {
+		r.Logger.Warn("the log has lost transactions, so no effect, timer or follow-up runs: compare the open tasks "+
+			"with what providers have done, and then release the reactions", "command", reaction.ReleaseCommand(r.Service))
+	}
+	r.pause.set(byLoss, lost)
 }
 
-// AwaitsRelease reports whether the reactions wait for an operator, because the log was restored.
-func (r *Reactor) AwaitsRelease() bool { return r.pause.has(byRestore) }
+// AwaitsRelease reports whether the reactions wait for an operator, because the log was restored or
+// has lost its tail.
+func (r *Reactor) AwaitsRelease() bool { return r.pause.has(byRestore | byLoss) }
 
 // reportLanes adds the last claims of some lanes, and the partition's records of a hold. It fails only
 // if ctx has ended.
 func (p *partition) reportLanes(ctx context.Context, lanes ...*lane) error {
 	logIDs := p.logIDs(ctx, lanes)
 	var found reaction.Hold
+	var losses reaction.Losses
 	err := p.Persist(ctx, fmt.Sprint("look for a restore in partition ", p.number), func(ctx context.Context) error {
 		return p.index(ctx, func(ctx context.Context, x *reaction.Index) (err error) {
+			if losses, err = x.Losses(ctx); err != nil {
+				return err
+			}
 			found, err = x.HoldIn(ctx, logIDs, p.number)
 			return err
 		})
@@ -50,6 +62,9 @@ func (p *partition) reportLanes(ctx context.Context, lanes ...*lane) error {
 	p.learn(func(h *restoreHold) {
 		h.state.Recorded = h.state.Recorded || found.Recorded
 		h.state.Released = h.state.Released || found.Released
+		for name, accepted := range losses {
+			h.losses[name] = h.losses[name] || accepted
+		}
 		for _, l := range lanes {
 			h.state.Note(&l.claim, logIDs...)
 			h.missing--
@@ -128,7 +143,7 @@ func (r *Reactor) recordHold(ctx context.Context) {
 	record := &reaction.Record{Step: reaction.Held, Service: r.Service}
 	for _, p := range r.partitions {
 		r.whenAdmitted(ctx, "record that reactions are held", func(ctx context.Context) error {
-			if !r.AwaitsRelease() {
+			if !r.pause.has(byRestore) {
 				return nil
 			}
 			_, _, err := r.Host.Commit(ctx, p.number, reaction.HoldKey(r.Service, r.Log.LogID()), record)

@@ -387,6 +387,9 @@ func (p *partition) deliver(c *waltz.Committed) {
 	if r.Step == reaction.Released && r.Service == p.Service {
 		p.noteRelease()
 	}
+	if r.Step == reaction.Lost || r.Step == reaction.Accepted {
+		p.learn(func(h *restoreHold) { h.losses.NoteKey(c.Key, p.Service) })
+	}
 	i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.Name == r.Reaction })
 	if err != nil || r.Service != p.Service || i < 0 {
 		return

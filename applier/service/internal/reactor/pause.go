@@ -27,6 +27,7 @@ const (
 	byHost    reasons = 1 << iota // Reactor.SetPaused
 	byOption                      // Options.Held
 	byRestore                     // Options.HoldRestored
+	byLoss                        // reaction.Losses
 )
 
 // pauseSwitch says whether reactions are paused. The zero value is not paused.

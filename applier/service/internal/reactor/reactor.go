@@ -142,6 +142,7 @@ func New(ctx context.Context, o Options) *Reactor {
 	r.tidy = make(chan struct{}, 1)
 	r.settingMax.Store(r.moment().Wall)
 	r.pause.set(byOption, o.Held)
+	r.hold.losses = reaction.Losses{}
 	r.hold.complete = make(chan struct{})
 	r.hold.missing = len(o.Reactions) * len(o.Set.In(o.Log.Partitions()))
 	r.serving.begun = make(chan struct{})

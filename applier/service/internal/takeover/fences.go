@@ -22,6 +22,9 @@ import (
 // one of the horizon. It learns them from the transactions that the instance reads anyway, and asks
 // the tables only about those that it has not seen. All methods may be called concurrently.
 type Fences struct {
+	// Lost returns an error once the log may have lost known records. Set it before f is shared.
+	Lost func() error
+
 	program    fence.Terms
 	log        Records
 	tables     Snapshots
@@ -54,6 +57,7 @@ type partition struct {
 func NewFences(service string, program fence.Terms, log Records, partitions int) *Fences {
 	f := &Fences{program: program, log: log, partitions: make([]partition, partitions), changed: make(chan struct{}, 1)}
 	f.Limit(nil)
+	f.Lost = func() error { return nil }
 	f.moved = make(chan struct{}, 1)
 	none := &fence.History{Service: service}
 	for i := range f.partitions {
@@ -124,7 +128,7 @@ func (f *Fences) Reach(ctx context.Context, p waltz.Partition, id waltz.ID) erro
 			return err
 		}
 	}
-	return nil
+	return f.Lost()
 }
 
 // loadOnce reads one snapshot, unless another caller has just learned enough. It does not wait for the

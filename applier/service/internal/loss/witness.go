@@ -1,0 +1,103 @@
+// Package loss tells an instance of a service that the log has lost transactions which the instance
+// may have seen, and records that in the log. It repairs nothing: the service replaces the instance.
+package loss
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+var errLost = fmt.Errorf("%w: the log has lost transactions, and this instance is starting again", waltz.ErrUnavailable)
+
+// Witness watches the log for one instance. Its methods may be called concurrently.
+type Witness struct {
+	log     *waltz.Client
+	earlier int // the client's losses from before the instance
+	first   atomic.Pointer[waltz.Loss]
+	noted   chan struct{} // closed when first is set
+}
+
+// New returns the witness of a client's first instance.
+func New(log *waltz.Client) *Witness { return &Witness{log: log, noted: make(chan struct{})} }
+
+// Note adds a loss that the client may not know, because only the tables have had the transaction.
+func (w *Witness) Note(l waltz.Loss) {
+	if w.first.CompareAndSwap(nil, &l) {
+		close(w.noted)
+	}
+}
+
+// Err returns an error once a loss is known. That is at the latest when the client has got the
+// partition's high-water mark. A nil witness knows none.
+func (w *Witness) Err() error {
+	if w == nil {
+		return nil
+	}
+	if all, _ := w.log.Losses(); len(all) > w.earlier || w.first.Load() != nil {
+		return errLost
+	}
+	return nil
+}
+
+// Wait waits until a loss is known. It returns false if ctx ends first.
+func (w *Witness) Wait(ctx context.Context) bool {
+	if _, more := w.log.Losses(); w.Err() == nil {
+		select {
+		case <-more:
+		case <-w.noted:
+		case <-ctx.Done():
+		}
+	}
+	return w.Err() != nil
+}
+
+// Ask makes the client compare some partitions with what it has seen.
+func (w *Witness) Ask(ctx context.Context, partitions []waltz.Partition) error {
+	for _, p := range partitions {
+		if _, err := w.log.HighWaterMark(ctx, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// name names a loss by the store session of its last transaction, so that instances agree.
+func (w *Witness) name(confirmed []waltz.Loss) string {
+	if len(confirmed) == 0 { // the noted session may be the surviving one, whose name a later loss needs
+		l := w.first.Load()
+		return fmt.Sprintf("%d-%d-%d", l.Partition, l.Stamp, l.ID)
+	}
+	l := slices.MinFunc(confirmed, func(a, b waltz.Loss) int { return cmp.Compare(a.Partition, b.Partition) })
+	return fmt.Sprintf("%d-%d", l.Partition, l.Stamp)
+}
+
+// Record appends a record of a known loss to each partition, which holds the service's reactions. It
+// returns the witness for the next instance, which also notices if these records are lost.
+func (w *Witness) Record(ctx context.Context, service string, partitions []waltz.Partition) (*Witness, error) {
+	if err := w.Ask(ctx, partitions); err != nil {
+		return nil, err
+	}
+	all, _ := w.log.Losses()
+	next := New(w.log)
+	next.earlier = len(all)
+	key := reaction.LossKey(service, reaction.Lost, w.name(all[w.earlier:]), time.Now())
+	record := reaction.Record{Step: reaction.Lost, Service: service}
+	for _, p := range partitions {
+		end, err := w.log.Bounds(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		tx := waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: key, Unseen: end.HighWaterMark + 1, Stamp: end.Stamp}
+		if _, err := w.log.Append(ctx, p, tx); err != nil {
+			return nil, err
+		}
+	}
+	return next, nil
+}

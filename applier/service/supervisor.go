@@ -1,0 +1,105 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/loss"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// supervisor replaces a service's instance when the log has lost its tail. Nearly every part remembers
+// something of the log, so all are closed and opened again, as by a restart of the process. Only the
+// client, the HTTP handlers and the counters stay. Meanwhile, the closed instance refuses all calls.
+type supervisor struct {
+	options Options
+	events  []Event
+	present atomic.Pointer[instance]
+	closed  atomic.Bool
+}
+
+func (s *supervisor) current() *instance { return s.present.Load() }
+
+// runInstances runs one instance after the other, until ctx ends or one stops for another reason than
+// a loss. It calls drain before that instance stops deciding.
+func (s *supervisor) runInstances(ctx context.Context, drain func()) error {
+	for {
+		old := s.current()
+		next, err := old.run(ctx, drain)
+		if next == nil {
+			return err
+		}
+		_ = old.close() // its connections may be broken
+		if err := s.reopen(ctx, old, next); ctx.Err() != nil || s.closed.Load() {
+			return nil //nolint:nilerr // a stop is no failure
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+func (s *supervisor) reopen(ctx context.Context, old *instance, witness *loss.Witness) error {
+	return old.persist(ctx, "start again after the log has lost transactions", func() error {
+		if s.closed.Load() {
+			return waltz.ErrClosed
+		}
+		c, err := newCandidate(ctx, s.options, s.events, old.log)
+		if err != nil {
+			return err
+		}
+		in, err := openInstance(ctx, c, witness)
+		if err != nil {
+			return err
+		}
+		in.handlers = old.handlers
+		in.decider.counters = old.decider.counters
+		s.present.Store(in)
+		return nil
+	})
+}
+
+// askMax is how long an instance that stops by itself waits to hear whether a loss is the cause.
+const askMax = 3 * time.Second
+
+// hasLost reports whether the log has lost what the instance has seen. Any error may be the first sign.
+func (s *instance) hasLost(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, askMax)
+	defer cancel()
+	if s.witness.Err() == nil {
+		_ = s.witness.Ask(ctx, s.partitions()) // without an answer, the instance's own error stands
+	}
+	return s.witness.Err() != nil
+}
+
+// reportLoss tells the operator and all other instances of a loss. It returns the next witness.
+func (s *instance) reportLoss(ctx context.Context) (next *loss.Witness, _ error) {
+	s.decider.counters.losses.Add(1)
+	s.logger.Error("the log has lost committed transactions, so the service starts again from its tables, and its reactions wait: "+
+		"find out what callers and providers were told, and then release the reactions", "command", records.ReleaseCommand(s.name))
+	err := s.persist(ctx, "record that the log has lost transactions", func() (err error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainMax) // a process that stops may be the only witness
+		defer cancel()
+		next, err = s.witness.Record(ctx, s.name, s.partitions())
+		return err
+	})
+	return next, err
+}
+
+// persist calls step until it succeeds, ctx ends, or another attempt can't help.
+func (s *instance) persist(ctx context.Context, what string, step func() error) error {
+	job := retry.Job{Name: what, Logger: s.logger.Logger, Pauses: retry.Backoff{Min: 20 * time.Millisecond, Max: 2 * time.Second}}
+	defer job.Reset()
+	final := []error{nil, waltz.ErrClosed, ErrOutdated, applier.ErrDiverged, applier.ErrOtherLog, applier.ErrInconsistent}
+	for {
+		err := step()
+		if slices.ContainsFunc(final, func(f error) bool { return errors.Is(err, f) }) || job.Wait(ctx, err) != nil {
+			return err
+		}
+	}
+}

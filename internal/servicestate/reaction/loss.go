@@ -1,0 +1,65 @@
+package reaction
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+// Losses has the lost tails of the log that a service's instances have recorded, by name, and
+// whether an operator has accepted each. Until then, the reactions wait.
+//
+// An acceptance names its loss. So the order of the records does not matter, and an instance that
+// reports the same loss late does not hold the reactions again.
+type Losses map[string]bool
+
+// LossKey returns the idempotency key of a record with the step Lost or Accepted.
+func LossKey(service string, step Step, name string, at time.Time) string {
+	return fmt.Sprintf("%s%s:%016x", lossKeys(service, step), name, max(0, at.UnixNano()))
+}
+
+func lossKeys(service string, step Step) string { return serviceKeys(service, step, "tail") }
+
+// NoteKey adds what the idempotency key of a record says.
+func (l Losses) NoteKey(key, service string) {
+	for _, step := range []Step{Lost, Accepted} {
+		if rest, is := strings.CutPrefix(key, lossKeys(service, step)); is {
+			name, _, _ := strings.Cut(strings.Clone(rest), ":")
+			l[name] = l[name] || step == Accepted
+		}
+	}
+}
+
+// Open returns the names of the losses that nobody has accepted.
+func (l Losses) Open() (names []string) {
+	for name, accepted := range l {
+		if !accepted {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Losses returns the losses that any partition has recorded.
+func (x *Index) Losses(ctx context.Context) (Losses, error) {
+	var keys viewstate.KeyRange
+	for _, p := range x.Set() {
+		keys.Numbers = append(keys.Numbers, x.numbers[p]...)
+	}
+	all := Losses{}
+	for _, step := range []Step{Lost, Accepted} {
+		keys.From = lossKeys(x.service, step)
+		keys.To = keys.From + beyond
+		err := x.store.Keys(ctx, keys, func(key string, _ txn.ID) { all.NoteKey(key, x.service) })
+		if err != nil || len(all) == 0 {
+			return nil, err
+		}
+	}
+	return all, nil
+}

@@ -109,3 +109,23 @@ func follow(ctx context.Context, t *testing.T, log applier.Log, headers []waltz.
 		t.Error(err)
 	}
 }
+
+func TestALostTailIsNotShared(t *testing.T) {
+	log := memlog.New("log", 1)
+	shared := share.New(log, nil)
+	defer shared.Close()
+	follow := func(data string, n int) {
+		f, err := shared.Subscribe(t.Context(), waltz.SubscribeOptions{})
+		require.NoError(t, err)
+		defer f.Close()
+		for range n {
+			log.Append(0, waltz.Transaction{Data: []byte(data)})
+			b, err := f.Next(t.Context(), 10)
+			require.NoError(t, err)
+			require.Equal(t, data, string(b.Transactions[0].Data))
+		}
+	}
+	follow("lost", 3)
+	log.LoseEnd(0, 0)
+	follow("new", 5)
+}

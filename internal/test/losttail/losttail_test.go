@@ -1,0 +1,187 @@
+package losttail
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/statustest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/pglog"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+var programs testrun.Programs
+
+func TestMain(m *testing.M) {
+	testrun.Also(testrun.OnPostgreSQL)
+	m.Run()
+	programs.Remove()
+}
+
+// site is a pair of servers behind a pooler.
+type site struct {
+	*testing.T
+	pair *dbtest.Pair
+	url  string
+}
+
+func newSite(t *testing.T) site {
+	t.Parallel()
+	pair := dbtest.PostgreSQLPair(t)
+	pair.UsePgBouncer(t, "transaction")
+	return site{t, pair, pair.URL(pair.CreateDatabase(t))}
+}
+
+func (s site) failOver() {
+	require.NoError(s, s.pair.Primary().Kill())
+	s.pair.Promote(s)
+	s.pair.MoveAddress(s)
+}
+
+func (s site) logger() *slog.Logger { return slog.New(slog.NewTextHandler(s.Output(), nil)) }
+
+func (s site) await(what string, done func() bool) {
+	s.Helper()
+	require.Eventually(s, done, time.Minute, 20*time.Millisecond, what)
+}
+
+// start runs something until the test ends, and returns a function that waits for its error.
+func (s site) start(run func(context.Context) error) (wait func() error) {
+	ended := make(chan error, 1)
+	go func() { ended <- run(s.Context()) }()
+	wait = sync.OnceValue(func() error { return <-ended })
+	s.Cleanup(func() { s.Log("ended with", wait()) })
+	return wait
+}
+
+func TestAnApplierWakesWithALostBatch(t *testing.T) {
+	s := newSite(t)
+	ctx := t.Context()
+	log, err := waltz.Dial(ctx, s.url, waltz.Options{Schemes: []waltz.Scheme{pglog.Scheme}})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, log.Close()) })
+	add := func(data string) waltz.ID {
+		id, err := log.Append(ctx, 0, waltz.Transaction{Header: 1, Data: []byte(data)})
+		require.NoError(t, err)
+		return id
+	}
+	frozen := make(chan struct{})
+	awake, wake := context.WithCancel(ctx)
+	defer wake()
+	applied := make(chan string, 100)
+	decode := func(c waltz.Committed) (string, error) { return string(c.Data), nil }
+	apply := func(_ context.Context, _ *postgres.Tx, all []string) error {
+		applied <- all[0]
+		if all[0] == "lost" && awake.Err() == nil {
+			return applier.WithClass(applier.ClassBackOff, errors.New("not yet"))
+		}
+		return nil
+	}
+	o := applier.Options{Name: "view", Logger: s.logger()}
+	freeze := sync.OnceFunc(func() {
+		close(frozen)
+		<-awake.Done()
+	})
+	o.Hooks.Retrying = func(waltz.Partition, applier.Fault, time.Duration) { freeze() }
+	losses := make(chan waltz.Loss, 100)
+	o.Hooks.TailLost = func(l waltz.Loss) { losses <- l }
+	view, err := postgres.Open(ctx, log, s.url, o, applier.OnHeaders([]waltz.Header{1}, decode, apply, nil))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, view.Close()) })
+	s.start(view.Run)
+	require.NoError(t, view.WaitFor(ctx, 0, add("kept")))
+	require.Equal(t, "kept", <-applied)
+
+	s.pair.StopReplication(t)
+	id := add("lost")
+	<-frozen
+	require.Equal(t, "lost", <-applied)
+	s.failOver()
+	require.Equal(t, id, add("new"))
+	wake()
+	require.Equal(t, "new", <-applied)
+	require.NoError(t, view.WaitFor(ctx, 0, id))
+	require.Equal(t, id, (<-losses).ID)
+}
+
+type sale struct{ Seat, Buyer string }
+
+type seat struct{ Buyer string }
+
+var seats = service.NewTable[string, seat]("seats")
+
+func (s site) open(name string, db service.Database, events ...service.Event) *service.Service {
+	o := service.Options{Name: name, Log: s.url + "&partitions=2", Schemes: []waltz.Scheme{pglog.Scheme}, Database: db, Logger: s.logger(), ReactionLease: time.Second}
+	sold := service.Apply("sold", func(w *service.Writes, v sale) { seats.Put(w, v.Seat, seat{v.Buyer}) }, seats)
+	opened, err := service.Open(s.Context(), o, append(events, sold)...)
+	require.NoError(s, err)
+	return opened
+}
+
+// sell repeats a request until it has an answer, as a caller does.
+func (s site) sell(at *service.Service, v sale) (code service.Code) {
+	s.await("an answer", func() bool {
+		_, _, err := service.Do(s.Context(), at, service.Request{Key: v.Buyer, Method: "sell", Body: v}, func(d *service.Decision) (sale, error) {
+			if seats.Has(d, v.Seat) {
+				return v, service.Decline(errors.New("sold out"))
+			}
+			return v, nil
+		})
+		code = at.CodeOf(err)
+		return code != service.CodeUnavailable && code != service.CodeUnknown
+	})
+	return code
+}
+
+func TestAServiceContinuesAndHoldsItsReactions(t *testing.T) {
+	s := newSite(t)
+	status := statustest.New(t, &programs, "--log", s.url, "--db", s.url)
+	var mailed sync.Map
+	mail := service.Effect("mail", func(_ context.Context, _ string, v sale) (any, error) {
+		mailed.Store(v.Buyer, true)
+		return nil, nil
+	})
+	hasMail := func(buyer string) bool {
+		_, has := mailed.Load(buyer)
+		return has
+	}
+	witness := s.open("shop", postgres.At(s.url), mail)
+	s.start(witness.Run)
+	elsewhere := s.open("copy", sqlite.At("sqlite://"+filepath.Join(t.TempDir(), "copy.db")))
+	stopped := s.start(elsewhere.Run)
+	require.Equal(t, service.CodeOK, s.sell(witness, sale{"1", "ann"}))
+
+	s.pair.StopReplication(t)
+	require.Equal(t, service.CodeOK, s.sell(witness, sale{"2", "bob"}))
+	require.Equal(t, service.CodeDeclined, s.sell(witness, sale{"2", "cyd"}))
+	require.NoError(t, elsewhere.CatchUp(t.Context()))
+	s.failOver()
+
+	require.Equal(t, service.CodeOK, s.sell(witness, sale{"2", "cyd"}), "the seat is free again")
+	require.Equal(t, service.CodeDeclined, s.sell(witness, sale{"2", "bob"}), "his key is lost, too")
+	require.Equal(t, service.CodeDeclined, s.sell(witness, sale{"1", "dan"}))
+	require.EqualValues(t, 1, witness.Stats().Losses)
+	require.ErrorIs(t, stopped(), applier.ErrDiverged)
+	require.ErrorContains(t, stopped(), "rebuild the view")
+
+	later := s.open("shop", postgres.At(s.url), mail)
+	s.start(later.Run)
+	s.await("the hold", func() bool { return later.Stats().Reactions[0].AwaitsRelease })
+	problem := status.Turns(runbook.LostTail, "lost committed transactions")
+	require.False(t, hasMail("cyd"))
+	status.Repairs(problem, "DB="+s.url, "LOG="+s.url)
+	s.await("the effect", func() bool { return hasMail("cyd") })
+}

@@ -86,7 +86,7 @@ func readRequest[T any](s *Service, w http.ResponseWriter, r *http.Request) (_ *
 		}
 		once = under(r.Pattern)
 		if strings.Contains(r.Pattern, "{") {
-			once.wildcards = &wildcardRequest{by: in.decider, muxes: &in.handlers, request: r, under: under}
+			once.wildcards = &wildcardRequest{by: in.decider, muxes: in.handlers, request: r, under: under}
 		}
 	}
 	once.call = func(c *call) { c.request = r }

@@ -369,8 +369,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The log of {{ $labels.service }} was restored, and its reactions wait for waltz reaction release."
+          summary: "The log of {{ $labels.service }} was restored or has lost transactions, and its reactions wait for waltz reaction release."
           runbook_url: *reactions
+      - alert: WaltzLogLostTail
+        expr: max by (job, service) (increase(waltz_service_log_losses_total[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The log of {{ $labels.service }} has lost committed transactions."
+          runbook_url: https://github.com/waltz-log/waltz/blob/main/docs/runbooks/lost-tail.md
   - name: waltz-capture
     rules:
       - alert: WaltzCaptureDown

@@ -300,7 +300,17 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: { job: app, service: shop, severity: warning }
-            exp_annotations: { summary: "The log of shop was restored, and its reactions wait for waltz reaction release.", runbook_url: *reactions }
+            exp_annotations: { summary: "The log of shop was restored or has lost transactions, and its reactions wait for waltz reaction release.", runbook_url: *reactions }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_service_log_losses_total{job="app",instance="a",service="shop"}', values: 0x5 1x30 }
+    alert_rule_test:
+      - { alertname: WaltzLogLostTail, eval_time: 30m }
+      - alertname: WaltzLogLostTail
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { job: app, service: shop, severity: critical }
+            exp_annotations: { summary: "The log of shop has lost committed transactions.", runbook_url: "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/lost-tail.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_applier_lag_seconds{job="app",instance="a",view="bank",partition="0"}', values: 1x9 90x40 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
@@ -19,6 +20,7 @@ func (t *tally) addStopped(all []*Reaction) {
 	}
 	if t.lost {
 		add("The log has lost committed transactions, as after a failover of its database, so any reactions are held. Find out what callers and providers were told. Then:", "release")
+		t.ReactionFindings[len(t.ReactionFindings)-1].Runbook = runbook.LostTail
 	} else if slices.ContainsFunc(all, func(r *Reaction) bool { return r.AwaitsRelease && !r.Dropped }) {
 		add("The log was restored, so its reactions are held. Unless this is a trial, compare the open tasks with what providers have done. Then:", "release")
 	}

@@ -2,8 +2,11 @@ package losttail
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -20,15 +23,20 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/pglog"
+	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-var programs testrun.Programs
+var (
+	programs testrun.Programs
+	servers  dbtest.Servers
+)
 
 func TestMain(m *testing.M) {
 	testrun.Also(testrun.OnPostgreSQL)
-	m.Run()
+	code := servers.Run(m)
 	programs.Remove()
+	os.Exit(code)
 }
 
 // site is a pair of servers behind a pooler.
@@ -51,6 +59,20 @@ func (s site) failOver() {
 	s.pair.MoveAddress(s)
 }
 
+func (s site) dial() *waltz.Client {
+	log, err := waltz.Dial(s.Context(), s.url, waltz.Options{Schemes: []waltz.Scheme{pglog.Scheme}})
+	require.NoError(s, err)
+	s.Cleanup(func() { require.NoError(s, log.Close()) })
+	return log
+}
+
+func (s site) openDB(address string) *sql.DB {
+	db, err := postgres.OpenDB(address)
+	require.NoError(s, err)
+	s.Cleanup(func() { _ = db.Close() }) // its server may be gone
+	return db
+}
+
 func (s site) logger() *slog.Logger { return slog.New(slog.NewTextHandler(s.Output(), nil)) }
 
 func (s site) await(what string, done func() bool) {
@@ -70,9 +92,7 @@ func (s site) start(run func(context.Context) error) (wait func() error) {
 func TestAnApplierWakesWithALostBatch(t *testing.T) {
 	s := newSite(t)
 	ctx := t.Context()
-	log, err := waltz.Dial(ctx, s.url, waltz.Options{Schemes: []waltz.Scheme{pglog.Scheme}})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, log.Close()) })
+	log := s.dial()
 	add := func(data string) waltz.ID {
 		id, err := log.Append(ctx, 0, waltz.Transaction{Header: 1, Data: []byte(data)})
 		require.NoError(t, err)
@@ -184,4 +204,37 @@ func TestAServiceContinuesAndHoldsItsReactions(t *testing.T) {
 	require.False(t, hasMail("cyd"))
 	status.Repairs(problem, "DB="+s.url, "LOG="+s.url)
 	s.await("the effect", func() bool { return hasMail("cyd") })
+}
+
+// The source's slot may have passed the lost change. Then only a new copy has it.
+func TestACapturedSinkSkipsNoChange(t *testing.T) {
+	testrun.Long(t)
+	s := newSite(t)
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	source := s.openDB(address)
+	target := s.openDB(s.url)
+	change := func(statement string, want int) {
+		_, err := source.ExecContext(t.Context(), statement)
+		require.NoError(t, err)
+		s.await(statement, func() bool {
+			var sum int
+			return target.QueryRowContext(t.Context(), "SELECT n FROM total").Scan(&sum) == nil && sum == want
+		})
+	}
+	_, err := source.ExecContext(t.Context(), "CREATE TABLE item (id int PRIMARY KEY)")
+	require.NoError(t, err)
+	const file = `
+sink: items
+source: { postgres: %q }
+target: %q
+derived: [{ view: total, materialized: true, sql: "SELECT sum(id) AS n FROM item" }]`
+	sink, err := sinks.Parse("items.yaml", fmt.Appendf(nil, file, address, s.url), sinks.Options{})
+	require.NoError(t, err)
+	log := applier.FromClient(s.dial())
+	s.start(func(ctx context.Context) error { return sink.Run(ctx, log, applier.Options{Logger: s.logger()}, nil) })
+	change("INSERT INTO item VALUES (1)", 1)
+	s.pair.StopReplication(t)
+	change("INSERT INTO item VALUES (2)", 3)
+	s.failOver()
+	change("INSERT INTO item VALUES (4)", 7)
 }

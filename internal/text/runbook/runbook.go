@@ -12,6 +12,7 @@ const (
 	ReplicaDamaged Page = "replica-damaged"
 	Metadata       Page = "metadata"
 	LogLost        Page = "log-lost"
+	LostTail       Page = "lost-tail"
 
 	Database     Page = "database"
 	ServiceDown  Page = "service-down"
@@ -33,7 +34,7 @@ const (
 func All() []Page {
 	return []Page{
 		LogLost, Metadata, DiskFull, ReplicaDamaged, LogUnavailable, LogDegraded, Database, SecondWriter, ArchiveUnreachable, ArchiveDamaged,
-		ViewMisfit, DeadLetters, ServiceDown, Capture, Retrying, ViewBehind, ReportBroken, Reactions, BackupBehind,
+		LostTail, ViewMisfit, DeadLetters, ServiceDown, Capture, Retrying, ViewBehind, ReportBroken, Reactions, BackupBehind,
 	}
 }
 

@@ -205,7 +205,7 @@ func (f *feed) take(max int) (waltz.Batch, <-chan struct{}) {
 	b := waltz.Batch{Partition: f.o.Partition, Committed: waltz.ID(len(all) - 1)}
 	lie, lies := l.lies[f.o.Partition]
 	for _, c := range all[f.at+1:] {
-		if len(b.Transactions) == max {
+		if max > 0 && len(b.Transactions) == max {
 			break
 		}
 		f.at = c.ID

@@ -96,7 +96,7 @@ func open(ctx context.Context, log applier.Log, c *pgxpool.Config, o applier.Opt
 		return nil, fmt.Errorf("open %s: %w", pgdial.Place(c), err)
 	}
 	if err := db.findLog(ctx, log.LogID(), o.Logger); err != nil {
-		return nil, errors.Join(fmt.Errorf("open %s: look for the log's tables: %w", place(c), markOutside(err)), db.Close())
+		return nil, errors.Join(fmt.Errorf("open %s: look for the log's tables: %w", pgdial.Place(c), markOutside(err)), db.Close())
 	}
 	return applier.Open(ctx, log, db, o, handlers...)
 }

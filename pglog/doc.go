@@ -1,5 +1,8 @@
 // Package pglog keeps a log in PostgreSQL, for any number of instances and with no other process. The log is as
 // durable as the database: only with a synchronous standby does a failover lose no acknowledged transaction.
+// Most programs start with package [applier/service], and list [Scheme] in its Options.Schemes.
+//
+// The low-level client takes the same scheme:
 //
 //	waltz.Dial(ctx, "postgres://app@db/app", waltz.Options{Schemes: []waltz.Scheme{pglog.Scheme}})
 //
@@ -7,5 +10,8 @@
 // process should share one client. The database is the servers' only storage node, and has their metadata. It also
 // relays their connections, unless they listen.
 //
-// docs/operating/postgresql.md describes the parameters of an address, and how to operate such a log.
+// [The manual] describes the parameters of an address, and how to operate such a log.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [The manual]: https://github.com/waltz-log/waltz/blob/main/docs/operating/postgresql.md
 package pglog

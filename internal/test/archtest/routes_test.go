@@ -15,10 +15,10 @@ import (
 // routes.
 var registrars = map[string][]string{
 	// Prometheus's client imports it. These packages return its collectors, or use one that does.
-	"expvar": {"app", "applier/metrics", "embedded", "server", "storage/host", "waltz/waltztest"},
+	"expvar": {"app", "applier/metrics", "embedded", "pglog", "server", "storage/host", "waltz/waltztest"},
 	// gRPC imports it. These packages use gRPC, or the types of the client.
 	"golang.org/x/net/trace": {
-		"app", "applier/...", "embedded", "metadata/zk", "proto/*", "server", "sinks", "storage/host",
+		"app", "applier/...", "embedded", "metadata/zk", "pglog", "proto/*", "server", "sinks", "storage/host",
 		"txcontext", "waltz/...",
 	},
 }

@@ -105,4 +105,7 @@ func TestCommandsAndTheVerdictOnALogInPostgreSQL(t *testing.T) {
 	}
 	l.says(0, "all is well", "status --log $PG&user=log_user&password=p")
 	l.says(0, "", "log append --log $PG&user=log_user&password=p x")
+
+	l.says(0, "", "log seal --log $PG")
+	l.says(1, "the log is sealed", "status --log $PG")
 }

@@ -58,7 +58,7 @@ func (p *planner) order() ledger.Order {
 	o := ledger.Order{From: p.sender(), Type: "TRANSFER", AmountMinor: 1 + p.rng.Int64N(amountMax)}
 	here := p.home(o.From)
 	switch n := p.rng.IntN(1000); {
-	case n < unknownPerMil:
+	case n < unknownPerMil && len(p.unknown) > 1: // within one partition, the order would be refused
 		o.To = p.unknown[p.elsewhere(here)]
 	case n < unknownPerMil+10*crossPercent:
 		o.To = p.receiver(p.elsewhere(here), o.From)

@@ -50,7 +50,7 @@ func TestEveryCommandTakesALogInPostgreSQLOrSaysWhyNot(t *testing.T) {
 		"log at": "2020-01-01T00:00:00Z", "log export": "-", "log hwm": "", "log kinds": "", "log read": "", "log tail": "",
 		"log import": "--dry-run $ROWS", "log append": "--cluster other x", "status": "", "backup run": "--to $DIR/backup",
 		"sink init": "--db $PG", "sink run": "$SINK --db $PG", "sink rebuild": "$SINK --db $PG", "sink dry-run": "$SINK --db $PG",
-		"view check": "--db $PG", "bench read": "", "log seal": "", "log unseal": "", "cluster retention": "",
+		"bench read": "", "log seal": "", "log unseal": "", "cluster retention": "",
 	}
 	instances := map[string]bool{"gateway": true, "log capture": true, "sink run": true}
 	writers := map[string]bool{"gateway": true, "log capture": true, "log append": true}
@@ -94,6 +94,7 @@ func TestCommandsAndTheVerdictOnALogInPostgreSQL(t *testing.T) {
 
 	l.says(0, "${env:WALTZ_LOG}", "sink init --log $PG --db $PG")
 	l.says(0, "", "sink rebuild $SINK --log $PG --db $PG")
+	l.says(0, "fits", "view check --log $PG --db $PG")
 	l.says(1, "waltz_log holds a log", "sink drop $SINK --all --db $PG&search_path=public,waltz_log")
 	l.says(1, "waltz_log holds a log", "migrate up --db $PG&search_path=waltz_log")
 

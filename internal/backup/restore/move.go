@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -29,7 +28,7 @@ func (p *Plan) MoveFrom(ctx context.Context, old *waltz.Client) error {
 	if err != nil {
 		return err
 	}
-	if err := backup.Fits(ctx, old, p.archives[len(p.archives)-1].store); err != nil {
+	if err := p.Backup.Fits(ctx, old); err != nil {
 		return err
 	}
 	if !slices.Equal(p.Cut, ends) {

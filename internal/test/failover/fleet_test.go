@@ -44,11 +44,15 @@ type program struct {
 	ready   string // path that answers 200 when it is ready
 	command []string
 	output  string // file with the output of all its runs
+
+	variables []string // its whole environment; if nil, that of the test
 }
 
 func (p *program) start(t *testing.T) {
 	t.Helper()
-	child, err := process.Start(exec.Command(p.command[0], p.command[1:]...), process.Options{Log: p.output, Orphan: syscall.SIGKILL})
+	cmd := exec.Command(p.command[0], p.command[1:]...)
+	cmd.Env = p.variables
+	child, err := process.Start(cmd, process.Options{Log: p.output, Orphan: syscall.SIGKILL})
 	require.NoError(t, err)
 	p.Child = child
 }
@@ -104,9 +108,16 @@ func startFleet(t *testing.T, bankDB, sinkDB, ha string) *fleet {
 
 // launch starts a program that ends with the test. The command ends with the flag for its address.
 func launch(t *testing.T, name, ready string, command ...string) *program {
+	p := spawn(t, name, ready, nil, command...)
+	p.awaitReady(t)
+	return p
+}
+
+// spawn is like launch, but does not wait until the program is ready.
+func spawn(t *testing.T, name, ready string, variables []string, command ...string) *program {
 	address := dbtest.FreeAddress(t)
 	p := &program{
-		name: name, url: "http://" + address, ready: ready,
+		name: name, url: "http://" + address, ready: ready, variables: variables,
 		command: append(command, address), output: filepath.Join(t.ArtifactDir(), name+".log"),
 	}
 	p.start(t)
@@ -116,7 +127,6 @@ func launch(t *testing.T, name, ready string, command ...string) *program {
 			t.Logf("end of the output of %s:\n%s", name, process.Tail(p.output, 15))
 		}
 	})
-	p.awaitReady(t)
 	return p
 }
 

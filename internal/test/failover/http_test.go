@@ -17,6 +17,12 @@ func get(ctx context.Context, url string) ([]byte, error) {
 	return call(ctx, http.MethodGet, url, "", nil)
 }
 
+// statusError is an answer with another status than 200.
+type statusError struct {
+	error
+	code int
+}
+
 // call returns the body of the answer. Any status but 200 is an error.
 func call(ctx context.Context, method, url, key string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestMax)
@@ -35,7 +41,7 @@ func call(ctx context.Context, method, url, key string, body []byte) ([]byte, er
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
 	if err == nil && answer.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s %s: %s: %s", method, url, answer.Status, text)
+		err = &statusError{fmt.Errorf("%s %s: %s: %s", method, url, answer.Status, text), answer.StatusCode}
 	}
 	return text, err
 }

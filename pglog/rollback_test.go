@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -86,7 +88,7 @@ func TestNothingOfALostHistoryCommits(t *testing.T) {
 		_, err = p.HighWaterMark(ctx, 0)
 		require.NoError(t, err)
 		losses, _ := p.Losses()
-		require.Equal(t, []waltz.Loss{{ID: 2, Stamp: base.Stamp(), Kept: 0}}, losses)
+		require.Equal(t, []waltz.Loss{{ID: 2, Stamp: base.Stamp()}}, losses)
 	}
 }
 
@@ -112,4 +114,37 @@ func TestRemainsOfALostClaimBlockNoPartition(t *testing.T) {
 	require.NoError(t, err)
 	losses, _ := p.Losses()
 	require.Empty(t, losses)
+}
+
+// The log has more sessions than a client remembers.
+func TestAHealthyLogTakesEveryMark(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	const sessions = txn.PointsMax + 2
+	ctx := patient(t)
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	writer := dial(t, address, Options{})
+	writer.appendAs(t, 0, 0)
+	early := dial(t, address, Options{Guest: true})
+	for id := range waltz.ID(sessions) {
+		_, err := writer.Seal(ctx) // it opens the next session
+		require.NoError(t, err)
+		require.NoError(t, writer.Unseal(ctx))
+		writer.appendAs(t, 0, id+1)
+	}
+	for _, p := range []process{early, writer, dial(t, address, Options{Guest: true})} {
+		var txs []waltz.Transaction
+		for c, err := range writer.Read(ctx, 0, 0, sessions) {
+			require.NoError(t, err)
+			txs = append(txs, waltz.Transaction{Unseen: c.ID + 1}, waltz.Transaction{Unseen: c.ID + 1, Stamp: c.Stamp})
+		}
+		_, err := p.Append(ctx, 0, waltz.Transaction{Unseen: 1 << 40})
+		require.ErrorIs(t, err, waltz.ErrInvalid)
+		_, err = p.AppendBatch(ctx, 0, txs)
+		require.NoError(t, err)
+		_, err = p.HighWaterMark(ctx, 0)
+		require.NoError(t, err)
+		losses, _ := p.Losses()
+		require.Empty(t, losses)
+	}
 }

@@ -95,12 +95,15 @@ func (b *Builder) lock(mode waltz.LockMode, ids []waltz.LockID) {
 	}
 }
 
-// transaction returns the finished transaction with its key and high-water mark.
-func (b *Builder) transaction(key string, mark waltz.ID) (waltz.Transaction, error) {
+// transaction returns the finished transaction with its key, high-water mark and stamp.
+func (b *Builder) transaction(key string, at State) (waltz.Transaction, error) {
 	if !b.put {
 		return waltz.Transaction{}, ErrNothingPut
 	}
 	tx := b.last
-	tx.Key, tx.Unseen = key, mark+1
+	tx.Key, tx.Unseen = key, at.Mark+1
+	if at.Mark != waltz.None { // a view whose mark was reset by hand still has its old stamp
+		tx.Stamp = at.Stamp
+	}
 	return tx, nil
 }

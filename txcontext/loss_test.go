@@ -1,6 +1,7 @@
 package txcontext_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 
@@ -35,4 +36,26 @@ func TestALostMarkWithoutAStampIsNotSentAgain(t *testing.T) {
 	}
 	_, err := w.runner(t, txcontext.Options{AttemptsMax: 2}).Run(t.Context(), deposit(2, 1))
 	require.ErrorIs(t, err, waltz.ErrDiverged)
+}
+
+// stamped is a view that has a stamp even while it is empty, as after a reset by hand.
+type stamped struct{ *world }
+
+func (v stamped) Snapshot(ctx context.Context, p waltz.Partition, key string, read func(context.Context, snapshot, txcontext.State) error) error {
+	return v.world.Snapshot(ctx, p, key, func(ctx context.Context, s snapshot, at txcontext.State) error {
+		at.Stamp = 7
+		return read(ctx, s, at)
+	})
+}
+
+func TestOnlyAMarkHasAStamp(t *testing.T) {
+	w := newWorld()
+	r, err := txcontext.NewRunner(w, stamped{w}, txcontext.Options{})
+	require.NoError(t, err)
+	defer r.Close()
+	for id, want := range []waltz.Stamp{0, 7} {
+		_, err := r.Run(t.Context(), deposit(2, 1))
+		require.NoError(t, err)
+		require.Equal(t, want, w.mu.log[id].Stamp)
+	}
 }

@@ -171,8 +171,7 @@ func (w *run[S]) execute(ctx context.Context) error {
 			return err
 		}
 		w.send = b.append
-		w.tx, err = b.transaction(w.work.Key, at.Mark)
-		w.tx.Stamp = at.Stamp
+		w.tx, err = b.transaction(w.work.Key, at)
 		return err
 	})
 }
@@ -226,8 +225,7 @@ func (w *run[S]) resolve(ctx context.Context, unknown *waltz.UnknownError) (walt
 func answered(err error) bool {
 	_, conflict := errors.AsType[*waltz.LockConflictError](err)
 	_, stale := errors.AsType[*waltz.StaleError](err)
-	return conflict || stale || errors.Is(err, waltz.ErrSealed) ||
-		errors.Is(err, waltz.ErrDiverged) ||
+	return conflict || stale || errors.Is(err, waltz.ErrSealed) || errors.Is(err, waltz.ErrDiverged) ||
 		errors.Is(err, waltz.ErrTooLarge) || errors.Is(err, waltz.ErrTooManyLocks) || errors.Is(err, waltz.ErrInvalid)
 }
 

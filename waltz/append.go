@@ -143,7 +143,7 @@ func (c *Client) encode(a *attempt, p Partition, tx *Transaction, after []txn.Af
 		a.request, a.SentMark = newRequestID(), max(ID(c.known[p].Load()), tx.Unseen-1)
 	}
 	seen := txn.Point{ID: tx.Unseen - 1, Stamp: tx.Stamp}
-	if tx.Newest > 0 || tx.Stamp != 0 { // an empty state has no stamp
+	if tx.Newest > 0 || tx.Stamp != 0 { // only the stamp tells Newest 0 from the default
 		seen.ID = max(seen.ID, tx.Newest)
 	}
 	a.guess = txn.Point{}

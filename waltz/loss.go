@@ -16,18 +16,22 @@ type Loss struct {
 	Partition Partition
 	ID        ID    // the last lost transaction that the client has seen
 	Stamp     Stamp // of that transaction
-	Kept      ID    // the transactions up to this one have survived, perhaps more; may be None
 }
 
 // Losses returns the losses that the client has noticed, the oldest first, and a channel that is
-// closed at the next one. The client also logs them.
+// closed at the next one. Don't change the slice. The client also logs each loss.
 //
 // It compares what it has seen with the log after a broken stream or a change of the store session,
 // and in each call of [Client.HighWaterMark]. Servers before 0.5.0 can't tell.
 func (c *Client) Losses() (all []Loss, more <-chan struct{}) {
-	c.watcher.mu.Lock()
-	defer c.watcher.mu.Unlock()
-	return slices.Clip(c.watcher.losses), c.watcher.more
+	now := c.watcher.losses.Load()
+	return slices.Clip(now.all), now.more
+}
+
+// losses is replaced at each loss. So a service can look at it in each decision, without a lock.
+type losses struct {
+	all  []Loss
+	more chan struct{}
 }
 
 // watcher compares what the client has seen with the log.
@@ -36,13 +40,14 @@ type watcher struct {
 	seen   []witness.Partition
 	doubts []atomic.Int64 // by partition: requests for a comparison; a goroutine runs while there are any
 
-	mu     sync.Mutex
-	losses []Loss
-	more   chan struct{}
+	comparing sync.Mutex // no comparison returns before an earlier one has stored its loss
+	losses    atomic.Pointer[losses]
 }
 
 func newWatcher(c *Client, partitions int) *watcher {
-	return &watcher{c: c, seen: make([]witness.Partition, partitions), doubts: make([]atomic.Int64, partitions), more: make(chan struct{})}
+	w := &watcher{c: c, seen: make([]witness.Partition, partitions), doubts: make([]atomic.Int64, partitions)}
+	w.losses.Store(&losses{more: make(chan struct{})})
+	return w
 }
 
 // see notes a committed transaction. Call it before the application learns of the transaction.
@@ -88,15 +93,16 @@ func (w *watcher) compare(p Partition, points []txn.Point, kept []ID) {
 	if len(kept) != len(points) {
 		return // an older server
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	lost, survived := w.seen[p].Compare(points, kept)
+	w.comparing.Lock()
+	defer w.comparing.Unlock()
+	lost := w.seen[p].Compare(points, kept)
 	if lost.ID == None {
 		return
 	}
 	w.c.log.Error("the log has lost committed transactions that this client has seen: check what was derived from them",
-		"partition", p, "from", survived+1, "to", lost.ID, "stamp", lost.Stamp)
-	w.losses = append(w.losses, Loss{Partition: p, ID: lost.ID, Stamp: lost.Stamp, Kept: survived})
-	close(w.more)
-	w.more = make(chan struct{})
+		"partition", p, "last_lost", lost.ID, "stamp", lost.Stamp)
+	before := w.losses.Load()
+	loss := Loss{Partition: p, ID: lost.ID, Stamp: lost.Stamp}
+	w.losses.Store(&losses{all: append(before.all, loss), more: make(chan struct{})})
+	close(before.more)
 }

@@ -100,7 +100,8 @@ type Transaction struct {
 	// write locks, or has its key. Default 0: the decision knew no transaction.
 	Unseen ID
 	// Stamp is the stamp of the transaction before Unseen, or of a later one of the same history. If
-	// the log has lost what the decision knew, the append fails with [ErrDiverged].
+	// the log has lost what the decision knew, the append fails with [ErrDiverged]. Leave it 0 if
+	// the decision knew no transaction.
 	//
 	// Default 0: the client takes the stamp from what it has seen itself. It can't judge a state that
 	// was lost before Dial. After a [Loss], it accepts a mark in the lost range only if that is the highest

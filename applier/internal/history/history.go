@@ -105,5 +105,5 @@ func (s *Seen) Reset() {
 }
 
 func (s *Seen) loss(id waltz.ID, stamp waltz.Stamp) waltz.Loss {
-	return waltz.Loss{Partition: s.Partition, ID: id, Stamp: stamp, Kept: waltz.None}
+	return waltz.Loss{Partition: s.Partition, ID: id, Stamp: stamp}
 }

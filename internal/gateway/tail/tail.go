@@ -153,9 +153,7 @@ func (t *tail) run(ctx context.Context) {
 	for restarts := 0; ; {
 		head, err := t.findHead(ctx)
 		if err == nil {
-			t.publish(func() {
-				t.state = State{Head: head.ID, Restarts: restarts}
-			})
+			t.publish(func() { t.state = State{Head: head.ID, Restarts: restarts} })
 			restarts++
 			err = t.follow(ctx, head)
 			t.publish(func() { t.recent = recent{} }) // the log may have lost them
@@ -179,13 +177,12 @@ func aboutTransactions(err error) bool {
 func (t *tail) findHead(ctx context.Context) (Position, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.all.probeWait)
 	defer cancel()
-	mark, err := t.all.client.HighWaterMark(ctx, t.partition)
-	if err != nil {
-		return Position{}, err
+	end, err := t.all.client.Bounds(ctx, t.partition)
+	if err == nil && end.Stamp == 0 { // an older server
+		// The last transaction may be in an archive that is away. New ones can be followed all the same.
+		end.Stamp, _ = StampOf(ctx, t.all.client, t.partition, end.HighWaterMark)
 	}
-	// The last transaction may be in an archive that is away. New ones can be followed all the same.
-	stamp, _ := StampOf(ctx, t.all.client, t.partition, mark)
-	return Position{mark, stamp}, nil
+	return Position{end.HighWaterMark, end.Stamp}, err
 }
 
 // StampOf returns the stamp of a transaction. It is 0 for None, and if the transaction is damaged or

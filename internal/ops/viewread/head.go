@@ -41,7 +41,9 @@ func readHead(ctx context.Context, s snapshot, source Source, c *catalog, marks 
 			continue
 		}
 		h.whole.Marks[p] = &m.HighWaterMark
-		h.whole.Stamps[p] = strconv.FormatInt(max(m.Stamp, 0), 10)
+		if m.HighWaterMark != txn.None && m.Stamp > 0 {
+			h.whole.Stamps[p] = strconv.FormatInt(m.Stamp, 10)
+		}
 		h.whole.LogID = m.LogID
 		h.whole.DeadLetters += m.Open
 		// Transactions without a handler move the mark, and nothing else. After a failover, another

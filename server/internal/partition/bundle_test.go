@@ -121,6 +121,11 @@ func (b *bundle) eventually(ok func() bool, what string) {
 
 // send submits attempts as one group and returns the number of the first.
 func (b *bundle) send(attempts ...wire.Attempt) int {
+	return b.sendGroup(Group{From: b, Attempts: attempts})
+}
+
+func (b *bundle) sendGroup(g Group) int {
+	attempts := g.Attempts
 	b.mu.Lock()
 	first := len(b.sent)
 	for i := range attempts {
@@ -130,7 +135,7 @@ func (b *bundle) send(attempts ...wire.Attempt) int {
 	b.answers = append(b.answers, make([]answer, len(attempts))...)
 	b.pending += len(attempts)
 	b.mu.Unlock()
-	require.NoError(b.t, b.Submit(b.ctx, Group{From: b, Attempts: attempts}))
+	require.NoError(b.t, b.Submit(b.ctx, g))
 	return first
 }
 

@@ -73,3 +73,38 @@ func TestReadersDontContinueInAnotherHistory(t *testing.T) {
 	committed.Seen = txn.Point{ID: 1, Stamp: 20}
 	require.Equal(t, txn.ID(2), b.append(committed).id, "an older server may have taken it (I8)")
 }
+
+// failingOver reads transaction 0 from a lost history, and the others from the log.
+type failingOver struct{ aheadOf }
+
+func (f failingOver) ReadWithoutData(ctx context.Context, first, last txn.ID, bytesMax int) (record.Frame, error) {
+	if first == 0 {
+		return logWithStamps(20).Frame(0, 0), nil
+	}
+	return f.aheadOf.ReadWithoutData(ctx, first, last, bytesMax)
+}
+
+func TestALossWhileReadingAhead(t *testing.T) {
+	log := fakestore.New()
+	log.Fill(written(0, 5))
+	b := start(t, func(o *Options) {
+		o.Ahead = func(context.Context) (Reader, txn.ID, error) { return failingOver{aheadOf{log}}, 5, nil }
+		o.Open = func(ctx context.Context, p txn.Partition, committed func(txn.ID)) (Session, error) {
+			return log.Open(ctx, p, committed)
+		}
+	}).ready()
+	defer b.done()
+	b.remembers(0, 100, 5, 105)
+}
+
+func TestASearchOfAnotherSessionProvesNothing(t *testing.T) {
+	b := start(t, func(o *Options) { o.WindowTransactions = 8 }).ready()
+	defer b.done()
+	committed := again(b.attempt(1, txn.None))
+	for n := range uint64(20) {
+		b.append(b.attempt(1+n, txn.None))
+	}
+	n := b.sendGroup(Group{From: b, Attempts: []wire.Attempt{committed}, searchedBefore: 20, searchedIn: 77})
+	b.eventually(func() bool { return b.answer(n).given }, "an answer")
+	require.Equal(t, answer{given: true, id: 0}, b.answer(n))
+}

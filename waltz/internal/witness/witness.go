@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Partition is the witness of one partition. The zero value has seen nothing. All methods may be
@@ -95,7 +96,8 @@ func (w *Partition) PointOf(mark txn.ID) txn.Point {
 	defer w.mu.Unlock()
 	end := w.end()
 	for _, r := range w.runs {
-		if mark <= r.ID || mark <= r.lost && mark != end.ID {
+		lost := mark <= r.lost && mark != end.ID
+		if mark <= r.ID || lost {
 			return txn.Point{ID: mark, Stamp: r.Stamp}
 		}
 	}
@@ -120,27 +122,19 @@ func (w *Partition) Used() bool {
 }
 
 // Points returns what the log must have.
-func (w *Partition) Points() (all []txn.Point) {
+func (w *Partition) Points() []txn.Point {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, r := range w.runs {
-		all = append(all, r.Point)
-	}
-	return all
+	return xslices.Map(w.runs, func(r run) txn.Point { return r.Point })
 }
 
 // Compare takes, for each result of Points, the ID up to which the log has it. It returns the last
-// transaction that is newly known to be lost, whose ID is None if there is none, and an ID up to
-// which that history has survived.
-func (w *Partition) Compare(points []txn.Point, kept []txn.ID) (lost txn.Point, survived txn.ID) {
+// transaction that is newly known to be lost, whose ID is None if there is none.
+func (w *Partition) Compare(points []txn.Point, kept []txn.ID) (lost txn.Point) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	lost.ID = txn.None
-	survived = txn.None
 	for i, p := range points {
-		if lost.ID == txn.None || kept[i] < p.ID { // a whole run after a lost one may be of the new history
-			survived = max(survived, kept[i])
-		}
 		r := w.find(p.Stamp)
 		if r == nil || kept[i] >= min(p.ID, r.ID) {
 			continue
@@ -151,5 +145,5 @@ func (w *Partition) Compare(points []txn.Point, kept []txn.ID) (lost txn.Point, 
 		r.lost = max(r.lost, r.ID)
 		r.ID = kept[i]
 	}
-	return lost, min(survived, lost.ID-1)
+	return lost
 }

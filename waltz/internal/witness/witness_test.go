@@ -20,11 +20,10 @@ func TestAWholeSessionIsLost(t *testing.T) {
 	w.Refused(at(12, 30))
 
 	points, kept := w.Points(), []txn.ID{3, txn.None, 6}
-	lost, survived := w.Compare(points, kept)
+	lost := w.Compare(points, kept)
 	require.Equal(t, at(9, 30), lost)
-	require.Equal(t, txn.ID(3), survived)
 	w.See(at(10, 30))
-	lost, _ = w.Compare(points, kept)
+	lost = w.Compare(points, kept)
 	require.Equal(t, txn.None, lost.ID, "late messages repeat no loss")
 	for _, want := range []txn.Point{at(3, 10), at(5, 30), at(6, 20), at(7, 30), at(12, 30)} {
 		require.Equal(t, want, w.PointOf(want.ID))

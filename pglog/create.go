@@ -34,7 +34,7 @@ func (l *Log) loadOrCreate(ctx context.Context) (c metadata.Cluster, created boo
 		if l.options.Existing {
 			return c, false, &NoLogError{Address: l.db.Address(), Schema: l.db.Schema()}
 		}
-		if failed != nil && !errors.Is(failed, metadata.ErrVersion) {
+		if failed != nil && !errors.Is(failed, metadata.ErrVersion) && !errors.Is(failed, metadata.ErrUnknown) {
 			return c, false, failed
 		}
 		c = metadata.NewCluster("waltz", cmp.Or(l.parameters.partitions, 1))

@@ -108,6 +108,7 @@ func (l *Log) openDatabase(ctx context.Context, u *url.URL) (err error) {
 	if err != nil {
 		return err
 	}
+	l.db.Pin(l.cluster.Key)
 	if asked := l.parameters.partitions; asked != 0 && asked != l.cluster.Partitions {
 		return fmt.Errorf("the log was created with partitions=%d, which can't change: remove partitions=%d from the address", l.cluster.Partitions, asked)
 	}

@@ -11,12 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -117,6 +119,57 @@ func TestAnOwnerThatLosesTheDatabaseIsReplaced(t *testing.T) {
 	other.appendAs(t, 0, 1)
 	link.Accept()
 	owner.appendAs(t, 0, 2)
+}
+
+func execute(t *testing.T, address, statements string) {
+	conn, err := pgx.Connect(t.Context(), address)
+	require.NoError(t, err)
+	defer conn.Close(t.Context())
+	_, err = conn.Exec(t.Context(), statements)
+	require.NoError(t, err)
+}
+
+func TestAnInstanceWritesOnlyToTheWholeOfItsOwnLog(t *testing.T) {
+	t.Parallel()
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	old := dial(t, address, Options{})
+	refused := func(why string) {
+		_, err := old.log.metadata.Set(patient(t), "k", []byte("v"), metadata.Absent)
+		require.ErrorContains(t, err, why)
+		_, err = old.log.metadata.Announce(patient(t), "k", []byte("v"), metadata.Absent)
+		require.ErrorContains(t, err, why)
+	}
+	execute(t, address, "ALTER TABLE waltz_log.stamps DROP CONSTRAINT stamps_pkey")
+	refused("let the restore")
+
+	execute(t, address, "ALTER SCHEMA waltz_log RENAME TO dropped") // DROP could lose a deadlock
+	next := dial(t, address+"&partitions=2", Options{})
+	refused("restart this process")
+	next.appendAs(t, 0, 0)
+	next.appendAs(t, 1, 0)
+}
+
+func TestMoreCommandsAtOnceThanConnections(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	execute(t, address, "DROP ROLE IF EXISTS limited; CREATE ROLE limited LOGIN CONNECTION LIMIT 12; CREATE SCHEMA waltz_log AUTHORIZATION limited")
+	const count = 16
+	var commands errgroup.Group
+	for range count {
+		commands.Go(func() error {
+			p, err := tryDial(t, address+"&user=limited&partitions=4", Options{Guest: true})
+			if err != nil {
+				return err
+			}
+			if _, err := p.Append(patient(t), 0, waltz.Transaction{}); err != nil {
+				return err
+			}
+			return p.Close()
+		})
+	}
+	require.NoError(t, commands.Wait())
+	dial(t, address, Options{Guest: true}).appendAs(t, 0, count)
 }
 
 // certificates returns the parameters for a certificate of a new authority.

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/pglog/logdb"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 )
 
 var _ driver.LogHost = (*database)(nil)
@@ -17,7 +17,7 @@ const insufficientPrivilege = "42501"
 
 // findLog looks for the view's log in the view's own database.
 func (d *database) findLog(ctx context.Context, logID string, logger *slog.Logger) error {
-	rows, _ := d.writers.Query(ctx, logdb.SchemasQuery, unprepared) // rows has the error
+	rows, _ := d.writers.Query(ctx, pgaddress.LogSchemasQuery, unprepared) // rows has the error
 	schemas, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
 		return err

@@ -87,8 +87,8 @@ func (db *DB) limitCancel(_ context.Context, c *pgx.ConnConfig) error {
 	return nil
 }
 
-// newPool returns a pool. If its sessions are its own, they get the settings and prepare statements.
-func (db *DB) newPool(config *pgxpool.Config, size int32, settings []string) (*pgxpool.Pool, error) {
+// newPool returns a connected pool. If its sessions are its own, they get the settings and prepare statements.
+func (db *DB) newPool(ctx context.Context, config *pgxpool.Config, size int32, settings []string) (*pgxpool.Pool, error) {
 	c := config.Copy()
 	c.MaxConns = size
 	c.MinConns = 0
@@ -106,5 +106,13 @@ func (db *DB) newPool(config *pgxpool.Config, size int32, settings []string) (*p
 			return err
 		}
 	}
-	return pgxpool.NewWithConfig(context.Background(), c)
+	pool, err := pgxpool.NewWithConfig(context.WithoutCancel(ctx), c)
+	if err != nil {
+		return nil, err
+	}
+	if err := pool.Ping(ctx); err != nil {
+		pgdial.ClosePool(pool)
+		return nil, err
+	}
+	return pool, nil
 }

@@ -41,14 +41,16 @@ type Options struct {
 
 // DB is the database of one log. Its methods may be called concurrently.
 type DB struct {
-	address  string
-	schema   string
-	logger   *slog.Logger
-	follower *pgfollow.Follower
-	pool     *pgxpool.Pool
-	urgent   *pgxpool.Pool
-	direct   atomic.Bool // each connection has a session to itself
-	used     atomic.Bool // since the follower has last asked
+	address   string
+	schema    string
+	logID     string // see Pin
+	logger    *slog.Logger
+	follower  *pgfollow.Follower
+	pool      *pgxpool.Pool
+	urgent    *pgxpool.Pool
+	direct    atomic.Bool // each connection has a session to itself
+	used      atomic.Bool // since the follower has last asked
+	unlocking atomic.Bool // endFrozenWriters is running
 }
 
 // Open connects to the database of a log. It waits for an unreachable database until ctx ends. If
@@ -61,26 +63,19 @@ func Open(ctx context.Context, address string, o Options) (*DB, error) {
 	}
 	used := func() bool { return db.used.Swap(false) }
 	config, db.follower = pgdial.Follow(config, primary.Options{Writes: true, Used: used, Logger: o.Logger})
-	err = db.await(ctx, config, o.Create)
-	if err == nil {
-		db.pool, err = db.newPool(config, connectionsMax, settings("SESSION"))
-	}
-	if err == nil {
-		db.urgent, err = db.newPool(config, urgentMax, volatileSettings("SESSION"))
-	}
-	if err != nil {
-		db.Close()
+	if err := db.await(ctx, config, o.Create); err != nil {
+		db.follower.Close()
 		return nil, db.explain(err)
 	}
 	return db, nil
 }
 
-// await repeats prepare while its error may pass.
+// await repeats connect while its error may pass.
 func (db *DB) await(ctx context.Context, config *pgxpool.Config, create bool) error {
 	pauses := retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second, Jitter: 0.2}
 	var last error
 	for {
-		err := pgdial.OneLine(db.prepare(ctx, config, create))
+		err := pgdial.OneLine(db.connect(ctx, config, create))
 		switch {
 		case err == nil:
 			return nil
@@ -94,6 +89,21 @@ func (db *DB) await(ctx context.Context, config *pgxpool.Config, create bool) er
 		last = err
 		_ = pauses.Wait(ctx) // the next attempt fails if ctx has ended
 	}
+}
+
+// connect opens both pools, or neither. If the server is short of connections, processes that held one
+// and waited for the other would block each other.
+func (db *DB) connect(ctx context.Context, config *pgxpool.Config, create bool) (err error) {
+	if err := db.prepare(ctx, config, create); err != nil {
+		return err
+	}
+	if db.pool, err = db.newPool(ctx, config, connectionsMax, settings("SESSION")); err != nil {
+		return err
+	}
+	if db.urgent, err = db.newPool(ctx, config, urgentMax, volatileSettings("SESSION")); err != nil {
+		pgdial.ClosePool(db.pool)
+	}
+	return err
 }
 
 // prepare checks the server and the schema, and creates what is missing.
@@ -116,11 +126,8 @@ func (db *DB) prepare(ctx context.Context, config *pgxpool.Config, create bool) 
 
 // Close closes all connections. It waits for those that are in use, and may be called twice.
 func (db *DB) Close() {
-	for _, pool := range []*pgxpool.Pool{db.pool, db.urgent} {
-		if pool != nil {
-			pgdial.ClosePool(pool)
-		}
-	}
+	pgdial.ClosePool(db.pool)
+	pgdial.ClosePool(db.urgent)
 	db.follower.Close()
 }
 

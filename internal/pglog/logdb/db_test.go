@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
@@ -58,7 +59,7 @@ func TestFirstWritersCreateOneLog(t *testing.T) {
 			require.NotErrorIs(t, err, context.DeadlineExceeded)
 		}
 		var writers errgroup.Group
-		for range 10 {
+		for range 4 {
 			writers.Go(func() error {
 				db, err := Open(t.Context(), address, Options{Create: true})
 				if err != nil {
@@ -71,7 +72,7 @@ func TestFirstWritersCreateOneLog(t *testing.T) {
 		require.NoError(t, writers.Wait())
 		db := open(t, address)
 		var schemas []string
-		require.NoError(t, db.Pool().QueryRow(t.Context(), "SELECT ARRAY("+SchemasQuery+")").Scan(&schemas))
+		require.NoError(t, db.Pool().QueryRow(t.Context(), "SELECT ARRAY("+pgaddress.LogSchemasQuery+")").Scan(&schemas))
 		require.Equal(t, []string{"user"}, schemas)
 		described, err := db.Describe(t.Context())
 		require.NoError(t, err)

@@ -34,13 +34,15 @@ func refusal(t *testing.T, address string) string {
 func TestMistakesAndTheirRemedies(t *testing.T) {
 	admin := servers.PostgreSQL(t).NewDatabase(t)
 	exec(t, admin, `DROP ROLE IF EXISTS "Creator", writer, tenant; CREATE ROLE "Creator" LOGIN; CREATE ROLE writer LOGIN; CREATE ROLE tenant LOGIN;
-		CREATE SCHEMA empty; CREATE SCHEMA shop; CREATE TABLE shop.orders ()`)
+		CREATE SCHEMA empty; CREATE SCHEMA shop; CREATE TABLE shop.orders (); REVOKE ALL ON FUNCTION pg_control_system FROM PUBLIC`)
 	for _, user := range []string{"Creator", "writer", "tenant&log-schema=empty"} {
 		_, remedy, _ := strings.Cut(refusal(t, admin+"&user="+user), "as an administrator, run ")
 		exec(t, admin, remedy)
 		db := open(t, admin+"&user="+user)
 		require.NoError(t, write(t, db))
 		_, err := db.Describe(t.Context())
+		require.NoError(t, err)
+		_, _, err = db.Identify(t.Context())
 		require.NoError(t, err)
 	}
 
@@ -51,6 +53,12 @@ func TestMistakesAndTheirRemedies(t *testing.T) {
 	require.Empty(t, keyless)
 
 	exec(t, admin, "INSERT INTO waltz_log.waltz_log_version (version_id, is_applied) VALUES (999, true)")
+	require.NoError(t, write(t, open(t, admin)), "after the rollback of a later release")
+	exec(t, admin, `CREATE OR REPLACE FUNCTION waltz_log.describe_schema(OUT created_as text, OUT version_min integer)
+		LANGUAGE sql AS $$ SELECT '"waltz_log"', 999 $$`)
+	exec(t, admin, `REVOKE INSERT ON waltz_log.relay FROM "Creator"`)
+	_, err := Open(t.Context(), admin+"&user=Creator", Options{})
+	require.ErrorContains(t, err, "GRANT SELECT, INSERT", "even a reader writes")
 	exec(t, admin, "ALTER SCHEMA empty RENAME TO renamed; REVOKE ALL ON ALL FUNCTIONS IN SCHEMA waltz_log FROM PUBLIC")
 	for parameters, want := range map[string]string{
 		"":                    "upgrade the program",
@@ -91,6 +99,22 @@ func TestInterruptedCreation(t *testing.T) {
 	}
 }
 
+func TestAWriterThatFreezesBeforeItsCommitBlocksNobody(t *testing.T) {
+	t.Parallel()
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	db := open(t, address)
+	frozen, err := pgx.Connect(t.Context(), address)
+	require.NoError(t, err)
+	defer frozen.PgConn().Conn().Close()
+	unfinished := frozen.PgConn().StartPipeline(t.Context())
+	unfinished.SendQueryParams(db.SQL("SELECT {schema}.metadata_write('k', 'v', -1, 1)"), nil, nil, nil, nil)
+	unfinished.SendFlushRequest()
+	require.NoError(t, unfinished.Flush())
+	_, err = unfinished.GetResults()
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return write(t, db) == nil }, 25*time.Second, time.Millisecond)
+}
+
 func TestOpenWaitsForTheDatabase(t *testing.T) {
 	proxy := dbtest.NewProxy(t, servers.PostgreSQL(t).URL("postgres"))
 	proxy.Refuse()
@@ -101,6 +125,7 @@ func TestOpenWaitsForTheDatabase(t *testing.T) {
 }
 
 func TestOnlyDurableCommitsSucceed(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	pair := dbtest.PostgreSQLPair(t)
 	name := pair.CreateDatabase(t)

@@ -13,9 +13,6 @@ import (
 // versionTable is goose's table. It also marks a schema as that of a log.
 const versionTable = pgaddress.LogVersionTable
 
-// SchemasQuery lists the names of a database's schemas that hold logs.
-const SchemasQuery = pgaddress.LogSchemasQuery
-
 // schemaState is what the catalog says about the log's schema and the role's rights.
 type schemaState struct {
 	Role      string // quoted
@@ -23,19 +20,16 @@ type schemaState struct {
 	IsLog     bool
 	AnyTable  string
 	MayCreate bool
-	MayRead   bool
-	MayWrite  bool
+	MayUse    bool
 	MayCall   bool
-	CreatedAs string // the name of the schema in the bodies of its functions
 }
 
 const stateQuery = `SELECT quote_ident(current_user), n.oid IS NOT NULL,
 		bool_or(relname = '` + versionTable + `') IS TRUE, coalesce(min(relname::text), ''),
 		coalesce(has_schema_privilege(n.oid, 'CREATE') AND has_schema_privilege(n.oid, 'USAGE'), has_database_privilege(current_database(), 'CREATE')),
-		bool_and(has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')) IS TRUE,
-		bool_and(has_table_privilege(c.oid, 'INSERT') AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE')) IS TRUE,
-		NOT EXISTS (SELECT FROM pg_proc p WHERE pronamespace = n.oid AND NOT has_function_privilege(p.oid, 'EXECUTE')),
-		coalesce((SELECT min(split_part(prosrc, '"', 2)) FROM pg_proc WHERE pronamespace = n.oid AND proname = 'metadata_read'), $1::name::text)
+		bool_and(has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')
+			AND has_table_privilege(c.oid, 'INSERT') AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE')) IS TRUE,
+		NOT EXISTS (SELECT FROM pg_proc p WHERE pronamespace = n.oid AND NOT has_function_privilege(p.oid, 'EXECUTE'))
 	FROM (SELECT) AS one
 	LEFT JOIN pg_namespace n ON nspname = $1::name
 	LEFT JOIN pg_class c ON relnamespace = n.oid AND relkind IN ('r', 'p', 'v', 'm', 'f')
@@ -52,26 +46,18 @@ func (db *DB) ensureSchema(ctx context.Context, conn *pgx.Conn, config *pgxpool.
 	denied := func(action, remedy string) error {
 		return fmt.Errorf("the role %[1]s may not "+action+" the log: as an administrator, run "+db.SQL(remedy), state.Role)
 	}
-	var version int64
 	if state.IsLog {
-		if !state.MayRead || create && !state.MayWrite {
+		if !state.MayUse {
 			return denied("use", "GRANT USAGE ON SCHEMA {schema} TO %[1]s; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO %[1]s;")
 		}
 		if !state.MayCall {
 			return denied("use", "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA {schema} TO %[1]s;")
 		}
-		if state.CreatedAs != db.schema {
-			return fmt.Errorf("the log's schema was renamed, but its functions use the old name: run ALTER SCHEMA %q RENAME TO %q; and set log-schema to that name", db.schema, state.CreatedAs)
-		}
-		if err := conn.QueryRow(ctx, db.SQL("SELECT max(version_id) FROM {schema}."+versionTable)).Scan(&version); err != nil {
+		if complete, err := db.checkVersion(ctx, conn); complete || err != nil {
 			return err
 		}
 	}
-	switch known := knownVersion(); {
-	case version == known:
-		return nil
-	case version > known:
-		return fmt.Errorf("the schema %s is at version %d, newer than the %d that this program knows: upgrade the program", db.schema, version, known)
+	switch {
 	case !create:
 		return &NoLogError{Address: db.address, Schema: db.schema}
 	case !state.IsLog && state.AnyTable != "":
@@ -82,4 +68,24 @@ func (db *DB) ensureSchema(ctx context.Context, conn *pgx.Conn, config *pgxpool.
 		return denied("create", "CREATE SCHEMA {schema} AUTHORIZATION %[1]s;")
 	}
 	return db.migrate(ctx, config)
+}
+
+// checkVersion reports whether a log's schema has all migrations that this program knows. It may have
+// later ones, if they allow that.
+func (db *DB) checkVersion(ctx context.Context, conn *pgx.Conn) (complete bool, _ error) {
+	query := db.SQL("SELECT created_as, version_min, (SELECT max(version_id) FROM {schema}." + versionTable + ") FROM {schema}.describe_schema()")
+	var createdAs string
+	var needed int64
+	var version *int64
+	switch err := conn.QueryRow(ctx, query).Scan(&createdAs, &needed, &version); {
+	case err != nil:
+		return false, err
+	case version == nil:
+		return false, fmt.Errorf("the schema %s has a log's tables without their rows: let its restore finish, or drop it if the dump had no data", db.schema)
+	case createdAs != db.SQL("{schema}"):
+		return false, fmt.Errorf("the log's schema was renamed, but its functions use the old name: run ALTER SCHEMA %q RENAME TO %s; and set log-schema to that name", db.schema, createdAs)
+	case needed > knownVersion():
+		return false, fmt.Errorf("the schema %s needs version %d, newer than the %d that this program knows: upgrade the program", db.schema, needed, knownVersion())
+	}
+	return *version >= knownVersion(), nil
 }

@@ -13,18 +13,14 @@ import (
 // Server describes the server that has the log now.
 type Server struct {
 	Version     string    // such as 18.1
-	SystemID    string    // standbys and other physical copies have the same one
 	Started     time.Time // differs between any two running servers
-	Database    string
-	DatabaseOID uint32
-	Synchronous bool // commits wait for a standby
+	Synchronous bool      // commits wait for a standby
 }
 
 // Describe asks the server who it is. It needs no privilege.
 func (db *DB) Describe(ctx context.Context) (Server, error) {
-	const query = `SELECT split_part(current_setting('server_version'), ' ', 1), system_identifier::text, pg_postmaster_start_time(),
-		datname::text, oid, current_setting('synchronous_standby_names') <> ''
-		FROM pg_control_system(), pg_database WHERE datname = current_database()`
+	const query = `SELECT split_part(current_setting('server_version'), ' ', 1), pg_postmaster_start_time(),
+		current_setting('synchronous_standby_names') <> ''`
 	rows, _ := db.urgent.Query(ctx, query) // the rows have the error
 	server, err := pgx.CollectOneRow(rows, pgx.RowToStructByPos[Server])
 	return server, pgdial.OneLine(err)

@@ -3,6 +3,7 @@ package logdb
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -35,7 +36,7 @@ func (db *DB) Durable(ctx context.Context, batch *pgx.Batch) error {
 		first = settings("LOCAL")
 	}
 	first = append(first, db.SQL("SELECT {schema}.require_durability()"))
-	return send(ctx, db.pool, inTransaction(first, batch))
+	return db.send(ctx, db.pool, inTransaction(first, batch))
 }
 
 // Volatile is like [DB.Durable] for unlogged tables. It uses the urgent connections, and never waits
@@ -44,7 +45,7 @@ func (db *DB) Volatile(ctx context.Context, batch *pgx.Batch) error {
 	if !db.direct.Load() {
 		batch = inTransaction(volatileSettings("LOCAL"), batch)
 	}
-	return send(ctx, db.urgent, batch)
+	return db.send(ctx, db.urgent, batch)
 }
 
 // inTransaction returns a transaction that runs some statements, and then a batch.
@@ -58,7 +59,7 @@ func inTransaction(first []string, batch *pgx.Batch) *pgx.Batch {
 	return whole
 }
 
-func send(ctx context.Context, pool *pgxpool.Pool, batch *pgx.Batch) error {
+func (db *DB) send(ctx context.Context, pool *pgxpool.Pool, batch *pgx.Batch) error {
 	conn, err := pool.Acquire(ctx)
 	if err != nil {
 		return pgdial.OneLine(err)
@@ -66,7 +67,9 @@ func send(ctx context.Context, pool *pgxpool.Pool, batch *pgx.Batch) error {
 	defer conn.Release()
 	session := conn.Conn().PgConn()
 	delete(session.CustomData(), unreplicatedKey)
+	slow := time.AfterFunc(frozenAfter, db.endFrozenWriters)
 	err = conn.SendBatch(ctx, batch).Close()
+	slow.Stop()
 	if session.TxStatus() == 'E' {
 		_, _ = conn.Exec(ctx, "ROLLBACK") // if it fails, the pool closes the connection
 	}
@@ -74,6 +77,30 @@ func send(ctx context.Context, pool *pgxpool.Pool, batch *pgx.Batch) error {
 		return errUnreplicated
 	}
 	return err
+}
+
+// frozenAfter is how long a write waits before it looks for frozen writers.
+const frozenAfter = time.Second
+
+// endFrozenWriters ends this role's sessions that block a write of the log, and wait for the rest of
+// such a write themselves. Their process froze, or lost its network, just before it had sent the commit.
+// No timeout of the server applies in the middle of a batch. Close waits for this statement.
+func (db *DB) endFrozenWriters() {
+	const query = `WITH writers AS (
+			SELECT * FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user
+			AND state = 'active' AND query ~ '^(COMMIT$|SELECT ([*] FROM )?{schema}[.])')
+		SELECT pg_terminate_backend(pid) FROM writers WHERE wait_event = 'ClientRead' AND query_start < now() - $1::interval
+		AND pid IN (SELECT unnest(pg_blocking_pids(pid)) FROM writers WHERE wait_event_type = 'Lock' AND query <> 'COMMIT')`
+	if db.unlocking.Swap(true) {
+		return
+	}
+	defer db.unlocking.Store(false)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*frozenAfter)
+	defer cancel()
+	ended, _ := db.urgent.Exec(ctx, db.SQL(query), frozenAfter/2) // the next slow write tries again
+	if ended.RowsAffected() > 0 {
+		db.logger.Warn("ended the database session of a frozen process, which held a lock of the log", "database", db.address)
+	}
 }
 
 const unreplicatedKey = "waltz.unreplicated"

@@ -17,17 +17,24 @@ import (
 // answerMax is how long a statement on leases may take. The next one then gets a new connection.
 const answerMax = 3 * time.Second
 
+// The term of a lease follows the last pollsKept polls, up to termMax.
+const (
+	pollsKept = 9
+	termMax   = 10 * time.Second
+)
+
 // leases keeps a store's announced keys alive, and passes what it sees to the watches.
 type leases struct {
 	db      *logdb.DB
 	watches *watches
 	period  time.Duration
-	term    time.Duration
+	termMin time.Duration
 	holder  int64
 
-	turn *semaphore.Weighted // guards the rest, also during a statement
-	held map[string]lease    // nil after run has ended
-	last news                // the last change of a durable key
+	turn  *semaphore.Weighted // guards the rest, also during a statement
+	held  map[string]lease    // nil after run has ended
+	last  news                // the last change of a durable key
+	polls []time.Time         // when the last ones succeeded
 }
 
 type lease struct {
@@ -46,7 +53,7 @@ type news struct {
 
 func newLeases(db *logdb.DB, w *watches, period, term time.Duration) *leases {
 	return &leases{
-		db: db, watches: w, period: period, term: term, holder: int64(newVersion()),
+		db: db, watches: w, period: period, termMin: term, holder: int64(newVersion()),
 		turn: semaphore.NewWeighted(1), held: map[string]lease{}, last: news{Number: -1},
 	}
 }
@@ -72,7 +79,7 @@ func (l *leases) announce(ctx context.Context, key string, value []byte, version
 
 func (l *leases) writeLocked(ctx context.Context, key string, value []byte, version metadata.Version) error {
 	statement := l.db.SQL("SELECT {schema}.metadata_announce($1, $2, $3, $4, $5, $6)")
-	err := change(ctx, l.send, statement, key, value, version, newVersion(), l.holder, l.term)
+	err := change(ctx, l.send, l.db.PinnedBatch(), statement, key, value, version, newVersion(), l.holder, l.termLocked())
 	if err == nil {
 		l.watches.signal(key)
 	}
@@ -108,10 +115,12 @@ func (l *leases) refreshLocked(ctx context.Context) (time.Duration, error) {
 	if len(l.held) == 0 && l.watches.empty() {
 		return pause, nil
 	}
-	all, err := l.pollLocked(ctx, l.term)
+	all, err := l.pollLocked(ctx, l.termLocked())
 	if err != nil {
 		return pause, err
 	}
+	l.polls = append(l.polls, time.Now())
+	l.polls = l.polls[max(len(l.polls)-pollsKept, 0):]
 	live := versions{}
 	holders := map[string]int64{}
 	for _, n := range all {
@@ -138,6 +147,18 @@ func (l *leases) refreshLocked(ctx context.Context) (time.Duration, error) {
 	return pause, err
 }
 
+// termLocked returns how long a lease lasts. It grows while the process or the database is overloaded,
+// or the partitions would move without end. One long pause, as after a freeze, does not count.
+func (l *leases) termLocked() time.Duration {
+	var longest, second time.Duration
+	for i := 1; i < len(l.polls); i++ {
+		pause := l.polls[i].Sub(l.polls[i-1])
+		second = max(second, min(pause, longest))
+		longest = max(longest, pause)
+	}
+	return max(l.termMin, min(3*second, termMax))
+}
+
 // pollLocked renews the leases for a term. Without leases it only reads.
 func (l *leases) pollLocked(ctx context.Context, term time.Duration) (all []news, err error) {
 	var holder int64
@@ -159,7 +180,7 @@ func (l *leases) release(ctx context.Context) {
 	_ = l.turn.Acquire(ctx, 1) // ctx never ends, but the calls of a closed store do
 	defer l.turn.Release(1)
 	if len(l.held) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, l.term)
+		ctx, cancel := context.WithTimeout(ctx, l.termMin)
 		defer cancel()
 		_, _ = l.pollLocked(ctx, 0) // they expire anyway
 	}

@@ -178,7 +178,7 @@ func (s *Store) Delete(ctx context.Context, key string, version metadata.Version
 }
 
 func (s *Store) write(ctx context.Context, key string, value []byte, old, next metadata.Version) error {
-	err := change(ctx, s.db.Durable, s.db.SQL("SELECT {schema}.metadata_write($1, $2, $3, $4)"), key, value, old, next)
+	err := change(ctx, s.db.Durable, s.db.PinnedBatch(), s.db.SQL("SELECT {schema}.metadata_write($1, $2, $3, $4)"), key, value, old, next)
 	if err == nil {
 		s.watches.signal(key)
 	}
@@ -207,10 +207,9 @@ func (s *Store) Watch(ctx context.Context, key string) (signals <-chan struct{},
 
 func newVersion() metadata.Version { return 1 + rand.N[metadata.Version](1<<62) }
 
-// change sends a statement that changes a key, and returns its refusal as an error.
-func change(ctx context.Context, send func(context.Context, *pgx.Batch) error, statement string, args ...any) error {
+// change sends a batch with a statement that changes a key, and returns its refusal as an error.
+func change(ctx context.Context, send func(context.Context, *pgx.Batch) error, batch *pgx.Batch, statement string, args ...any) error {
 	var refusal string
-	batch := &pgx.Batch{}
 	batch.Queue(statement, args...).QueryRow(func(row pgx.Row) error { return row.Scan(&refusal) })
 	err := send(ctx, batch)
 	if answer, is := errors.AsType[*pgconn.PgError](err); is && answer.Where != "" {

@@ -127,6 +127,27 @@ func TestPolls(t *testing.T) {
 		require.NoError(t, err)
 		require.LessOrEqual(t, pause, time.Minute)
 	})
+	t.Run("leases grow only while polls keep being late", func(t *testing.T) {
+		l := newLeases(db, s.watches, pollPeriod, leaseTime)
+		_, err := l.announce(ctx, "slow", []byte("v"), metadata.Absent)
+		require.NoError(t, err)
+		late := func() {
+			for i := range l.polls {
+				l.polls[i] = l.polls[i].Add(-time.Minute)
+			}
+			_, err := l.refreshLocked(ctx)
+			require.NoError(t, err)
+		}
+		late()
+		late()
+		require.Equal(t, leaseTime, l.termLocked())
+		late()
+		before := time.Now()
+		late()
+		var expires time.Time
+		require.NoError(t, db.Pool().QueryRow(ctx, db.SQL("SELECT max(expires) FROM {schema}.leases WHERE key = 'slow'")).Scan(&expires))
+		require.Greater(t, expires.Sub(before), termMax)
+	})
 	t.Run("old rows cost nothing", func(t *testing.T) {
 		exec(t, db, "TRUNCATE {schema}.leases; ANALYZE {schema}.leases, {schema}.metadata_changes")
 		announce(s)

@@ -33,6 +33,7 @@ func TestFormat1OpensWhole(t *testing.T) {
 	address := servers.PostgreSQL(t).NewDatabase(t)
 	connect(t, address).exec(string(dump))
 	s := process(t, address)
+	s.db.Pin("fixture")
 
 	store := pgmeta.New(s.db)
 	defer store.Close()

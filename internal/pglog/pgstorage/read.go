@@ -12,7 +12,6 @@ import (
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/pglog/logdb"
 )
 
 // readBytesMax limits a read of several records.
@@ -145,15 +144,6 @@ func (s *Storage) Suffix(ctx context.Context, p txn.Partition, bytes int64) (id 
 func (s *Storage) Size(ctx context.Context, p txn.Partition) (bytes int64, err error) {
 	err = s.query(ctx, p, `SELECT end_offset - start_offset FROM {schema}.replica_state($1::integer)`, nil, &bytes)
 	return bytes, err
-}
-
-// Bytes returns the room that the records of all partitions take on the database's disk. It reads no row.
-func Bytes(ctx context.Context, db *logdb.DB) (bytes int64, err error) {
-	err = db.Pool().QueryRow(ctx, `SELECT pg_total_relation_size($1::text::regclass)`, db.SQL("{schema}.frames")).Scan(&bytes)
-	if err != nil {
-		return 0, fmt.Errorf("measure the log: %w", err)
-	}
-	return bytes, nil
 }
 
 // query scans the one row that a query has for a replica. The partition is its first parameter.

@@ -173,7 +173,7 @@ func (c *change) write(ctx context.Context, db *logdb.DB) (changed bool, err err
 		ids = append(ids, int64(entry.First))
 		stamps = append(stamps, int64(entry.Stamp))
 	}
-	err = commit(ctx, db, &changed, changeQuery, int32(c.Partition), c.oldVersion, int64(c.lastMin), int64(c.lastMax),
+	err = commit(ctx, db, db.PinnedBatch(), &changed, changeQuery, int32(c.Partition), c.oldVersion, int64(c.lastMin), int64(c.lastMax),
 		int64(c.Self.Incarnation), c.version, int64(c.Promised), int64(c.Installed), int64(c.Start), c.cut, ids, stamps)
 	if err != nil {
 		return false, fmt.Errorf("write the state of partition %d: %w", c.Partition, err)
@@ -181,9 +181,8 @@ func (c *change) write(ctx context.Context, db *logdb.DB) (changed bool, err err
 	return changed, nil
 }
 
-// commit runs one statement durably, and scans its result.
-func commit(ctx context.Context, db *logdb.DB, result any, query string, args ...any) error {
-	var batch pgx.Batch
+// commit adds a statement to a batch, runs the batch durably, and scans the result.
+func commit(ctx context.Context, db *logdb.DB, batch *pgx.Batch, result any, query string, args ...any) error {
 	batch.Queue(db.SQL(query), args...).QueryRow(func(row pgx.Row) error { return row.Scan(result) })
-	return db.Durable(ctx, &batch)
+	return db.Durable(ctx, batch)
 }

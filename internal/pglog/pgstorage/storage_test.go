@@ -141,7 +141,8 @@ func TestTrimKeepsTheSizeFlat(t *testing.T) {
 			db.await(20, "SELECT count(*) FROM frames")
 		}
 		require.NoError(t, s.Close())
-		size, err := Bytes(t.Context(), log)
+		var size int64
+		err = log.Pool().QueryRow(t.Context(), "SELECT pg_total_relation_size('waltz_log.frames')").Scan(&size)
 		require.NoError(t, err)
 		sizes = append(sizes, size)
 	}

@@ -54,7 +54,7 @@ func (s *sweeper) sweep(ctx context.Context, p txn.Partition) {
 	limited, cancel := context.WithTimeout(ctx, sweepTimeMax)
 	defer cancel()
 	var deleted bool
-	err := commit(limited, s.db, &deleted, `SELECT {schema}.sweep_frames($1::integer, $2::integer, $3::bigint)`, int32(p), sweepRowsMax, sweepBytesMax)
+	err := commit(limited, s.db, s.db.PinnedBatch(), &deleted, `SELECT {schema}.sweep_frames($1::integer, $2::integer, $3::bigint)`, int32(p), sweepRowsMax, sweepBytesMax)
 	if deleted || err != nil {
 		s.add(p)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -105,21 +106,18 @@ func (w *writer) write(ctx context.Context, entries []entry) {
 	if len(entries) == 0 {
 		return
 	}
-	versions, err := w.insert(ctx, newBatch(entries))
-	refused := map[int64]error{}
-	for _, version := range versions {
-		refused[version] = nil
-	}
+	refused, err := w.insert(ctx, newBatch(entries))
+	refusals := map[*replica]error{}
 	for _, e := range entries {
 		r := e.replica
-		switch why, isRefused := refused[r.version]; {
+		switch {
 		case err != nil:
 			e.done(session.Appended{}, fmt.Errorf("append to partition %d: %w", r.state.Partition, err))
-		case isRefused:
-			if why == nil {
-				refused[r.version] = w.heads.explain(ctx, "append", r)
+		case slices.Contains(refused, r.version):
+			if refusals[r] == nil {
+				refusals[r] = w.heads.explain(ctx, "append", r)
 			}
-			e.done(session.Appended{}, refused[r.version])
+			e.done(session.Appended{}, refusals[r])
 		default:
 			r.durable.Store(int64(e.last))
 			e.done(session.Appended{Replica: r.state.Self, Last: e.last}, nil)

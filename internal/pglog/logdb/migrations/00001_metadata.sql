@@ -1,5 +1,13 @@
 -- +goose Up
 
+-- describe_schema returns the schema's name in the bodies of the functions, and the migration that a
+-- program must know. Older programs run on a newer schema, as in a rolling deploy or a rollback. So a
+-- later migration keeps the parameters and results of all functions, and copies the grants to what it
+-- adds. If it can't, it raises version_min, and drops what running programs must no longer call.
+CREATE FUNCTION {schema}.describe_schema(OUT created_as text, OUT version_min integer) LANGUAGE sql AS $$
+    SELECT '{schema}', 3
+$$;
+
 -- require_durability makes the commit wait for the disk and the synchronous standbys. The client
 -- must see the warning of a canceled wait.
 -- +goose StatementBegin

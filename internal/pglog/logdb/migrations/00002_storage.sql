@@ -245,3 +245,17 @@ $$;
 CREATE FUNCTION {schema}.is_log(log_id text) RETURNS boolean LANGUAGE sql STABLE AS $$
     SELECT EXISTS (SELECT FROM {schema}.metadata_read('cluster', 'cluster') WHERE convert_from(value, 'UTF8')::json ->> 'key' = log_id)
 $$;
+
+-- require_log fails unless the schema has the whole of this log. The restore of a dump adds a table's
+-- primary key after its rows.
+-- +goose StatementBegin
+CREATE FUNCTION {schema}.require_log(log_id text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF EXISTS (SELECT FROM unnest(ARRAY['metadata', 'metadata_changes', 'heads', 'stamps', 'frames']) AS t
+        WHERE to_regclass('{schema}.' || t || '_pkey') IS NULL) THEN
+        RAISE 'a table in the schema {schema} lacks its primary key: let the restore of the dump finish';
+    ELSIF NOT {schema}.is_log(log_id) THEN
+        RAISE 'the schema {schema} no longer has the log %: restart this process to use another one', log_id;
+    END IF;
+END $$;
+-- +goose StatementEnd

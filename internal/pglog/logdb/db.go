@@ -41,16 +41,16 @@ type Options struct {
 
 // DB is the database of one log. Its methods may be called concurrently.
 type DB struct {
-	address   string
-	schema    string
-	logID     string // see Pin
-	logger    *slog.Logger
-	follower  *pgfollow.Follower
-	pool      *pgxpool.Pool
-	urgent    *pgxpool.Pool
-	direct    atomic.Bool // each connection has a session to itself
-	used      atomic.Bool // since the follower has last asked
-	unlocking atomic.Bool // endFrozenWriters is running
+	address  string
+	schema   string
+	logID    string // see Pin
+	logger   *slog.Logger
+	follower *pgfollow.Follower
+	pool     *pgxpool.Pool
+	urgent   *pgxpool.Pool
+	direct   atomic.Bool  // each connection has a session to itself
+	used     atomic.Bool  // since the follower has last asked
+	searched atomic.Int64 // the period of the last search for frozen writers
 }
 
 // Open connects to the database of a log. It waits for an unreachable database until ctx ends. If

@@ -79,8 +79,11 @@ func (db *DB) send(ctx context.Context, pool *pgxpool.Pool, batch *pgx.Batch) er
 	return err
 }
 
-// frozenAfter is how long a write waits before it looks for frozen writers.
-const frozenAfter = time.Second
+const (
+	frozenAfter = time.Second     // how long a write waits before it searches for frozen writers
+	searchEvery = 5 * time.Second // so that the searches don't add to an overload
+	searchMax   = 3 * time.Second
+)
 
 // endFrozenWriters ends this role's sessions that block a write of the log, and wait for the rest of
 // such a write themselves. Their process froze, or lost its network, just before it had sent the commit.
@@ -89,15 +92,15 @@ func (db *DB) endFrozenWriters() {
 	const query = `WITH writers AS (
 			SELECT * FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user
 			AND state = 'active' AND query ~ '^(COMMIT$|SELECT ([*] FROM )?{schema}[.])')
-		SELECT pg_terminate_backend(pid) FROM writers WHERE wait_event = 'ClientRead' AND query_start < now() - $1::interval
+		SELECT pg_terminate_backend(pid) FROM writers WHERE wait_event = 'ClientRead' AND query_start < now() - interval '0.5 s'
 		AND pid IN (SELECT unnest(pg_blocking_pids(pid)) FROM writers WHERE wait_event_type = 'Lock' AND query <> 'COMMIT')`
-	if db.unlocking.Swap(true) {
+	period := time.Now().UnixNano() / int64(searchEvery)
+	if db.searched.Swap(period) == period {
 		return
 	}
-	defer db.unlocking.Store(false)
-	ctx, cancel := context.WithTimeout(context.Background(), 2*frozenAfter)
+	ctx, cancel := context.WithTimeout(context.Background(), searchMax)
 	defer cancel()
-	ended, _ := db.urgent.Exec(ctx, db.SQL(query), frozenAfter/2) // the next slow write tries again
+	ended, _ := db.urgent.Exec(ctx, db.SQL(query)) // a later slow write tries again
 	if ended.RowsAffected() > 0 {
 		db.logger.Warn("ended the database session of a frozen process, which held a lock of the log", "database", db.address)
 	}

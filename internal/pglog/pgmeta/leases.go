@@ -14,13 +14,14 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// answerMax is how long a statement on leases may take. The next one then gets a new connection.
+// answerMax is how long a statement on leases may take, unless their term is longer. The next one
+// then gets a new connection.
 const answerMax = 3 * time.Second
 
 // The term of a lease follows the last pollsKept polls, up to termMax.
 const (
 	pollsKept = 9
-	termMax   = 10 * time.Second
+	termMax   = 20 * time.Second
 )
 
 // leases keeps a store's announced keys alive, and passes what it sees to the watches.
@@ -34,7 +35,7 @@ type leases struct {
 	turn  *semaphore.Weighted // guards the rest, also during a statement
 	held  map[string]lease    // nil after run has ended
 	last  news                // the last change of a durable key
-	polls []time.Time         // when the last ones succeeded
+	polls []time.Time         // when the last ones ended
 }
 
 type lease struct {
@@ -79,15 +80,15 @@ func (l *leases) announce(ctx context.Context, key string, value []byte, version
 
 func (l *leases) writeLocked(ctx context.Context, key string, value []byte, version metadata.Version) error {
 	statement := l.db.SQL("SELECT {schema}.metadata_announce($1, $2, $3, $4, $5, $6)")
-	err := change(ctx, l.send, l.db.PinnedBatch(), statement, key, value, version, newVersion(), l.holder, l.termLocked())
+	err := change(ctx, l.sendLocked, l.db.PinnedBatch(), statement, key, value, version, newVersion(), l.holder, l.termLocked())
 	if err == nil {
 		l.watches.signal(key)
 	}
 	return err
 }
 
-func (l *leases) send(ctx context.Context, batch *pgx.Batch) error {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+func (l *leases) sendLocked(ctx context.Context, batch *pgx.Batch) error {
+	ctx, cancel := context.WithTimeout(ctx, max(answerMax, l.termLocked()))
 	defer cancel()
 	return l.db.Volatile(ctx, batch)
 }
@@ -116,11 +117,11 @@ func (l *leases) refreshLocked(ctx context.Context) (time.Duration, error) {
 		return pause, nil
 	}
 	all, err := l.pollLocked(ctx, l.termLocked())
+	l.polls = append(l.polls, time.Now())
+	l.polls = l.polls[max(len(l.polls)-pollsKept, 0):]
 	if err != nil {
 		return pause, err
 	}
-	l.polls = append(l.polls, time.Now())
-	l.polls = l.polls[max(len(l.polls)-pollsKept, 0):]
 	live := versions{}
 	holders := map[string]int64{}
 	for _, n := range all {
@@ -171,7 +172,7 @@ func (l *leases) pollLocked(ctx context.Context, term time.Duration) (all []news
 		all, err = pgx.CollectRows(rows, pgx.RowToStructByPos[news])
 		return err
 	})
-	err = l.send(ctx, batch)
+	err = l.sendLocked(ctx, batch)
 	return all, err
 }
 

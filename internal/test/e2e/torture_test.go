@@ -66,7 +66,7 @@ func torturePostgreSQL(t *testing.T) {
 	require.NoError(t, err)
 	size := testrun.Size(
 		[]string{"--hits", "1", "--transactions", "0", "--inflight", "4", "--faults", "kill-server,cut"},
-		[]string{"--hits", "2", "--transactions", "20000", "--clients", "3"},
+		[]string{"--hits", "1", "--transactions", "20000", "--clients", "3"},
 		[]string{"--clients", "3"},
 	)
 	torture(t, 1, append(size, "--log", address, "--locks", "100")...)

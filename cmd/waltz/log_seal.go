@@ -42,7 +42,7 @@ log, move that one back instead: this log lacks its transactions, and views refu
 type sealResult struct {
 	ClusterKey     string     `json:"cluster_key"`
 	Sealed         bool       `json:"sealed"`
-	HighWaterMarks []waltz.ID `json:"high_water_marks,omitempty"`
+	HighWaterMarks []waltz.ID `json:"high_water_marks"`
 }
 
 func runLogSeal(ctx context.Context, cmd *invocation, _ []string) error {
@@ -60,8 +60,8 @@ func setSealed(ctx context.Context, cmd *invocation, sealed bool) error {
 		r := sealResult{ClusterKey: c.LogID(), Sealed: sealed}
 		if sealed {
 			r.HighWaterMarks, err = c.Seal(ctx)
-		} else {
-			err = c.Unseal(ctx)
+		} else if err = c.Unseal(ctx); err == nil {
+			r.HighWaterMarks, err = logEnds(ctx, c)
 		}
 		switch {
 		case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

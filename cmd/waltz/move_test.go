@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/pglog"
@@ -20,10 +22,10 @@ import (
 // moveLog follows docs/operating/moving.md. place has the flags for the new log.
 func moveLog(t *testing.T, old string, place ...string) {
 	t.Helper()
-	backup := t.TempDir()
+	dir := t.TempDir()
 	commandSays(t, 0, "sealed", "log", "seal", "--log", old)
-	commandSays(t, 0, "", "backup", "run", "--log", old, "--to", backup)
-	restored(t, append(place, "--from", backup, "--move-from", old)...)
+	commandSays(t, 0, "", "backup", "run", "--log", old, "--to", dir)
+	restored(t, append(place, "--from", dir, "--move-from", old)...)
 }
 
 func TestMoveRefusesToLoseAnything(t *testing.T) {
@@ -71,7 +73,8 @@ func TestMoveKeepsTheHoldOfARestore(t *testing.T) {
 	p.awaitCalls(2)
 }
 
-// The route has each of the six directions once. At each stop, an instance is forgotten with an open task.
+// The route has each of the six directions once. At each stop, an instance is forgotten with an open task
+// and a timer that is due.
 func TestServiceMovesInEveryDirection(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
@@ -80,10 +83,15 @@ func TestServiceMovesInEveryDirection(t *testing.T) {
 	log := p.serveLog(t.TempDir())
 	o := service.Options{Edition: 2, RequestKeysFor: time.Hour}
 	o.Schemes = []waltz.Scheme{pglog.Scheme}
+	bills := service.NewTable[int, billRow]("bills").PartitionBy(strconv.Itoa)
+	timer := []service.Event{
+		service.Apply("sent", func(w *service.Writes, b billRow) { bills.Put(w, 1, b) }, bills),
+		service.At("dun", bills, "due", func(d *service.Decision, _ int, _ billRow) error { return d.Put(payoutPaid{To: 1}) }),
+	}
 	for i, place := range []string{"postgresql", "cluster", "folder", "cluster", "postgresql", "folder"} {
 		held := o
 		held.HoldReactions = true
-		events := p.declare(log, db, &held)
+		events := append(p.declare(log, db, &held), timer...)
 		forgotten, err := service.Open(t.Context(), held, events...)
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -91,6 +99,8 @@ func TestServiceMovesInEveryDirection(t *testing.T) {
 		go func() { ended <- forgotten.Run(ctx) }()
 		key := fmt.Sprint("invoice ", i)
 		_, id := p.ask(forgotten, key, i)
+		_, err = forgotten.Decide(ctx, "", func(d *service.Decision) error { return d.Put(billRow{time.Unix(int64(i+1), 0).UTC()}) })
+		require.NoError(t, err)
 
 		log = payoutLog{address: moveTo(t, log.address, place)}
 		require.ErrorIs(t, forgotten.Check(ctx), waltz.ErrSealed)
@@ -98,10 +108,11 @@ func TestServiceMovesInEveryDirection(t *testing.T) {
 		require.ErrorIs(t, err, waltz.ErrSealed)
 		require.Equal(t, service.CodeUnavailable, forgotten.CodeOf(err))
 
-		s, stop := p.start(log, db, o)
+		p.declare(log, db, &o)
+		s, stop := p.run(o, events...)
 		_, again := p.ask(s, key, i)
 		require.Equal(t, id, again)
-		p.awaitCalls(2 * (i + 1))
+		p.awaitCalls(3 * (i + 1))
 		require.Error(t, forgotten.Check(ctx))
 		_, err = service.Open(ctx, held, events...)
 		require.ErrorContains(t, err, "was made from log")
@@ -109,8 +120,26 @@ func TestServiceMovesInEveryDirection(t *testing.T) {
 		<-ended
 		require.NoError(t, s.CatchUp(t.Context()))
 		stop()
-		require.Equal(t, 2*(i+1), p.calls, place)
+		require.Len(t, p.done, 3*(i+1), place)
+		require.Equal(t, 3*(i+1), p.calls, place)
 	}
+}
+
+func TestTrimmedLogMovesWithItsArchive(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	restored(t, "--from", packedBackup(t, backup.Manifest{ClusterKey: "log"}, 5), "--adopt", "--dir", dir+"/first")
+	database := servers.PostgreSQL(t).NewDatabase(t)
+	move := func(old, archive string, place ...string) {
+		commandSays(t, 0, "", "log", "seal", "--log", old)
+		commandSays(t, 0, "", "backup", "run", "--log", old, "--to", archive)
+		restored(t, append(place, "--from", archive, "--move-from", old, "--adopt")...)
+	}
+	move("file://"+dir+"/first?retention=1GiB&archive="+dir+"/a", dir+"/a", "--into", database)
+	commandSays(t, 0, "", "cluster", "retention", "--log", database, "--retention", "1GiB", "--archive", dir+"/b")
+	commandSays(t, 0, "local_start", "log", "hwm", "--log", database)
+	move(database, dir+"/b", "--dir", dir+"/last")
+	requirePackedRecords(t, dialFolder(t, dir+"/last"), 6, 6)
 }
 
 // moveTo moves a log to a new place, and returns its address.

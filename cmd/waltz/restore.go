@@ -119,7 +119,7 @@ type restoredLog struct {
 	Adopted     []string `json:"adopted"`      // the backups from which the log reads those before
 
 	Holes hole.List `json:"holes,omitempty"` // they count as lost
-	Moved bool      `json:"moved,omitempty"`
+	Moved bool      `json:"moved"`
 }
 
 func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string) error {

@@ -83,10 +83,16 @@ func TestServiceMovesInEveryDirection(t *testing.T) {
 	log := p.serveLog(t.TempDir())
 	o := service.Options{Edition: 2, RequestKeysFor: time.Hour}
 	o.Schemes = []waltz.Scheme{pglog.Scheme}
+	type dunned struct{ Bill int }
 	bills := service.NewTable[int, billRow]("bills").PartitionBy(strconv.Itoa)
 	timer := []service.Event{
 		service.Apply("sent", func(w *service.Writes, b billRow) { bills.Put(w, 1, b) }, bills),
-		service.At("dun", bills, "due", func(d *service.Decision, _ int, _ billRow) error { return d.Put(payoutPaid{To: 1}) }),
+		service.At("dun", bills, "due", func(d *service.Decision, _ int, _ billRow) error { return d.Put(dunned{1}) }),
+		service.Apply("dunned", func(w *service.Writes, d dunned) { bills.Delete(w, d.Bill) }, bills),
+		service.Effect("remind", func(_ context.Context, key string, _ dunned) (any, error) {
+			p.provide(key, "remind")
+			return nil, nil
+		}),
 	}
 	for i, place := range []string{"postgresql", "cluster", "folder", "cluster", "postgresql", "folder"} {
 		held := o

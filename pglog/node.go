@@ -13,6 +13,10 @@ import (
 	"github.com/waltz-log/waltz/server"
 )
 
+// ownersMax is low, because each owner polls the relay often, and commits write batches of its own. One server can order
+// more transactions than a database can store. With two, a takeover has to read only half of the partitions.
+const ownersMax = 2
+
 // node is one life of this process's server.
 type node struct {
 	server   *server.Server
@@ -61,6 +65,7 @@ func (l *Log) serverOptions(n *node) server.Options {
 	o.Address = l.network.Self().Address
 	o.OpenArchive = n.archive.openArchive
 	o.Leased = true
+	o.OwnersMax = cmp.Or(o.OwnersMax, ownersMax)
 	o.Dial = l.network.Dial
 	o.Credentials = nil
 	o.Logger = cmp.Or(o.Logger, l.options.Logger)

@@ -279,6 +279,9 @@ func (m *member) control(ctx context.Context, a metadata.Assignment, version met
 		}
 		assign.Assess(living, entries, storages)
 	}
+	if m.s.o.OwnersMax > 0 {
+		living = assign.LimitOwners(living, a, m.s.o.OwnersMax)
+	}
 	next, changed := assign.Next(a, m.s.o.Partitions, living)
 	if !changed && version != metadata.Absent {
 		return a, nil

@@ -73,6 +73,8 @@ type Options struct {
 	// Leased says that the entry of a dead or frozen server vanishes from the metadata within two seconds. The servers
 	// then judge each other by that alone. They don't probe each other, and connect only when they need to.
 	Leased bool
+	// OwnersMax is how many of the servers own partitions. The others stand by. It needs Leased. By default, all do.
+	OwnersMax int
 	// Credentials are for the connections to the other servers. By default, they are not
 	// encrypted.
 	Credentials credentials.TransportCredentials
@@ -189,6 +191,7 @@ func (o *Options) require(m *options.Mistakes) {
 		m.Want(o.Metadata != nil, "Metadata is not set")
 		m.Want(len(o.Storages) > 0 || o.Find != nil, "neither Storages nor Find is set")
 	}
+	m.Want(o.OwnersMax == 0 || o.Leased, "OwnersMax is set, but Leased is not")
 	if o.Name != "" {
 		m.Want(o.Metadata != nil, "Metadata is not set, but Name is")
 		m.Want(o.Address != "", "Address is not set, but Name is")

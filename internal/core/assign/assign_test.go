@@ -202,3 +202,16 @@ func count(a metadata.Assignment, server string) (n int) {
 	}
 	return n
 }
+
+func TestOwnersCanBeLimited(t *testing.T) {
+	var a metadata.Assignment
+	next := func(living []Server) []string {
+		a, _ = Next(a, 4, LimitOwners(living, a, 2))
+		return owners(a)
+	}
+	require.Equal(t, []string{"b", "c", "b", "c"}, next(servers("b", "c", "d")))
+	all := servers("a", "b", "c", "d")
+	require.Equal(t, []string{"b", "c", "b", "c"}, next(all))
+	all[1].Leaving = true
+	require.Equal(t, []string{"a", "c", "a", "c"}, next(all))
+}

@@ -233,7 +233,7 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 func (d *decider) first(ctx context.Context, res txcontext.Result, r *keyed) (*waltz.Committed, error) {
 	all, err := d.log.Fetch(ctx, res.Partition, []waltz.ID{res.ID})
 	if err == nil {
-		_, err = d.logEnd(ctx, res.Partition) // after a lost tail, the ID may be that of another request
+		_, err = d.logBounds(ctx, res.Partition) // after a lost tail, the ID may be that of another request
 	}
 	if err != nil {
 		return nil, &waltz.UnknownError{Partition: res.Partition, Err: err}

@@ -191,8 +191,8 @@ func (s patternStore) reachableEnds(ctx context.Context) []waltz.ID {
 	var all sync.WaitGroup
 	for _, p := range s.partitions()[:s.usedPartitions()] {
 		all.Go(func() {
-			if end, err := s.logEnd(ctx, p); err == nil {
-				ends[p] = end
+			if bounds, err := s.logBounds(ctx, p); err == nil {
+				ends[p] = bounds.HighWaterMark
 			}
 		})
 	}

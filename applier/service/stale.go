@@ -93,9 +93,11 @@ func (d *decider) targets(ctx context.Context, partitions []waltz.Partition) (id
 	reads := d.staleReads(ctx)
 	if reads == nil {
 		for i, p := range partitions {
-			if ids[i], err = d.logEnd(ctx, p); err != nil {
+			bounds, err := d.logBounds(ctx, p)
+			if err != nil {
 				return nil, false, err
 			}
+			ids[i] = bounds.HighWaterMark
 		}
 		return ids, false, nil
 	}
@@ -137,22 +139,14 @@ func (d *decider) catchUpWith(ctx context.Context, p waltz.Partition) (waltz.ID,
 	if err := ctx.Err(); err != nil {
 		return waltz.None, err
 	}
-	end, err := d.logEnd(ctx, p)
-	if err == nil && end != waltz.None {
-		err = d.tables.WaitFor(ctx, p, end)
-	}
-	return end, err
-}
-
-// logEnd asks the log for the last transaction of a partition, and remembers the answer.
-func (e *environment) logEnd(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
-	bounds, err := e.logBounds(ctx, p)
-	if err != nil {
+	bounds, err := d.logBounds(ctx, p)
+	if err != nil || bounds.HighWaterMark == waltz.None {
 		return waltz.None, err
 	}
-	return bounds.HighWaterMark, nil
+	return bounds.HighWaterMark, d.tables.WaitFor(ctx, p, bounds.HighWaterMark)
 }
 
+// logBounds asks the log for the bounds of a partition, and remembers its end.
 func (e *environment) logBounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error) {
 	asked := time.Now()
 	bounds, err := e.log.Bounds(ctx, p)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/text/safeurl/safeurltest"
 )
@@ -19,6 +20,7 @@ import (
 // and for log lines.
 func TestNoPasswordIsPrinted(t *testing.T) {
 	testrun.Long(t)
+	closed := dbtest.FreeAddress(t)
 	flags := 0
 	eachCommand(newRoot(), func(cmd *command) {
 		if cmd.HasSubCommands() || cmd.Name() == "help" || cmd.Parent().Name() == "completion" {
@@ -37,16 +39,16 @@ func TestNoPasswordIsPrinted(t *testing.T) {
 			t.Run(strings.Join(path, " ")+" --"+f.Name, func(t *testing.T) {
 				t.Parallel()
 				for _, form := range forms {
-					requireNoPassword(t, append(otherArgs(cmd, f), "--"+f.Name, form))
+					requireNoPassword(t, closed, append(otherArgs(t, cmd, f), "--"+f.Name, form))
 				}
 			})
 		})
 		t.Run(strings.Join(path, " "), func(t *testing.T) {
 			t.Parallel()
-			for _, form := range []string{"postgres://bank:Tr0ubzebra@127.0.0.1:1/db", "host=127.0.0.1 password=Tr0ubzebra", "bank:Tr0ubzebra@tcp(127.0.0.1:1)/db"} {
-				requireNoPassword(t, append(slices.Clone(path), form))
-				requireNoPassword(t, append(slices.Clone(path), "-db="+form))
-				requireNoPassword(t, append(slices.Clone(path), "--dbb="+form))
+			for _, form := range []string{"postgres://bank:Tr0ubzebra@127.0.0.1:1/db", "host=127.0.0.1 port=1 password=Tr0ubzebra", "bank:Tr0ubzebra@tcp(127.0.0.1:1)/db"} {
+				requireNoPassword(t, closed, append(slices.Clone(path), form))
+				requireNoPassword(t, closed, append(slices.Clone(path), "-db="+form))
+				requireNoPassword(t, closed, append(slices.Clone(path), "--dbb="+form))
 			}
 		})
 	})
@@ -70,8 +72,9 @@ func TestUnescapedPasswordsAreExplained(t *testing.T) {
 	}
 }
 
-func requireNoPassword(t *testing.T, args []string) {
+func requireNoPassword(t *testing.T, closed string, args []string) {
 	t.Helper()
+	args = safeurltest.At(closed, args)
 	_, printed := runFor(t, args...)
 	require.Empty(t, safeurltest.Found(printed), "waltz %q prints:\n%s", args, printed)
 }
@@ -92,12 +95,15 @@ func takesAddress(f *flag) bool {
 
 // otherArgs returns the arguments of a command's example, without f and without optional
 // flags that take an address.
-func otherArgs(cmd *command, f *flag) (args []string) {
+func otherArgs(t *testing.T, cmd *command, f *flag) (args []string) {
 	if cmd.Name() == "gateway" { // with a log that answers, it would serve until it is stopped
 		return []string{"gateway", "--log", "file:///dev/null/log", "--http-listen", "127.0.0.1:0", "--timeout", "50ms"}
 	}
+	if cmd.Name() == "torture" { // a failed run keeps its folder
+		return []string{"torture", "--dir", t.TempDir() + "/run"}
+	}
 	line, _, _ := strings.Cut(cmd.Example, "\n")
-	example := exampleArgs(line)
+	example := exampleArgs(strings.ReplaceAll(line, "/var/", t.TempDir()+"/"))
 	for i := 0; i < len(example); i++ {
 		other := cmd.Flags().Lookup(strings.TrimPrefix(example[i], "--"))
 		if other != nil && takesAddress(other) && (other == f || other.Annotations[needed] == nil) {

@@ -12,11 +12,13 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/text/safeurl/safeurltest"
 )
 
 // No command prints a part of a password, whatever is wrong with the address that contains it.
 func TestNoPasswordIsPrinted(t *testing.T) {
+	closed := dbtest.FreeAddress(t)
 	flags := 0
 	for _, cmd := range newRoot().Commands() {
 		if cmd.HasSubCommands() || cmd.Name() == "help" {
@@ -30,9 +32,9 @@ func TestNoPasswordIsPrinted(t *testing.T) {
 			t.Run(cmd.Name()+" --"+f.Name, func(t *testing.T) {
 				t.Parallel()
 				for _, form := range safeurltest.Fifth(flags) {
-					requireNoPassword(t, append(otherAddresses(t, cmd, f), "--"+f.Name, form))
-					requireNoPassword(t, []string{cmd.Name(), form})
-					requireNoPassword(t, []string{cmd.Name(), "-db=" + form})
+					requireNoPassword(t, closed, append(otherAddresses(t, cmd, f), "--"+f.Name, form))
+					requireNoPassword(t, closed, []string{cmd.Name(), form})
+					requireNoPassword(t, closed, []string{cmd.Name(), "-db=" + form})
 				}
 			})
 		})
@@ -40,8 +42,9 @@ func TestNoPasswordIsPrinted(t *testing.T) {
 	require.Greater(t, flags, 10, "the flags that take an address were not found")
 }
 
-func requireNoPassword(t *testing.T, args []string) {
+func requireNoPassword(t *testing.T, closed string, args []string) {
 	t.Helper()
+	args = safeurltest.At(closed, args)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	var out bytes.Buffer

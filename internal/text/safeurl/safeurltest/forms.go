@@ -2,7 +2,11 @@
 // Tests use them to check that no part of the password is printed.
 package safeurltest
 
-import "strings"
+import (
+	"net"
+	"regexp"
+	"strings"
+)
 
 // pieces are the parts of the passwords in the addresses of [Forms]. None of them may be
 // printed.
@@ -27,7 +31,7 @@ func Unescaped(scheme string) (all []string) {
 	return all
 }
 
-// Forms returns addresses with a password. No server answers at any of them.
+// Forms returns addresses with a password. Use [At] for those that may be dialed.
 func Forms() (all []string) {
 	for _, scheme := range []string{"postgres", "mysql"} {
 		all = append(all, Unescaped(scheme)...)
@@ -62,6 +66,19 @@ func Forms() (all []string) {
 		"host=127.0.0.1 port=1 user=bank password='Tr0ub zebra' dbname=db",
 		"s1=bank:Tr0ubzebra@127.0.0.1:1",
 	)
+}
+
+// server matches the servers in [Forms] and in the examples of commands.
+var server = regexp.MustCompile(`(127\.0\.0\.1|10\.0\.0\.\d+):[1-9]\d*|localhost(:\d+)?`)
+
+// At replaces the servers in a command line by a closed loopback port that the test has reserved.
+func At(closed string, args []string) (replaced []string) {
+	_, port, _ := net.SplitHostPort(closed)
+	for _, arg := range args {
+		arg = server.ReplaceAllString(arg, closed)
+		replaced = append(replaced, strings.ReplaceAll(arg, " port=1 ", " port="+port+" "))
+	}
+	return replaced
 }
 
 // Fifth returns every fifth address of [Forms], starting with number n. It is for tests

@@ -69,10 +69,15 @@ func (d *archiveDuty) follow(ctx context.Context, s *server.Server, succeeded fu
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changes, err := d.o.Metadata.Watch(ctx, metadata.RetentionKey)
-	if err == nil {
-		err = d.lock.Introduce(ctx)
+	if err != nil {
+		return err
 	}
-	for owned, changed := false, true; err == nil; {
+	if err := d.lock.Introduce(ctx); err != nil {
+		return err
+	}
+	owned := false
+	changed := true
+	for ctx.Err() == nil {
 		if _, owns := s.Leader(0); changed || owns != owned {
 			owned = owns
 			if err := d.adjust(ctx, owns); err != nil {
@@ -81,13 +86,12 @@ func (d *archiveDuty) follow(ctx context.Context, s *server.Server, succeeded fu
 			succeeded()
 		}
 		select {
-		case _, changed = <-changes:
+		case _, changed = <-changes: // it is closed when ctx ends
 		case <-time.After(dutyEvery):
 			changed = false
 		}
-		err = ctx.Err()
 	}
-	return err
+	return ctx.Err()
 }
 
 func (d *archiveDuty) adjust(ctx context.Context, owns bool) error {

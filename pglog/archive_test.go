@@ -101,11 +101,14 @@ func TestTheArchiverFollowsPartitionZero(t *testing.T) {
 	guest := dial(t, address+"&archive=none", Options{Guest: true})
 	guest.appendLarge(t, 1)
 	guest.requireWhole(t, 66)
+	hold := guest.log.serverOptions(guest.log.node.Load()).Hold
+	require.True(t, hold != nil && hold(0) == 0, "a guest trims nothing")
 	require.NoError(t, guest.Close())
 	require.EqualValues(t, 65, archivedIn(t, dir))
 }
 
 func TestAFolderThatAnInstanceLacksIsNotTrimmedTo(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	address := servers.PostgreSQL(t).NewDatabase(t) + "&retention=1MiB&archive=" + t.TempDir()
 	own := t.TempDir()
@@ -119,7 +122,7 @@ func TestAFolderThatAnInstanceLacksIsNotTrimmedTo(t *testing.T) {
 func TestARestartUndoesNoChangeOfTheRetention(t *testing.T) {
 	t.Parallel()
 	address := servers.PostgreSQL(t).NewDatabase(t)
-	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()}
 	_, err := tryDial(t, address+"&retention=1MiB&partitions=2", Options{})
 	require.ErrorIs(t, err, retention.ErrInvalid)
 	old := dial(t, address+"&retention=1MiB&archive="+dirs[0], Options{})
@@ -144,6 +147,8 @@ func TestARestartUndoesNoChangeOfTheRetention(t *testing.T) {
 	requireAfter("&retention=1MiB&archive="+dirs[0], 1<<20, dirs[1])
 	require.NoError(t, old.log.changeRetention(t.Context(), retention.Request{Archive: dirs[2]}))
 	requireAfter("&retention=2MiB&archive="+dirs[1], 2<<20, dirs[2])
+	require.NoError(t, old.log.changeRetention(t.Context(), retention.Request{Limit: "3MiB"}))
+	requireAfter("&retention=2MiB&archive="+dirs[3], 3<<20, dirs[3])
 }
 
 func TestTheArchiveThroughClonesAndFailovers(t *testing.T) {

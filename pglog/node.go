@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/pglog/pgmeta"
 	"github.com/waltz-log/waltz/internal/pglog/pgstorage"
 	"github.com/waltz-log/waltz/server"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // ownersMax is low, because each owner polls the relay often, and commits write batches of its own. One server can order
@@ -64,6 +65,9 @@ func (l *Log) serverOptions(n *node) server.Options {
 	o.Name = l.network.Self().Name
 	o.Address = l.network.Self().Address
 	o.OpenArchive = n.archive.openArchive
+	if l.options.Guest { // it does not know what a stopped sink still needs
+		o.Hold = func(waltz.Partition) waltz.ID { return 0 }
+	}
 	o.Leased = true
 	o.OwnersMax = cmp.Or(o.OwnersMax, ownersMax)
 	o.Dial = l.network.Dial

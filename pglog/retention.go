@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/backup/retention"
@@ -22,24 +23,38 @@ const (
 	deployMax = time.Hour
 )
 
-// asked is the limit and the archive that addresses have named.
+// asked is what addresses have named.
 type asked struct {
-	Last     [2]string `json:"last"`
-	Previous [2]string `json:"previous"`
-	At       time.Time `json:"at"`
+	Last     named     `json:"last"`
+	Previous named     `json:"previous"`
+	At       time.Time `json:"at"` // when Last replaced Previous
 }
 
-// storeRetention applies the parameters of the address if they are new. So a restart undoes neither
+// named has the parameters retention and archive.
+type named struct {
+	Limit   string `json:"retention"`
+	Archive string `json:"archive"`
+}
+
+// storeRetention applies those parameters of the address that are new. So a restart undoes neither
 // an operator's command nor a rolling deploy.
 func (l *Log) storeRetention(ctx context.Context) error {
-	r, err := l.parameters.archive.Resolve()
+	unused, err := l.unused(ctx)
+	if err != nil {
+		return err
+	}
+	r := l.parameters.archive.Request
+	if unused {
+		r.Limit = cmp.Or(r.Limit, l.options.NewRetention)
+	}
+	r, err = r.Resolve()
 	if err != nil || r == (retention.Request{}) {
 		return err
 	}
 	turn := pgmeta.New(l.db)
 	defer func() { _ = turn.Close() }() // otherwise the lease expires
 	if err := awaitTurn(ctx, turn); err != nil {
-		return err
+		return fmt.Errorf("wait for other instances to store their retention: %w", err)
 	}
 	data, version, err := l.metadata.Get(ctx, askedKey)
 	if errors.Is(err, metadata.ErrNotFound) {
@@ -49,14 +64,22 @@ func (l *Log) storeRetention(ctx context.Context) error {
 	}
 	var old asked
 	_ = json.Unmarshal(data, &old) // without it, the address applies
-	own := [2]string{cmp.Or(r.Limit, old.Last[0]), cmp.Or(r.Archive, old.Last[1])}
-	switch running, err := metadata.ListServers(ctx, l.metadata); {
-	case err != nil || own == old.Last:
+	own := named{cmp.Or(r.Limit, old.Last.Limit), cmp.Or(r.Archive, old.Last.Archive)}
+	if own == old.Last {
+		return nil
+	}
+	running, err := metadata.ListServers(ctx, l.metadata)
+	if err != nil {
 		return err
-	case own == old.Previous && len(running) > 0 && time.Since(old.At) < deployMax:
+	}
+	if own == old.Previous && len(running) > 0 && time.Since(old.At) < deployMax {
 		l.options.Logger.Warn("retention and archive of this address are ignored, because a deploy has just replaced them: to go back, use waltz cluster retention")
 		return nil
-	case r.Archive == old.Last[1]:
+	}
+	if r.Limit == old.Last.Limit {
+		r.Limit = ""
+	}
+	if r.Archive == old.Last.Archive {
 		r.Archive = ""
 	}
 	if err := l.changeRetention(ctx, r); err != nil {
@@ -78,16 +101,21 @@ func awaitTurn(ctx context.Context, store metadata.Store) error {
 	}
 }
 
-func (l *Log) changeRetention(ctx context.Context, r retention.Request) error {
+// unused reports whether the log was neither served nor restored yet.
+func (l *Log) unused(ctx context.Context) (bool, error) {
 	_, assigned, err := metadata.LoadAssignment(ctx, l.metadata)
-	if err != nil {
-		return err
+	if err != nil || assigned != metadata.Absent {
+		return false, err
 	}
 	ancestors, err := metadata.LoadAncestors(ctx, l.metadata)
+	return len(ancestors) == 0, err
+}
+
+func (l *Log) changeRetention(ctx context.Context, r retention.Request) error {
+	unused, err := l.unused(ctx)
 	if err != nil {
 		return err
 	}
-	unused := assigned == metadata.Absent && len(ancestors) == 0
 	log := retention.Log{Metadata: l.metadata, Cluster: l.cluster, Open: l.options.Server.OpenArchive, New: unused}
 	changed, err := log.Change(ctx, r)
 	for _, warning := range changed.Warnings {

@@ -16,7 +16,7 @@ type Options struct {
 	// Existing makes a missing log a *[NoLogError]. By default, it is created.
 	Existing bool
 	// Guest is for commands and other occasional users. A guest serves the log only while no other process does.
-	// It does not listen, and changes no stored setting.
+	// It does not listen or trim, and changes no stored setting.
 	Guest bool
 	// TLS is for direct connections between processes, unless the address names files.
 	TLS waltz.TLS
@@ -26,6 +26,8 @@ type Options struct {
 	// Edition and PruneAfter apply to the archive, as in embedded.Options.
 	Edition    int
 	PruneAfter time.Duration
+	// NewRetention is the retention of a new log whose address names none, as in embedded.Options.
+	NewRetention string
 	// Logger defaults to no output.
 	Logger *slog.Logger
 	// Opened, if set, is called with each log that the scheme has opened.

@@ -148,6 +148,21 @@ func TestTheLifeOfASinkThatCapturesItsSource(t *testing.T) {
 	commandSays(t, 0, "has no slot and no publication", "source", "remove", file)
 }
 
+func TestACaptureDiscardsOnlyInALogSchemaOfItsOwn(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	s := newShop(t)
+	for i, log := range []string{s.source, s.source + "&log-schema=captured"} {
+		s.exec(t, "UPDATE orders SET total = total + 1 WHERE id = 1")
+		_, stop := serveWithPages(t, "sink", "run", s.sinkFile(t, "inside", fmt.Sprintf("log: %q", log), totals))
+		s.shows(t, "inside", 31+i)
+		stop()
+		stdout, stderr, code := runHere([]string{"cluster", "retention", "--log", log})
+		require.Zero(t, code, stderr)
+		require.Equal(t, log != s.source, strings.Contains(stdout, "256 MiB"), stdout)
+	}
+}
+
 func TestSinksShareACapture(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()

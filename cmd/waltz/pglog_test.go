@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/text/safeurl/safeurltest"
 )
@@ -78,6 +79,25 @@ func TestEveryCommandTakesALogInPostgreSQLOrSaysWhyNot(t *testing.T) {
 		}
 	})
 	require.NoError(t, sqldb.Exec(t.Context(), l.address, "CREATE SCHEMA waltz_log"), "no command has created it")
+}
+
+func TestStrictStatusPassesWithASynchronousStandbyAndTLSFromVariables(t *testing.T) {
+	testrun.Long(t)
+	pair := dbtest.PostgreSQLPair(t)
+	address := pair.URL(pair.CreateDatabase(t))
+	pair.ReplicateSynchronously(t)
+	dir := t.TempDir()
+	commandSays(t, 0, "", "certs", "--dir", dir, "--host", "127.0.0.1")
+	t.Setenv("WALTZ_TLS_CA", dir+"/ca.pem")
+	t.Setenv("WALTZ_TLS_CERT", dir+"/server.pem")
+	t.Setenv("WALTZ_TLS_KEY", dir+"/server.key")
+	commandSays(t, 0, "", "log", "append", "--log", address, `{"a":1}`)
+	file := writeSink(t, dir, address+"&listen=127.0.0.1:0", address)
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file, append(text, "edition: 2\n"...), 0o600))
+	serveWithPages(t, "sink", "run", file)
+	commandSoonSays(t, 0, "with a synchronous standby; 1 instance", "status", "--strict", "--sink", file)
 }
 
 func TestCommandsAndTheVerdictOnALogInPostgreSQL(t *testing.T) {

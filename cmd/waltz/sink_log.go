@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/schemes"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -53,7 +54,14 @@ func dialToRun(ctx context.Context, cmd *invocation, together ...*sinks.Sink) (*
 	}
 	inFolder := embedded.CaptureOptions(holds[0], holds[1:]...)
 	inFolder.Mode = embedded.OpenOrCreate
-	return dialSinkWith(ctx, cmd, together[0], inFolder)
+	c, err := dialSinkWith(ctx, cmd, together[0], inFolder)
+	if err != nil || !pgaddress.IsURL(together[0].Log()) {
+		return c, err
+	}
+	if r, err := c.Retention(ctx); err == nil && r.Bytes == 0 && r.Age == 0 {
+		cmd.logger.Warn("the log keeps all captured changes for ever: for a log that discards them, put a new log-schema into its address; the tables are then copied again")
+	}
+	return c, nil
 }
 
 func dialSinkWith(ctx context.Context, cmd *invocation, s *sinks.Sink, inFolder embedded.Options) (*waltz.Client, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/metadata/zk"
 	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
@@ -54,8 +55,8 @@ func For(address string, files waltz.TLS, inFolder embedded.Options, inDatabase 
 	inDatabase.Logger = logger
 	inDatabase.Server.OpenArchive = s3.Open
 	inDatabase.Server.Hold = inFolder.Hold
-	if inDatabase.Guest {
-		inDatabase.PruneAfter = -1 // that is left to the instances
+	if pgaddress.LogSchema(address) != pgaddress.LogSchema("") { // all programs of a database share the default log
+		inDatabase.NewRetention = inFolder.NewRetention
 	}
 	return []waltz.Scheme{embedded.NewScheme(inFolder), pglog.NewScheme(inDatabase), zk.NewScheme(plain), zk.NewScheme(encrypted)}, nil
 }

@@ -3,6 +3,8 @@ package relay
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"runtime"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -48,6 +50,7 @@ func (e *Endpoint) poll(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-e.wake:
+			runtime.Gosched() // an answer and its feed are written at about the same time, and should share a statement
 		case <-timer.C:
 		}
 	}
@@ -116,9 +119,9 @@ func (e *Endpoint) takeOutbox() (out rows, established []connKey) {
 	return out, established
 }
 
-// sweep deletes the rows for processes that have ended.
+// sweep deletes the rows for processes that have ended. Its pauses are random, so that short-lived processes do their share.
 func (e *Endpoint) sweep(ctx context.Context) {
-	for retry.Sleep(ctx, abandonedAfter) == nil {
+	for retry.Sleep(ctx, rand.N(2*abandonedAfter)) == nil {
 		if e.prompt.Load() { // so that not every instance scans the table
 			_ = deleteAbandoned(ctx, e.db) // poll reports trouble with the table
 		}

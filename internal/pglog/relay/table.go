@@ -35,7 +35,7 @@ type table struct {
 
 func (t *table) open(ctx context.Context, db *logdb.DB, name string) error {
 	*t = table{db: db, name: name, snapshot: emptySnapshot}
-	t.query = db.SQL(`SELECT * FROM {schema}.relay_exchange($1::text, $2::text[], $3::bytea[], $4::timestamptz, $5::text)`)
+	t.query = db.SQL(`SELECT started, seen, senders, incoming FROM {schema}.relay_exchange($1::text, $2::text[], $3::bytea[], $4::timestamptz, $5::text)`)
 	_, err := t.exchange(ctx, rows{})
 	if errors.Is(err, errRestarted) {
 		return nil

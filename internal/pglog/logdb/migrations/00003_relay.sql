@@ -17,7 +17,7 @@ CREATE FUNCTION {schema}.relay_exchange(
     caller text, recipients text[], outgoing bytea[], INOUT started timestamptz, INOUT seen text,
     OUT senders text[], OUT incoming bytea[]
 ) LANGUAGE plpgsql
-SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan SET jit = off
 AS $$
 DECLARE
     previous pg_snapshot := seen::pg_snapshot;

@@ -3,8 +3,10 @@ package memory
 import (
 	"context"
 	"reflect"
+	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -30,26 +32,40 @@ func (p *partition[S]) check(ctx context.Context) error {
 	p.mu.RLock()
 	sample := p.values.sample(p.random)
 	p.mu.RUnlock()
-	for _, e := range sample {
-		if e.kind.bytes != nil {
+	for len(sample) > 0 {
+		kind := sample[0].kind
+		alike := slices.DeleteFunc(slices.Clone(sample), func(e entity) bool { return e.kind != kind })
+		sample = slices.DeleteFunc(sample, func(e entity) bool { return e.kind == kind })
+		if kind.bytes != nil {
 			continue
 		}
-		if err := p.compare(ctx, e); err != nil {
+		if err := p.compare(ctx, alike); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// compare compares the value of an entity with the tables. If they differ because the tables have a
-// gap, it returns an error. After any other difference, it logs an error and forgets the value.
-func (p *partition[S]) compare(ctx context.Context, e entity) error {
+// compare compares entities of one kind with the tables, in one read. It returns an error if these have a gap.
+func (p *partition[S]) compare(ctx context.Context, all []entity) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	d := p.difference(ctx, e)
-	if d == nil {
-		return nil
+	values, at, err := p.fromTables(ctx, nil, all)
+	if err != nil || p.catchUp(ctx, at) != nil {
+		return nil //nolint:nilerr // the next check may have more luck
 	}
+	for _, e := range all {
+		if d := p.difference(e, values[e], at); d != nil {
+			if err := p.resolve(ctx, e, d); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// resolve returns an error if a gap in the tables explains a difference. Otherwise it logs an error and forgets the value.
+func (p *partition[S]) resolve(ctx context.Context, e entity, d *difference) error {
 	skipped, err := p.findGap(ctx, e, min(d.changed, d.mark))
 	if skipped != waltz.None {
 		return p.reportGap(ctx, skipped)
@@ -78,21 +94,14 @@ type difference struct {
 }
 
 // difference returns nil if the value of an entity equals the tables, or can't be compared now.
-func (p *partition[S]) difference(ctx context.Context, e entity) *difference {
-	values, at, err := p.fromTables(ctx, nil, []entity{e})
-	if err == nil {
-		err = p.catchUp(ctx, at)
-	}
-	if err != nil {
-		return nil // the next check may have more luck
-	}
+func (p *partition[S]) difference(e entity, stored any, at txcontext.State) *difference {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.values.slots.find(e)
 	if s == nil || at.Mark < p.recent.floor || p.letters.open > 0 || !p.letters.cover(at) {
 		return nil
 	}
-	want, _, ok := p.recent.since(at.Mark, e, values[e])
+	want, _, ok := p.recent.since(at.Mark, e, stored)
 	if !ok || equal(reflect.ValueOf(s.value), reflect.ValueOf(want)) {
 		return nil
 	}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"log/slog"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/pglog/logdb"
+	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -65,10 +67,19 @@ func (l *Log) transport() waltz.Transport {
 	return t
 }
 
+// findServers names an owner first, because the other servers poll the relay rarely.
 func (l *Log) findServers(ctx context.Context) (addresses []string, err error) {
 	servers, err := l.network.Servers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	assignment, _, err := metadata.LoadAssignment(ctx, l.metadata)
 	for _, s := range servers {
-		addresses = append(addresses, s.Address)
+		if s.Address == assignment.Address(0) {
+			addresses = slices.Insert(addresses, 0, s.Address)
+		} else {
+			addresses = append(addresses, s.Address)
+		}
 	}
 	return addresses, err
 }

@@ -242,6 +242,7 @@ func openPools(ctx context.Context, c *pgxpool.Config, name string, log *slog.Lo
 	d.Tables = &tables.Tables{DB: standardWith(c, follower, log), Dialect: sqldialect.PostgreSQL, Phrases: phrases, Classify: fault, Mark: markOutside}
 	d.DB.SetMaxOpenConns(tables.ConnectionsMax)
 	d.DB.SetMaxIdleConns(tables.ConnectionsMax)
+	d.DB.SetConnMaxIdleTime(10 * time.Second) // a start needs more of them than the time after it
 	return d, nil
 }
 

@@ -49,7 +49,6 @@ type DB struct {
 	pool     *pgxpool.Pool
 	urgent   *pgxpool.Pool
 	direct   atomic.Bool  // each connection has a session to itself
-	used     atomic.Bool  // since the follower has last asked
 	searched atomic.Int64 // the period of the last search for frozen writers
 }
 
@@ -61,8 +60,7 @@ func Open(ctx context.Context, address string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	used := func() bool { return db.used.Swap(false) }
-	config, db.follower = pgdial.Follow(config, primary.Options{Writes: true, Used: used, Logger: o.Logger})
+	config, db.follower = pgdial.Follow(config, primary.Options{Writes: true, Logger: o.Logger})
 	if err := db.await(ctx, config, o.Create); err != nil {
 		db.follower.Close()
 		return nil, db.explain(err)
@@ -130,10 +128,6 @@ func (db *DB) Close() {
 	pgdial.ClosePool(db.urgent)
 	db.follower.Close()
 }
-
-// MarkUsed says that the process is not idle, so that it soon checks whether the address leads to a
-// new primary. [DB.Durable] does this itself.
-func (db *DB) MarkUsed() { db.used.Store(true) }
 
 // Address returns the address of the database, without user, password and parameters.
 func (db *DB) Address() string { return db.address }

@@ -21,16 +21,20 @@ func settings(scope string) []string {
 }
 
 // volatileSettings adds that commits don't wait. Even a write to an unlogged table would wait for the
-// standby if its transaction has happened to prune a page of another table.
+// standby if its transaction has happened to prune a page of another table. Those tables look empty
+// to the planner, even while they are full of dead rows.
 func volatileSettings(scope string) []string {
-	return append(settings(scope), "SET "+scope+" synchronous_commit = off")
+	all := settings(scope)
+	for _, setting := range []string{"synchronous_commit = off", "enable_seqscan = off", "plan_cache_mode = force_generic_plan"} {
+		all = append(all, "SET "+scope+" "+setting)
+	}
+	return all
 }
 
 // Durable runs a batch in one round trip and one READ COMMITTED transaction. Its callbacks get the
 // results, and can't prevent the commit. Without an error, what the batch has written is on the disk
 // and on the synchronous standbys. After any error, the outcome is unknown.
 func (db *DB) Durable(ctx context.Context, batch *pgx.Batch) error {
-	db.MarkUsed()
 	var first []string
 	if !db.direct.Load() {
 		first = settings("LOCAL")

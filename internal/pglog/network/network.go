@@ -160,7 +160,6 @@ func (n *Network) Servers(ctx context.Context) ([]metadata.Server, error) {
 
 // Dial connects to the server that has an address in the metadata.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
-	n.options.DB.MarkUsed() // the server may have moved to a new primary
 	if address == n.self.Address {
 		client, server := memnet.Pipe(n.self.Name, memoryBufferBytes)
 		if !n.offer(server) {

@@ -39,13 +39,14 @@ type Store struct {
 	ctx     context.Context // ends with Close
 	stop    context.CancelCauseFunc
 	running sync.WaitGroup
+	reading chan struct{} // reads take turns, so that an instance without partitions needs one connection for them
 }
 
 // New returns a store. The caller closes it before db.
 func New(db *logdb.DB) *Store { return newStore(db, pollPeriod, leaseTime) }
 
 func newStore(db *logdb.DB, period, lease time.Duration) *Store {
-	s := &Store{db: db, watches: newWatches()}
+	s := &Store{db: db, watches: newWatches(), reading: make(chan struct{}, 1)}
 	s.leases = newLeases(db, s.watches, period, lease)
 	s.ctx, s.stop = context.WithCancelCause(context.Background())
 	s.running.Go(func() { s.leases.run(s.ctx) })
@@ -84,9 +85,15 @@ type entry struct {
 
 // read returns the keys from low to high, in order.
 func (s *Store) read(ctx context.Context, low, high string) ([]entry, error) {
-	pool := s.db.Pool()
-	if strings.HasPrefix(low, metadata.ServersKey) { // servers must find each other while commits hang
-		pool = s.db.Urgent()
+	pool := s.db.Urgent() // servers must find each other while commits hang
+	if !strings.HasPrefix(low, metadata.ServersKey) {
+		pool = s.db.Pool()
+		select {
+		case s.reading <- struct{}{}:
+			defer func() { <-s.reading }()
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
 	}
 	query := s.db.SQL(`SELECT * FROM {schema}.metadata_read($1, $2) ORDER BY key COLLATE "C"`)
 	pauses := retry.Backoff{Min: 10 * time.Millisecond, Max: pollPeriod}

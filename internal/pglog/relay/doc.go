@@ -1,6 +1,6 @@
 // Package relay carries connections between processes through a table of PostgreSQL, so that they need no open port.
 //
-// Each process has an [Endpoint] with a name of its own. One statement sends all that its connections have written,
+// Each process has an [Endpoint] with a name of its own. One round trip sends all that its connections have written,
 // and takes all that has arrived for them. The longer nothing happens, the less often it runs. There is no LISTEN, which
 // a pooler in transaction mode does not pass on.
 //

@@ -14,7 +14,9 @@ import (
 const (
 	pauseMin       = 500 * time.Microsecond
 	pausePromptMax = 15 * time.Millisecond
-	pauseMax       = 100 * time.Millisecond
+	pauseMax       = 200 * time.Millisecond
+	// answerTime is when most answers have come. From then on, each pause doubles.
+	answerTime = 30 * time.Millisecond
 )
 
 const (
@@ -58,6 +60,9 @@ func (e *Endpoint) poll(ctx context.Context) {
 
 func (e *Endpoint) pauseAfter(idle time.Duration) time.Duration {
 	pause := max(idle/4, pauseMin)
+	if idle > answerTime {
+		pause += idle - answerTime
+	}
 	if e.prompt.Load() {
 		return min(pause, pausePromptMax)
 	}
@@ -79,11 +84,11 @@ func (e *Endpoint) exchange(ctx context.Context, timeout time.Duration) (busy bo
 	defer cancel()
 	out, established := e.takeOutbox()
 	in, err := e.table.exchange(ctx, out)
-	for i := 0; err == nil && i < len(in.peers); i++ {
-		err = e.deliver(in.peers[i], in.packets[i])
+	for i := 0; err == nil && i < len(in); i++ {
+		err = e.deliver(in[i].sender, in[i].packets)
 	}
 	if err == nil {
-		return len(out.peers)+len(in.peers) > 0, nil
+		return len(out)+len(in) > 0, nil
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -95,7 +100,7 @@ func (e *Endpoint) exchange(ctx context.Context, timeout time.Duration) (busy bo
 }
 
 // takeOutbox returns all that waits to be sent, and the established connections that this closes.
-func (e *Endpoint) takeOutbox() (out rows, established []connKey) {
+func (e *Endpoint) takeOutbox() (out map[string][]byte, established []connKey) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for key, wasEstablished := range e.closed {
@@ -104,12 +109,8 @@ func (e *Endpoint) takeOutbox() (out rows, established []connKey) {
 			established = append(established, key)
 		}
 	}
-	for peer, packets := range e.outbox {
-		out.peers = append(out.peers, peer)
-		out.packets = append(out.packets, packets)
-	}
 	clear(e.closed)
-	clear(e.outbox)
+	out, e.outbox = e.outbox, map[string][]byte{}
 	e.outboxBytes = 0
 	e.room.Broadcast()
 	select {

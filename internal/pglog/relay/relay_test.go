@@ -135,17 +135,25 @@ func TestARowThatCommitsLateIsTaken(t *testing.T) {
 	defer slow.Rollback(t.Context())
 	_, err = slow.Exec(t.Context(), db.SQL(`INSERT INTO {schema}.relay (recipient, sender, packets) VALUES ('reader', 'slow', '')`))
 	require.NoError(t, err)
-	_, err = fast.exchange(t.Context(), rows{[]string{"reader"}, [][]byte{{1}}})
+	_, err = fast.exchange(t.Context(), map[string][]byte{"reader": {1}})
 	require.NoError(t, err)
-	senders := func() []string {
-		in, err := reader.exchange(t.Context(), rows{})
+	senders := func() (all []string) {
+		in, err := reader.exchange(t.Context(), nil)
 		require.NoError(t, err)
-		return in.peers
+		for _, r := range in {
+			all = append(all, r.sender)
+		}
+		return all
 	}
 	require.Equal(t, []string{"fast"}, senders())
 	require.NoError(t, slow.Commit(t.Context()))
 	require.Equal(t, []string{"slow"}, senders())
 	require.Empty(t, senders())
+
+	reader.started = time.Time{}
+	_, err = reader.exchange(t.Context(), nil)
+	require.ErrorIs(t, err, errRestarted)
+	require.Empty(t, senders(), "a clean restart keeps the rows")
 }
 
 func TestALongSnapshotDoesNotSlowTheExchange(t *testing.T) {
@@ -160,15 +168,18 @@ func TestALongSnapshotDoesNotSlowTheExchange(t *testing.T) {
 	var self table
 	require.NoError(t, self.open(t.Context(), db, "self"))
 	for range 500 {
-		_, err = self.exchange(t.Context(), rows{[]string{"self"}, [][]byte{make([]byte, 5000)}})
+		_, err = self.exchange(t.Context(), map[string][]byte{"self": make([]byte, 5000)})
 		require.NoError(t, err)
 	}
 	var plans []struct{ Plan map[string]any }
 	for range 2 { // the first run reads the catalog
-		row := db.Urgent().QueryRow(t.Context(), `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) `+self.query, self.name, nil, nil, self.started, self.snapshot)
+		row := db.Urgent().QueryRow(t.Context(), `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) `+self.query, self.name, self.seen.next, self.seen.running)
 		require.NoError(t, row.Scan(&plans))
 	}
 	require.Less(t, plans[0].Plan["Shared Hit Blocks"], 100.0)
+	var live int
+	require.NoError(t, db.Pool().QueryRow(t.Context(), db.SQL(`SELECT count(*) FROM {schema}.relay`)).Scan(&live))
+	require.LessOrEqual(t, live, readRowsMax+1)
 }
 
 func TestAbandonedRowsAreDeleted(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,7 +16,7 @@ const (
 	confirmations = 16
 	// backoffMax is the longest time between two checks, in periods.
 	backoffMax = 3
-	// skipsMax is how many checks in a row are skipped while the pools are not used.
+	// skipsMax is how many checks in a row are skipped because another watcher has probed.
 	skipsMax = 7
 )
 
@@ -25,6 +26,8 @@ type Watcher struct {
 	wake    chan struct{}
 	stop    context.CancelFunc
 	running sync.WaitGroup
+
+	confirmed atomic.Pointer[time.Time] // when another watcher last found the server of these connections
 
 	mu      sync.Mutex
 	conns   map[*Conn]struct{}
@@ -82,6 +85,10 @@ const (
 )
 
 func (w *Watcher) run(ctx context.Context) {
+	if w.options.Shared {
+		sharing.Store(w, nil)
+		defer sharing.Delete(w)
+	}
 	period := w.options.Period
 	timer := time.NewTimer(period)
 	defer timer.Stop()
@@ -89,13 +96,15 @@ func (w *Watcher) run(ctx context.Context) {
 	failures := 0
 	skips := 0
 	for {
+		shares := false // not after a wake-up, or two watchers could wake each other without end
 		select {
 		case <-timer.C:
-			if used := w.options.Used; used != nil && !used() && failures == 0 && skips < skipsMax {
+			if wait := w.untilDue(); wait > 0 && failures == 0 && skips < skipsMax {
 				skips++
-				timer.Reset(period)
+				timer.Reset(wait)
 				continue
 			}
+			shares = w.options.Shared
 		case <-wake:
 		case <-ctx.Done():
 			return
@@ -103,7 +112,7 @@ func (w *Watcher) run(ctx context.Context) {
 		skips = 0
 		began := time.Now()
 		wake = w.wake
-		switch w.check(ctx) {
+		switch w.check(ctx, shares) {
 		case settled:
 			failures = 0
 			timer.Reset(period)
@@ -118,7 +127,7 @@ func (w *Watcher) run(ctx context.Context) {
 }
 
 // check probes the address, and acts on the connections that are on another server.
-func (w *Watcher) check(ctx context.Context) outcome {
+func (w *Watcher) check(ctx context.Context, shares bool) outcome {
 	if w.idle() {
 		return settled
 	}
@@ -127,6 +136,9 @@ func (w *Watcher) check(ctx context.Context) outcome {
 	if err != nil {
 		w.leaveClosed(ctx, err)
 		return failed
+	}
+	if shares {
+		w.share(found, at)
 	}
 	if !w.observe(found, at) {
 		return settled

@@ -72,15 +72,20 @@ func (a *address) connect(s Server) (after func(time.Duration) action) {
 func primary(id string) Server { return Server{ID: id, Primary: true} }
 func replica(id string) Server { return Server{ID: id} }
 
-func TestUnusedPoolsAreProbedRarely(t *testing.T) {
+func TestWatchersOfOneAddressShareTheirProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var used atomic.Bool
-		a := watch(t, Options{Used: used.Load}, primary("a"))
-		after := a.connect(primary("a"))
-		after(2 * (skipsMax + 1) * PeriodDefault)
-		require.EqualValues(t, 2, a.probes.Load())
-		a.lead(primary("b"))
-		used.Store(true)
+		first := watch(t, Options{Shared: true}, primary("a"))
+		first.connect(primary("a"))(time.Second)
+		second := watch(t, Options{Shared: true}, primary("a"))
+		after := second.connect(primary("a"))
+		probes := func() int64 { return first.probes.Swap(0) + second.probes.Swap(0) }
+		after(40 * PeriodDefault)
+		require.InDelta(t, 45, probes(), 5)
+
+		first.lead(primary("b"))
+		require.Equal(t, keep, after(10*PeriodDefault), "its own dialer still reaches a")
+		require.Less(t, probes(), int64(60))
+		second.lead(primary("b"))
 		require.Equal(t, interrupt, after(PeriodDefault))
 	})
 }

@@ -138,7 +138,7 @@ func gapError(view string, p waltz.Partition, after, id waltz.ID, missing int) e
 }
 
 func otherLogError(view string, p waltz.Partition, want, got string) error {
-	return &worded{fmt.Sprintf("view %s: partition %d was made from log %q, this is log %q: nothing was written; open the view with the right log, or start a new version of it, or use an empty database",
+	return &worded{fmt.Sprintf("view %s: partition %d was made from log %q, this is log %q: nothing was written; if the log has moved, use its new address; otherwise open the view with the right log, or start a new version of it, or use an empty database",
 		view, p, want, got), []error{ErrOtherLog}}
 }
 

@@ -20,6 +20,7 @@ var errAgain = errors.New("begin again")
 // run applies the partition's transactions. It starts one worker after the other,
 // until ctx ends or something stops the view.
 func (p *partition[Tx, S]) run(ctx context.Context) error {
+	defer p.comparing.Reset()
 	for {
 		err := p.afterLoss(ctx, p.work(ctx))
 		switch {
@@ -95,7 +96,7 @@ func (p *partition[Tx, S]) work(ctx context.Context) error {
 	err := w.follow(ctx)
 	if _, own := errors.AsType[*TransactionError](err); !own && history.Refused(err) {
 		if w.fed { // the tables may not have what is lost
-			return errFailingOver
+			return history.ErrLost
 		}
 		return w.confirmDiverged(ctx, began, err)
 	}
@@ -151,6 +152,7 @@ func (w *worker[Tx, S]) begin(ctx context.Context) error {
 	if err := w.checkSeen(ctx); err != nil {
 		return err
 	}
+	w.comparing.Reset()
 	w.update(func(s *PartitionStatus) { s.StartMark, s.LogMark = end, max(s.LogMark, end) })
 	if w.a.o.Mode == ModeLease {
 		if err := w.standBy(ctx); err != nil {
@@ -386,7 +388,11 @@ func (w *worker[Tx, S]) lost(ctx context.Context) error {
 		return err
 	}
 	if !w.blocked.IsZero() && time.Since(w.blocked) > blockedMax {
-		w.setRetrying(ctx, &w.blockedJob, Fault{Class: ClassBackOff, Code: "locked", Text: "another instance or program keeps the row of the mark locked, or the database file, and the view does not move"}, driver.ErrLost)
+		text := "another instance or program keeps the row of the mark locked, or the database file, and the view does not move"
+		if _, can := w.a.db.(driver.LogHost); can {
+			text += "; or its database has a stale copy of the log's schema"
+		}
+		w.setRetrying(ctx, &w.blockedJob, Fault{Class: ClassBackOff, Code: "locked", Text: text}, driver.ErrLost)
 		return nil
 	}
 	w.setState(StateApplying, Fault{}, nil)

@@ -23,7 +23,7 @@ type Hooks struct {
 	Lost func(p waltz.Partition, mark waltz.ID)
 	// TailLost is called when the log has lost transactions that the applier has seen, perhaps several
 	// times for one loss. Drop what you remember of them. The view continues unless its tables have them.
-	TailLost func(l waltz.Loss)
+	TailLost func(p waltz.Partition)
 	// Dead is called when a transaction has become a dead letter.
 	Dead func(p waltz.Partition, id waltz.ID, f Fault)
 	// Skipped is called when the policy [PolicySkip] has left out a transaction.

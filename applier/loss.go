@@ -8,7 +8,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/history"
-	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -16,18 +15,18 @@ import (
 // the worker. The next one compares the row with the log, and continues or stops the view.
 
 // errFailingOver means that a row can't be judged yet.
-var errFailingOver = fmt.Errorf("%w: the view and the log were read from different servers of their database", waltz.ErrUnavailable)
+var errFailingOver = fmt.Errorf("%w: the view and the log were read from different servers of their database; "+
+	"if this outlasts a failover, check that both addresses lead to the primary", waltz.ErrUnavailable)
 
-// noteLoss reports the loss that an error of [history.Seen] names. It returns the error.
+// noteLoss reports a loss if err is [history.ErrLost]. It returns the error.
 func (p *partition[Tx, S]) noteLoss(err error) error {
-	lost, is := errors.AsType[*history.LostError](err)
-	if !is {
+	if !errors.Is(err, history.ErrLost) {
 		return err
 	}
 	p.verified.Store(false)
-	p.a.logger.Error("the log has lost committed transactions: the view continues unless its tables have them", "partition", lost.Partition, "transaction_id", lost.ID)
+	p.a.logger.Error("the log has lost committed transactions: the view continues unless its tables have them", "partition", p.ref.Partition)
 	if hook := p.a.o.Hooks.TailLost; hook != nil {
-		hook(lost.Loss)
+		hook(p.ref.Partition)
 	}
 	p.update(func(s *PartitionStatus) {
 		s.LogMark = waltz.None
@@ -39,13 +38,13 @@ func (p *partition[Tx, S]) noteLoss(err error) error {
 
 // checkSeen ends a worker if the log has lost what the partition has seen above the mark.
 func (w *worker[Tx, S]) checkSeen(ctx context.Context) error {
-	last := w.seen.Last()
-	if last.ID <= w.row.HighWaterMark {
+	last, stamp := w.seen.Last()
+	if last <= w.row.HighWaterMark {
 		return nil
 	}
-	_, err := compareEnd(ctx, w.a.log, driver.Row{Ref: w.ref, HighWaterMark: last.ID, Stamp: last.Stamp})
+	_, err := compareEnd(ctx, w.a.log, driver.Row{Ref: w.ref, HighWaterMark: last, Stamp: stamp})
 	if errors.Is(err, ErrDiverged) {
-		return w.noteLoss(&history.LostError{Loss: last})
+		return w.noteLoss(history.ErrLost)
 	}
 	return nil // the feed reports other trouble
 }
@@ -67,11 +66,11 @@ func (p *partition[Tx, S]) confirmDiverged(ctx context.Context, row driver.Row, 
 
 // afterLoss turns an error that a lost tail explains into errAgain.
 func (p *partition[Tx, S]) afterLoss(ctx context.Context, err error) error {
-	if _, lost := errors.AsType[*history.LostError](err); !lost && !errors.Is(err, errFailingOver) {
+	if !errors.Is(err, history.ErrLost) && !errors.Is(err, errFailingOver) {
 		return err
 	}
 	p.verified.Store(false)
-	return cmp.Or(retry.Sleep(ctx, p.a.o.RetryMin), errAgain)
+	return cmp.Or(p.comparing.Wait(ctx, err), errAgain)
 }
 
 // continues reports whether a batch is known to be of the history that a row has.

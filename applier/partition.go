@@ -31,6 +31,8 @@ type partition[Tx, S any] struct {
 	verified atomic.Bool  // the log is known to have the transactions of the view
 	seen     history.Seen // in its feeds, rows and snapshots
 
+	comparing retry.Job // from a sign of a lost tail until a worker has begun
+
 	refusedAt atomic.Pointer[time.Time] // when its last attempt began, while a foreign key makes it wait; otherwise nil
 
 	mu       sync.Mutex
@@ -53,7 +55,9 @@ type waiter struct {
 func newPartition[Tx, S any](a *Applier[Tx, S], row driver.Row) *partition[Tx, S] {
 	p := &partition[Tx, S]{a: a, ref: row.Ref, lastRow: row, start: waltz.None, highest: waltz.None, turn: make(chan struct{}, 1), wanted: make(chan struct{}, 1)}
 	p.status = PartitionStatus{Partition: row.Partition, Since: time.Now(), HighWaterMark: waltz.None, LogMark: waltz.None, StartMark: waltz.None, IncompleteSince: waltz.None}
-	p.seen.Partition = row.Partition
+	p.comparing.Name = fmt.Sprintf("compare partition %d with the log", row.Partition)
+	p.comparing.Logger = a.logger
+	p.comparing.Pauses = retry.Backoff{Min: a.o.RetryMin, Max: max(a.o.RetryMin, time.Second)}
 	p.setRow(row)
 	p.verified.Store(row.HighWaterMark == waltz.None)
 	return p

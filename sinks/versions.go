@@ -58,7 +58,7 @@ func (v *Version) Check(ctx context.Context, log *waltz.Client) error {
 		return a.LogID == v.LogID && !slices.ContainsFunc(v.Partitions, func(p Partition) bool { return int(p.Partition) >= len(a.Cuts) })
 	})
 	if i < 0 {
-		return fmt.Errorf("%w: version %d of sink %s was made from log %q, this is log %q", applier.ErrOtherLog, v.Version, v.Sink, v.LogID, log.LogID())
+		return fmt.Errorf("%w: version %d of sink %s was made from log %q, this is log %q: if the log has moved, use its new address", applier.ErrOtherLog, v.Version, v.Sink, v.LogID, log.LogID())
 	}
 	for _, at := range v.Partitions {
 		if at.HighWaterMark > ancestors[i].Cuts[at.Partition] {

@@ -59,7 +59,6 @@ type waiter struct {
 
 func newPartition[S any](v *View[S], n waltz.Partition) *partition[S] {
 	p := &partition[S]{v: v, number: n, begun: make(chan struct{}), waiters: map[*waiter]struct{}{}}
-	p.seen.Partition = n
 	p.lookedUp = make(chan struct{}, 1)
 	p.lettersTurn = semaphore.NewWeighted(1)
 	p.random = rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), uint64(n)))
@@ -106,7 +105,7 @@ func (p *partition[S]) follow(ctx context.Context) error {
 		if err == nil {
 			err = p.seen.AddBatch(&b)
 		} else if history.Refused(err) {
-			err = fmt.Errorf("%w: %w", &history.LostError{Loss: p.seen.Last()}, err)
+			err = fmt.Errorf("%w: %w", history.ErrLost, err)
 		}
 		if err != nil {
 			return fmt.Errorf("follow partition %d: %w", p.number, err)

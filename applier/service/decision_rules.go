@@ -9,7 +9,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/txcontext"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // violates handles a broken rule of edition 2. It returns the reason there. In edition 1 it warns once,
@@ -68,16 +67,18 @@ func (d *Decision) checkUnlockedReads() error {
 }
 
 // checkKeyOwner returns ErrKeyReused if another service has committed the transaction that has a key
-// of Decide. It costs a read of the log, so edition 1 does not check.
+// of Decide. It costs a read of the log, so edition 1 only checks that the log still has the transaction,
+// and only if it may not.
 func (d *decider) checkKeyOwner(ctx context.Context, res txcontext.Result) (txcontext.Result, error) {
-	if !res.AlreadyDone || d.edition < edition.Second {
+	strict := d.edition >= edition.Second
+	if !res.AlreadyDone || !strict && !d.logMayLose {
 		return res, nil
 	}
-	first, err := d.log.Fetch(ctx, res.Partition, []waltz.ID{res.ID})
+	first, err := d.fetchDone(ctx, res)
 	if err != nil {
-		return notDone(res.Partition), &waltz.UnknownError{Partition: res.Partition, Err: err}
+		return notDone(res.Partition), err
 	}
-	if d.signature.OtherService(&first[0]) {
+	if strict && d.signature.OtherService(first) {
 		return notDone(res.Partition), errOtherService{}
 	}
 	return res, nil

@@ -103,10 +103,10 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	}
 	applying := o.applier()
 	own := applying.Hooks.TailLost
-	applying.Hooks.TailLost = func(l waltz.Loss) {
-		e.witness.Note(l)
+	applying.Hooks.TailLost = func(p waltz.Partition) {
+		e.witness.Note()
 		if own != nil {
-			own(l)
+			own(p)
 		}
 	}
 	t.Store, err = database.open(ctx, e.log, e.tracer.watching(applying), handler{e.program.Names(), decoder.Decode, decoder.QuarantineKeys, apply})

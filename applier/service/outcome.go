@@ -118,7 +118,8 @@ func (d *decider) passes(err error) bool {
 			return true
 		}
 	}
-	return expired || incomplete || behind || d.tables != nil && d.tables.Transient(err)
+	reopening := d.witness.Err() != nil // its closed parts fail in many ways
+	return expired || incomplete || behind || reopening || d.tables != nil && d.tables.Transient(err)
 }
 
 // Explain returns the code of an error, and a text that may be shown to the caller. What the caller must not see is logged.
@@ -128,7 +129,11 @@ func (s *Service) Explain(err error) (Code, string) {
 	switch code {
 	case CodeOK:
 	case CodeUnavailable, CodeUnknown:
-		in.logger.Warn("request not done", "error", err)
+		if errors.Is(err, waltz.ErrSealed) {
+			in.logger.Once("sealed", "", "requests are refused", "error", err)
+		} else if in.witness.Err() == nil { // a loss is logged once
+			in.logger.Warn("request not done", "error", err)
+		}
 	case CodeInternal:
 		in.logger.Error("request failed; to refuse it on purpose, return service.Decline", "error", err)
 	case CodeMisdirected:

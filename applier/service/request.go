@@ -229,16 +229,25 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 	return res, value, err
 }
 
-// first returns the transaction that has the key of a request, if it has come from the same request.
-func (d *decider) first(ctx context.Context, res txcontext.Result, r *keyed) (*waltz.Committed, error) {
+// fetchDone returns the transaction that a used key names, unless the log has lost its tail. Then the ID
+// may be that of another request.
+func (d *decider) fetchDone(ctx context.Context, res txcontext.Result) (*waltz.Committed, error) {
 	all, err := d.log.Fetch(ctx, res.Partition, []waltz.ID{res.ID})
 	if err == nil {
-		_, err = d.logBounds(ctx, res.Partition) // after a lost tail, the ID may be that of another request
+		_, err = d.logBounds(ctx, res.Partition)
 	}
 	if err != nil {
 		return nil, &waltz.UnknownError{Partition: res.Partition, Err: err}
 	}
-	first := &all[0]
+	return &all[0], nil
+}
+
+// first returns the transaction that has the key of a request, if it has come from the same request.
+func (d *decider) first(ctx context.Context, res txcontext.Result, r *keyed) (*waltz.Committed, error) {
+	first, err := d.fetchDone(ctx, res)
+	if err != nil {
+		return nil, err
+	}
 	switch {
 	case !r.fingerprint.SameBody(first):
 		return nil, ErrKeyReused

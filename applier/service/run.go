@@ -175,8 +175,8 @@ func (s *instance) follow(ctx context.Context) error {
 			if s.takeover.MayApply(ctx) {
 				remembered = s.decider.memory.Run(ctx)
 			}
-			if lost, is := errors.AsType[*history.LostError](remembered); is {
-				s.witness.Note(lost.Loss)
+			if errors.Is(remembered, history.ErrLost) {
+				s.witness.Note()
 			}
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -54,6 +55,7 @@ type environment struct {
 	program     *model.Program
 	signature   model.Signature
 	log         *waltz.Client
+	logMayLose  bool // it is in a database, whose failover may lose its tail
 	partitioner model.Partitioner
 	set         partset.Set // the partitions that the database has
 	opened      time.Time
@@ -153,6 +155,7 @@ func newCandidate(ctx context.Context, o Options, all []Event, log *waltz.Client
 		logger: warnings.New(o.Logger.With("service", o.Name)), tracer: newTracer(&o, log.Partitions()),
 		now: o.Now, requestMax: o.RequestMax,
 	}
+	e.logMayLose = strings.HasPrefix(o.Log, "postgres")
 	e.patterns = &patterns.Registry{Service: o.Name}
 	e.copier = archived.NewCopier(o.Name, log, e.logger)
 	e.archived = archived.New(log, e.logger.Logger)

@@ -36,9 +36,11 @@ func (s *supervisor) runInstances(ctx context.Context, drain func()) error {
 			return err
 		}
 		_ = old.close() // its connections may be broken
-		if err := s.reopen(ctx, old, next); ctx.Err() != nil || s.closed.Load() {
-			return nil //nolint:nilerr // a stop is no failure
-		} else if err != nil {
+		err = s.reopen(ctx, old, next)
+		if ctx.Err() != nil || s.closed.Load() {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -64,14 +64,32 @@ func TestAnEqualMarkWithAnotherStampFailsTheStep(t *testing.T) {
 		defer a.Close()
 		wait := background(t, a.Run)
 
-		db, err := sqlite.OpenDB(view)
-		require.NoError(t, err)
-		defer db.Close()
-		_, err = db.ExecContext(t.Context(), "UPDATE waltz_high_water_marks SET stamp = 1")
-		require.NoError(t, err)
+		setStamp(t, view, 1)
 		log.Append(0, waltz.Transaction{})
 		require.ErrorIs(t, wait(), applier.ErrDiverged)
 	})
+}
+
+func TestAViewContinuesFromAMarkWithoutAStamp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, _ := forked()
+		view := fileIn(t)
+		a, err := sqlite.OpenLog(t.Context(), log, view, applier.Options{Name: "view"})
+		require.NoError(t, err)
+		defer a.Close()
+		background(t, a.Run)
+
+		setStamp(t, view, 0)
+		require.NoError(t, a.WaitFor(t.Context(), 0, log.Append(0, waltz.Transaction{})))
+	})
+}
+
+func setStamp(t *testing.T, view string, stamp int) {
+	db, err := sqlite.OpenDB(view)
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.ExecContext(t.Context(), "UPDATE waltz_high_water_marks SET stamp = ?", stamp)
+	require.NoError(t, err)
 }
 
 func TestMemoryEndsIfOnlyASnapshotHasShownTheLostTail(t *testing.T) {

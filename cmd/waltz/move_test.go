@@ -121,7 +121,7 @@ func TestServiceMovesInEveryDirection(t *testing.T) {
 		p.awaitCalls(3 * (i + 1))
 		require.Error(t, forgotten.Check(ctx))
 		_, err = service.Open(ctx, held, events...)
-		require.ErrorContains(t, err, "was made from log")
+		require.ErrorContains(t, err, "if the log has moved")
 		cancel()
 		<-ended
 		require.NoError(t, s.CatchUp(t.Context()))

@@ -14,15 +14,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// LostError says that the log has lost transactions. Of two that contradict each other, it names the
-// one with the lower stamp. It matches [waltz.ErrUnavailable], because a new snapshot may succeed.
-type LostError struct{ waltz.Loss }
-
-func (e *LostError) Error() string {
-	return fmt.Sprintf("the log has lost transactions of partition %d, around %d", e.Partition, e.ID)
-}
-
-func (e *LostError) Unwrap() error { return waltz.ErrUnavailable }
+// ErrLost means that the log has lost transactions. Stamps can't tell which of two histories is the lost
+// one. It matches [waltz.ErrUnavailable], because a new snapshot may succeed.
+var ErrLost = fmt.Errorf("%w: the log has lost transactions", waltz.ErrUnavailable)
 
 // Refused reports whether the log has refused a position because it does not have that transaction.
 func Refused(err error) bool {
@@ -34,8 +28,6 @@ const spansMax = 16
 
 // Seen is what was seen of one partition. Its methods may be called concurrently.
 type Seen struct {
-	Partition waltz.Partition
-
 	mu    sync.Mutex
 	spans []span // in ascending order
 }
@@ -46,7 +38,7 @@ type span struct {
 	first, last waltz.ID
 }
 
-// Add adds a transaction. If that contradicts another one, Add returns a [*LostError] instead.
+// Add adds a transaction. If that contradicts another one, Add returns [ErrLost] instead.
 func (s *Seen) Add(id waltz.ID, stamp waltz.Stamp) error {
 	if stamp <= 0 || id == waltz.None {
 		return nil
@@ -56,10 +48,8 @@ func (s *Seen) Add(id waltz.ID, stamp waltz.Stamp) error {
 	at := len(s.spans)
 	for i, other := range slices.Backward(s.spans) {
 		switch {
-		case other.stamp < stamp && other.last >= id:
-			return &LostError{s.loss(other.last, other.stamp)}
-		case other.stamp > stamp && other.first <= id:
-			return &LostError{s.loss(id, stamp)}
+		case other.stamp < stamp && other.last >= id, other.stamp > stamp && other.first <= id:
+			return ErrLost
 		case other.stamp >= stamp:
 			at = i
 		}
@@ -87,14 +77,14 @@ func (s *Seen) AddBatch(b *waltz.Batch) error {
 }
 
 // Last returns the last transaction, which any loss includes. Its ID is None if there is none.
-func (s *Seen) Last() waltz.Loss {
+func (s *Seen) Last() (waltz.ID, waltz.Stamp) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.spans) == 0 {
-		return s.loss(waltz.None, 0)
+		return waltz.None, 0
 	}
 	last := s.spans[len(s.spans)-1]
-	return s.loss(last.last, last.stamp)
+	return last.last, last.stamp
 }
 
 // Reset forgets everything.
@@ -102,8 +92,4 @@ func (s *Seen) Reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.spans = nil
-}
-
-func (s *Seen) loss(id waltz.ID, stamp waltz.Stamp) waltz.Loss {
-	return waltz.Loss{Partition: s.Partition, ID: id, Stamp: stamp}
 }

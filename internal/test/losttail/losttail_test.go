@@ -116,8 +116,8 @@ func TestAnApplierWakesWithALostBatch(t *testing.T) {
 		<-awake.Done()
 	})
 	o.Hooks.Retrying = func(waltz.Partition, applier.Fault, time.Duration) { freeze() }
-	losses := make(chan waltz.Loss, 100)
-	o.Hooks.TailLost = func(l waltz.Loss) { losses <- l }
+	losses := make(chan waltz.Partition, 100)
+	o.Hooks.TailLost = func(p waltz.Partition) { losses <- p }
 	view, err := postgres.Open(ctx, log, s.url, o, applier.OnHeaders([]waltz.Header{1}, decode, apply, nil))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, view.Close()) })
@@ -134,7 +134,7 @@ func TestAnApplierWakesWithALostBatch(t *testing.T) {
 	wake()
 	require.Equal(t, "new", <-applied)
 	require.NoError(t, view.WaitFor(ctx, 0, id))
-	require.Equal(t, id, (<-losses).ID)
+	require.NotEmpty(t, losses)
 }
 
 type sale struct{ Seat, Buyer string }
@@ -187,9 +187,17 @@ func TestAServiceContinuesAndHoldsItsReactions(t *testing.T) {
 	s.pair.StopReplication(t)
 	require.Equal(t, service.CodeOK, s.sell(witness, sale{"2", "bob"}))
 	require.Equal(t, service.CodeDeclined, s.sell(witness, sale{"2", "cyd"}))
+	decide := func() (done bool, _ error) {
+		res, err := witness.Decide(t.Context(), "eve", func(d *service.Decision) error { return d.Put(sale{"3", "eve"}) })
+		return res.AlreadyDone, err
+	}
+	_, err := decide()
+	require.NoError(t, err)
 	require.NoError(t, elsewhere.CatchUp(t.Context()))
 	s.failOver()
 
+	done, _ := decide() // it may end with the instance
+	require.False(t, done, "her key is lost")
 	require.Equal(t, service.CodeOK, s.sell(witness, sale{"2", "cyd"}), "the seat is free again")
 	require.Equal(t, service.CodeDeclined, s.sell(witness, sale{"2", "bob"}), "his key is lost, too")
 	require.Equal(t, service.CodeDeclined, s.sell(witness, sale{"1", "dan"}))

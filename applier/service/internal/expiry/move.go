@@ -140,7 +140,10 @@ func (m *mover) catchUp(ctx context.Context, p waltz.Partition) (waltz.ID, error
 
 // append appends the record after the last one, unless the horizon or the fence has moved.
 func (m *mover) append(ctx context.Context, p waltz.Partition, last, next *horizon.Record) error {
-	end, err := m.catchUp(ctx, p) // in a busy partition, the earlier end would be stale
+	end, err := m.Log.Bounds(ctx, p) // in a busy partition, the earlier end would be stale
+	if err == nil {
+		err = m.Horizons.Reach(ctx, p, end.HighWaterMark)
+	}
 	if err != nil || m.Horizons.Horizon(p) != last || !m.admitted(p) {
 		return err
 	}
@@ -148,7 +151,8 @@ func (m *mover) append(ctx context.Context, p waltz.Partition, last, next *horiz
 	tx := m.signed(next.Data())
 	tx.Key = horizon.Key(m.Service, next.Number)
 	tx.Locks = append(tx.Locks, fence.Lock(m.Service).Write())
-	tx.Unseen = end + 1
+	tx.Unseen = end.HighWaterMark + 1
+	tx.Stamp = end.Stamp
 	id, err := m.Log.Append(ctx, p, tx)
 	if conflict, is := errors.AsType[*waltz.LockConflictError](err); is {
 		return m.Horizons.Reach(ctx, p, conflict.TransactionID)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -19,17 +20,17 @@ var errLost = fmt.Errorf("%w: the log has lost transactions, and this instance i
 // Witness watches the log for one instance. Its methods may be called concurrently.
 type Witness struct {
 	log     *waltz.Client
-	earlier int // the client's losses from before the instance
-	first   atomic.Pointer[waltz.Loss]
-	noted   chan struct{} // closed when first is set
+	earlier int           // the client's losses from before the instance
+	notedAt atomic.Int64  // Unix time of the first Note, in microseconds
+	noted   chan struct{} // closed when notedAt is set
 }
 
 // New returns the witness of a client's first instance.
 func New(log *waltz.Client) *Witness { return &Witness{log: log, noted: make(chan struct{})} }
 
 // Note adds a loss that the client may not know, because only the tables have had the transaction.
-func (w *Witness) Note(l waltz.Loss) {
-	if w.first.CompareAndSwap(nil, &l) {
+func (w *Witness) Note() {
+	if w.notedAt.CompareAndSwap(0, time.Now().UnixMicro()) {
 		close(w.noted)
 	}
 }
@@ -40,7 +41,7 @@ func (w *Witness) Err() error {
 	if w == nil {
 		return nil
 	}
-	if all, _ := w.log.Losses(); len(all) > w.earlier || w.first.Load() != nil {
+	if all, _ := w.log.Losses(); len(all) > w.earlier || w.notedAt.Load() != 0 {
 		return errLost
 	}
 	return nil
@@ -70,9 +71,8 @@ func (w *Witness) Ask(ctx context.Context, partitions []waltz.Partition) error {
 
 // name names a loss by the store session of its last transaction, so that instances agree.
 func (w *Witness) name(confirmed []waltz.Loss) string {
-	if len(confirmed) == 0 { // the noted session may be the surviving one, whose name a later loss needs
-		l := w.first.Load()
-		return fmt.Sprintf("%d-%d-%d", l.Partition, l.Stamp, l.ID)
+	if len(confirmed) == 0 { // the session is not known
+		return strconv.FormatInt(w.notedAt.Load(), 10)
 	}
 	l := slices.MinFunc(confirmed, func(a, b waltz.Loss) int { return cmp.Compare(a.Partition, b.Partition) })
 	return fmt.Sprintf("%d-%d", l.Partition, l.Stamp)

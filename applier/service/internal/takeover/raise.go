@@ -29,18 +29,19 @@ func (c *Controller) raise(ctx context.Context) error {
 // record makes one attempt to append a record, if it is needed at the end of the partition. Afterwards,
 // the history has this record or the one that was faster.
 func (f *Fences) record(ctx context.Context, log Log, p waltz.Partition, t fence.Terms, needed func(h *fence.History, end waltz.ID) bool) error {
-	end, err := log.HighWaterMark(ctx, p)
+	end, err := log.Bounds(ctx, p)
 	if err != nil {
 		return err
 	}
-	if err := f.Reach(ctx, p, end); err != nil {
+	if err := f.Reach(ctx, p, end.HighWaterMark); err != nil {
 		return err
 	}
 	h := f.History(p)
-	if !needed(h, end) {
+	if !needed(h, end.HighWaterMark) {
 		return nil
 	}
-	tx := h.Next(t, end)
+	tx := h.Next(t, end.HighWaterMark)
+	tx.Stamp = end.Stamp
 	if len(f.program.Features) > 0 {
 		// Releases that don't know the fence stop at an unknown kind of their own service.
 		tx.Locks = append(tx.Locks, model.NewSignature(h.Service, t.Version).Service.Append())

@@ -40,6 +40,7 @@ var ErrFenced = errors.New("this instance is fenced")
 
 // Log is what a [Controller] needs of the log.
 type Log interface {
+	Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error)
 	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
 	Append(ctx context.Context, p waltz.Partition, tx waltz.Transaction) (waltz.ID, error)
 }

@@ -52,6 +52,11 @@ func (s *site) all(p waltz.Partition) []waltz.Committed {
 	return s.log[p]
 }
 
+func (s *site) Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error) {
+	end, err := s.HighWaterMark(ctx, p)
+	return waltz.Bounds{HighWaterMark: end}, err
+}
+
 func (s *site) HighWaterMark(_ context.Context, p waltz.Partition) (waltz.ID, error) {
 	if s.away && p == 1 {
 		return waltz.None, waltz.ErrUnavailable

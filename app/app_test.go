@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/vfs"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -206,7 +207,8 @@ func TestAFailedSyncOfTheLogEndsTheProgram(t *testing.T) {
 func TestALogInPostgreSQLIsCreatedOnlyForANewService(t *testing.T) {
 	testrun.Also(testrun.OnPostgreSQL)
 	t.Parallel()
-	address, metrics := dbtest.PostgreSQL(t).NewDatabase(t), dbtest.FreeAddress(t)
+	server := dbtest.PostgreSQL(t)
+	address, metrics := server.NewDatabase(t), dbtest.FreeAddress(t)
 	env := environment{"WALTZ_LOG": address + "&partitions=2", "WALTZ_DB": address}
 	says := func(code int, want string, args ...string) {
 		t.Helper()
@@ -214,7 +216,9 @@ func TestALogInPostgreSQLIsCreatedOnlyForANewService(t *testing.T) {
 		require.Contains(t, stdout+stderr, want)
 	}
 	says(0, "the database has no log", "plan")
+	says(1, "no log was created", "migrate", "--log", address+"&retention=1GiB")
 	says(1, "there is no log", "verify")
+	says(1, "waltz restore", "verify")
 
 	url, signal, wait := serving(t, notes(env, strings.Clone), "--metrics-listen", metrics)
 	require.Contains(t, call("POST", url+"/notes", `{"ID":1,"Text":"a"}`), "200 OK")
@@ -224,7 +228,16 @@ func TestALogInPostgreSQLIsCreatedOnlyForANewService(t *testing.T) {
 	require.Zero(t, wait())
 	says(0, "notes", "migrate")
 
+	pooled := strings.Replace(address, server.Addr(), dbtest.PgBouncer(t, server, "transaction").Addr(), 1)
+	refused := notes(env, strings.Clone)
+	refused.options.Version = 2
+	_, why := exits(t, 1, refused, "migrate", "--db", pooled) // it must not create the schema
+	require.Contains(t, why, "behind a pooler")
+
 	require.NoError(t, sqldb.Exec(t.Context(), address, "CREATE SCHEMA public_v2 CREATE TABLE waltz_log_version ()"))
+	found, err := servicedb.Find(t.Context(), pooled)
+	require.NoError(t, err)
+	require.ErrorContains(t, found.Skipped[0].Err, "direct address")
 	second := notes(env, strings.Clone)
 	second.options.Version = 2
 	_, stderr := exits(t, 1, second, "migrate")
@@ -233,4 +246,9 @@ func TestALogInPostgreSQLIsCreatedOnlyForANewService(t *testing.T) {
 	require.NoError(t, sqldb.Exec(t.Context(), address, "DROP SCHEMA public_v2, waltz_log CASCADE"))
 	says(1, "no log was created", "--listen", "127.0.0.1:0")
 	says(1, "no log was created", "migrate")
+
+	unserved := server.NewDatabase(t)
+	says(0, "notes", "migrate", "--db", unserved, "--log", unserved)
+	require.NoError(t, sqldb.Exec(t.Context(), unserved, `UPDATE waltz_service_records SET record = record::jsonb || '{"building":true}'`))
+	says(1, "no log was created", "migrate", "--db", unserved, "--log", unserved+"&log-schema=typo")
 }

@@ -75,6 +75,7 @@ func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suff
 	if err != nil {
 		return nil, "", err
 	}
+	needOwnSession(c) // before the schema is created
 	db := standard(c, nil)
 	defer db.Close()
 	var name string
@@ -100,12 +101,10 @@ func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suff
 		if err != nil {
 			return nil, err
 		}
-		first := pgdial.Hooks{Config: c.Copy()}
+		needOwnSession(c)
+		first := c.AfterConnect
 		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-			if err := first.After(ctx, conn); err != nil {
-				return err
-			}
-			if err := refusePooler(ctx, conn); err != nil {
+			if err := first(ctx, conn); err != nil {
 				return err
 			}
 			if _, err := conn.Exec(ctx, "SET search_path = "+path, unprepared); err != nil {
@@ -117,12 +116,23 @@ func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suff
 	}), "the schema " + name, nil
 }
 
+// needOwnSession makes new connections fail behind a pooler.
+func needOwnSession(c *pgxpool.Config) {
+	first := pgdial.Hooks{Config: c.Copy()}
+	c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		if err := first.After(ctx, conn); err != nil {
+			return err
+		}
+		return refusePooler(ctx, conn)
+	}
+}
+
 // refusePooler returns an error if a setting of the connection would reach other clients, or not stay with this one.
 func refusePooler(ctx context.Context, conn *pgx.Conn) error {
 	if own, err := pgaddress.OwnSession(ctx, conn.PgConn(), &conn.Config().Config); err != nil || own {
 		return err
 	}
-	return errors.New("behind a pooler, a Version can't choose its schema: give it a database or a role with a search_path of its own, and set OwnDatabase")
+	return errors.New("behind a pooler, a Version can't choose its schema: give it a database or a role with a search_path of its own, and set OwnDatabase, or use the database's direct address")
 }
 
 // handled makes a service.SQL of a Tx or a Snapshot.

@@ -103,6 +103,9 @@ func (l *DatabaseLock) take(ctx context.Context, s backup.Store, fits func() err
 	refused := state.Refused == s.String()
 	err = fits()
 	if !same && !errors.Is(err, backup.ErrOtherLog) && (refused || e.Token != "" && !own.succeeds(e)) {
+		if errors.Is(err, backup.ErrOtherHistory) {
+			return fmt.Errorf("%w (%s), and assigning it would not help: %w", ErrOtherWriter, e, err)
+		}
 		return own.refusedBy(e)
 	}
 	if err != nil {

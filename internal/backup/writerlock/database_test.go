@@ -67,6 +67,10 @@ func TestOnlyADatabaseAndItsSuccessorsWrite(t *testing.T) {
 			require.ErrorIs(t, acquire(clone), ErrOtherWriter, "%v, while production is down", clone.Database)
 		}
 
+		err = instance(copyOf(), "b", "1", "db").Acquire(ctx, store, func() error { return backup.ErrOtherHistory })
+		require.ErrorIs(t, err, backup.ErrOtherHistory)
+		require.NotContains(t, err.Error(), "--writer", "an assignment would not help")
+
 		promoted := instance(copyOf(), "a", "4", "pooler")
 		require.ErrorIs(t, promoted.Acquire(ctx, store, func() error { return backup.ErrOtherHistory }), backup.ErrOtherHistory)
 		require.NoError(t, direct.Guard(store).Create(ctx, "a", nil))

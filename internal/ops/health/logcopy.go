@@ -80,7 +80,7 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 	switch _, refused := errors.AsType[copyMisfit](err); {
 	case errors.Is(err, errForked):
 		text := fmt.Sprintf("It %v. A second writer, such as a copy of the log, has written there, or the log was set back. "+
-			"Keep both: each may have acknowledged transactions that the other lacks.", err)
+			"Keep both: each may have acknowledged transactions that the other lacks. To continue with this log, give it a new, empty destination.", err)
 		return append(all, Finding{Level: Bad, Text: text, Command: verifyCommand(c.address), Runbook: runbook.SecondWriter})
 	case refused:
 		return add(Bad, verifyCommand(c.address), "It %v. Keep it, and check the address. The runbook says how to continue.", err)

@@ -67,6 +67,7 @@ func (f Finding) ConcernsService(name string) bool {
 // ofService sets the role of a service's version. db is the flag that names the service's database.
 func (v *View) ofService(active int, db string) {
 	v.kind = "service"
+	v.drop = fmt.Sprintf("waltz service drop %s --version %d %s", shell.Quote(v.Name), v.Version, db)
 	switch {
 	case v.Version == active:
 		v.Role = Active
@@ -74,8 +75,7 @@ func (v *View) ofService(active int, db string) {
 		v.Role = Building
 	default:
 		v.Role = Retired
-		drop := fmt.Sprintf("waltz service drop %s --version %d %s", shell.Quote(v.Name), v.Version, db)
-		v.add(Note, "A later version serves. When no instance of this one is left, remove it:", drop)
+		v.add(Note, "A later version serves. When no instance of this one is left, remove it:", v.drop)
 	}
 }
 

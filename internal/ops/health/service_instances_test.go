@@ -24,6 +24,15 @@ func TestInstancesOnSQLite(t *testing.T) {
 	checkInstances(t, db, sqlite.At(db))
 }
 
+func TestAVersionThatWasRolledBackCanBeDropped(t *testing.T) {
+	var v View
+	v.Name = "shop"
+	v.Version = 2
+	v.ofService(1, "--db DB")
+	v.addStill("It lacks 1 transaction", 0)
+	require.Equal(t, "waltz service drop shop --version 2 --db DB", v.Findings[0].Command)
+}
+
 func checkInstances(t *testing.T, db string, at service.Database) {
 	w := newWorld(t, embedded.Options{}, Source{DB: db})
 	s := w.openShop(service.Options{Database: at, Fence: 1}, new(atomic.Bool), time.Hour)

@@ -50,6 +50,7 @@ type View struct {
 
 	flags   string // name it for waltz dead
 	details string // the command that tells more
+	drop    string // the command that removes it, if it is a service's version
 	start   string // the command that runs it, if that is known
 	repair  string // the command that helps if it has stopped, if that is known
 	replace string // the command that builds its tables again, if that is known

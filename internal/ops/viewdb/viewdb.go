@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"regexp"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -24,6 +25,12 @@ import (
 
 // ErrMissing: the address names an SQLite file that does not exist.
 var ErrMissing = errors.New("no such database")
+
+var (
+	// pathRefused matches PgBouncer's refusal, which has no error code of its own.
+	pathRefused = regexp.MustCompile(`unsupported startup parameter.*: (search_path|options)`)
+	errPooler   = errors.New("a pooler refuses the parameter search_path or options, which chooses the schema: give this command the database's direct address")
+)
 
 // Find returns an [ErrMissing] for a file that SQLite would create. A server itself reports a
 // missing database.
@@ -63,7 +70,11 @@ func With(address string, do func(DB) error) error {
 	if err != nil {
 		return err
 	}
-	return sqldb.With(address, func(pool *sql.DB) error { return do(DB{pool, sqldialect.Of(kind)}) })
+	err = sqldb.With(address, func(pool *sql.DB) error { return do(DB{pool, sqldialect.Of(kind)}) })
+	if err != nil && pathRefused.MatchString(err.Error()) {
+		return errPooler
+	}
+	return err
 }
 
 // Schema returns the version of Waltz's tables, or 0 if there are none, and the version of this release.

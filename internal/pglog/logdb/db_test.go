@@ -44,6 +44,14 @@ func write(t *testing.T, db *DB) error {
 	return db.Durable(t.Context(), batch)
 }
 
+func TestTheEndpointNamesEveryHost(t *testing.T) {
+	server := servers.PostgreSQL(t)
+	dead := dbtest.FreeAddress(t)
+	db := open(t, strings.Replace(server.NewDatabase(t), server.Addr(), dead+","+server.Addr(), 1))
+	require.Contains(t, db.Endpoint(), dead)
+	require.Contains(t, db.Endpoint(), server.Addr())
+}
+
 func TestFirstWritersCreateOneLog(t *testing.T) {
 	server := servers.PostgreSQL(t)
 	bothWays(t, server, func(t *testing.T, address, _ string) {

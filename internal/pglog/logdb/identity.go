@@ -3,6 +3,8 @@ package logdb
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -40,5 +42,10 @@ func (db *DB) PinnedBatch() *pgx.Batch {
 // Endpoint returns the parts of the address that choose the database. Some proxies route by the user.
 func (db *DB) Endpoint() string {
 	c := db.pool.Config().ConnConfig
-	return fmt.Sprintf("%s@%s:%d/%s", c.User, c.Host, c.Port, c.Database)
+	hosts := []string{fmt.Sprintf("%s:%d", c.Host, c.Port)}
+	for _, other := range c.Fallbacks {
+		hosts = append(hosts, fmt.Sprintf("%s:%d", other.Host, other.Port))
+	}
+	slices.Sort(hosts)
+	return fmt.Sprintf("%s@%s/%s", c.User, strings.Join(slices.Compact(hosts), ","), c.Database)
 }

@@ -97,7 +97,7 @@ func (l *Log) stopNode(timeout time.Duration) error {
 }
 
 func (l *Log) release(n *node) {
-	n.storage.Close()
+	_ = n.storage.Close() // it never fails
 	if n.metadata != l.metadata {
 		_ = n.metadata.Close() // otherwise the lease expires
 	}

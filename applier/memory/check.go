@@ -52,7 +52,7 @@ func (p *partition[S]) compare(ctx context.Context, all []entity) error {
 	defer cancel()
 	values, at, err := p.fromTables(ctx, nil, all)
 	if err != nil || p.catchUp(ctx, at) != nil {
-		return nil //nolint:nilerr // the next check may have more luck
+		return nil // the next check may have more luck
 	}
 	for _, e := range all {
 		if d := p.difference(e, values[e], at); d != nil {

@@ -119,8 +119,7 @@ func (s *instance) run(ctx context.Context, drain func()) (*loss.Witness, error)
 		stopWork()
 		stopApplying()
 		next, err := s.reportLoss(ctx)
-		<-reacted
-		<-applied // the next instance meets an error again, unless the loss has caused it
+		_, _ = <-reacted, <-applied // the next instance meets an error again, unless the loss has caused it
 		return next, err
 	}
 	drain()

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -57,7 +58,9 @@ func (b *buyers) random(rng *rand.Rand) seatcheck.Booking {
 	b.mu.Unlock()
 	switch n := rng.IntN(10); {
 	case n < 2 && len(recent) > 0:
-		if again := recent[rng.IntN(len(recent))].Booking; keyOf(again) != "" {
+		// A box in the new primary's table must prove that the instance which sold it has moved there.
+		again := recent[rng.IntN(len(recent))].Booking
+		if keyOf(again) != "" && !strings.HasPrefix(again.Seat, "box-") {
 			return again
 		}
 	case n < 4:

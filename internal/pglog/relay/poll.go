@@ -10,10 +10,10 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
-// The pause between two statements is a quarter of the time since the last packet, within these limits.
+// The pause between two statements is a sixth of the time since the last packet, within these limits.
 const (
 	pauseMin       = 500 * time.Microsecond
-	pausePromptMax = 15 * time.Millisecond
+	pausePromptMax = 12 * time.Millisecond
 	pauseMax       = 200 * time.Millisecond
 	// answerTime is when most answers have come. From then on, each pause doubles.
 	answerTime = 30 * time.Millisecond
@@ -59,7 +59,7 @@ func (e *Endpoint) poll(ctx context.Context) {
 }
 
 func (e *Endpoint) pauseAfter(idle time.Duration) time.Duration {
-	pause := max(idle/4, pauseMin)
+	pause := max(idle/6, pauseMin)
 	if idle > answerTime {
 		pause += idle - answerTime
 	}

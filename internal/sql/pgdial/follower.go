@@ -18,7 +18,6 @@ import (
 func Follow(c *pgxpool.Config, o primary.Options) (*pgxpool.Config, *pgfollow.Follower) {
 	c = c.Copy()
 	o.Address = Place(c)
-	o.Shared = true
 	o.Period, _ = primary.ParsePeriod(c.ConnConfig.RuntimeParams[primary.PeriodParameter]) // the caller has checked it
 	delete(c.ConnConfig.RuntimeParams, primary.PeriodParameter)
 	given := Hooks{c.Copy()}

@@ -14,9 +14,6 @@ type Options struct {
 	Probe func(context.Context) (Server, error)
 	// Period is the time between two probes. With 0, the watcher does nothing.
 	Period time.Duration
-	// Shared lets the watchers of one Address in this process rely on each other's probes, because each costs the server a
-	// process. Their dialers may differ, so a watcher acts only on its own probes, and still makes one now and then.
-	Shared bool
 	// Writes means that the pools are useless on a replica. A replica is then left like a former primary.
 	Writes bool
 	// Address is for log output. It has no password.

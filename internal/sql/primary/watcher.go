@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -16,8 +15,6 @@ const (
 	confirmations = 16
 	// backoffMax is the longest time between two checks, in periods.
 	backoffMax = 3
-	// skipsMax is how many checks in a row are skipped because another watcher has probed.
-	skipsMax = 7
 )
 
 // Watcher tracks the connections to one address. Its methods may be called concurrently.
@@ -26,8 +23,6 @@ type Watcher struct {
 	wake    chan struct{}
 	stop    context.CancelFunc
 	running sync.WaitGroup
-
-	confirmed atomic.Pointer[time.Time] // when another watcher last found the server of these connections
 
 	mu      sync.Mutex
 	conns   map[*Conn]struct{}
@@ -85,34 +80,21 @@ const (
 )
 
 func (w *Watcher) run(ctx context.Context) {
-	if w.options.Shared {
-		sharing.Store(w, nil)
-		defer sharing.Delete(w)
-	}
 	period := w.options.Period
 	timer := time.NewTimer(period)
 	defer timer.Stop()
 	wake := w.wake
 	failures := 0
-	skips := 0
 	for {
-		shares := false // not after a wake-up, or two watchers could wake each other without end
 		select {
 		case <-timer.C:
-			if wait := w.untilDue(); wait > 0 && failures == 0 && skips < skipsMax {
-				skips++
-				timer.Reset(wait)
-				continue
-			}
-			shares = w.options.Shared
 		case <-wake:
 		case <-ctx.Done():
 			return
 		}
-		skips = 0
 		began := time.Now()
 		wake = w.wake
-		switch w.check(ctx, shares) {
+		switch w.check(ctx) {
 		case settled:
 			failures = 0
 			timer.Reset(period)
@@ -127,7 +109,7 @@ func (w *Watcher) run(ctx context.Context) {
 }
 
 // check probes the address, and acts on the connections that are on another server.
-func (w *Watcher) check(ctx context.Context, shares bool) outcome {
+func (w *Watcher) check(ctx context.Context) outcome {
 	if w.idle() {
 		return settled
 	}
@@ -136,9 +118,6 @@ func (w *Watcher) check(ctx context.Context, shares bool) outcome {
 	if err != nil {
 		w.leaveClosed(ctx, err)
 		return failed
-	}
-	if shares {
-		w.share(found, at)
 	}
 	if !w.observe(found, at) {
 		return settled

@@ -72,24 +72,6 @@ func (a *address) connect(s Server) (after func(time.Duration) action) {
 func primary(id string) Server { return Server{ID: id, Primary: true} }
 func replica(id string) Server { return Server{ID: id} }
 
-func TestWatchersOfOneAddressShareTheirProbes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		first := watch(t, Options{Shared: true}, primary("a"))
-		first.connect(primary("a"))(time.Second)
-		second := watch(t, Options{Shared: true}, primary("a"))
-		after := second.connect(primary("a"))
-		probes := func() int64 { return first.probes.Swap(0) + second.probes.Swap(0) }
-		after(40 * PeriodDefault)
-		require.InDelta(t, 45, probes(), 5)
-
-		first.lead(primary("b"))
-		require.Equal(t, keep, after(10*PeriodDefault), "its own dialer still reaches a")
-		require.Less(t, probes(), int64(60))
-		second.lead(primary("b"))
-		require.Equal(t, interrupt, after(PeriodDefault))
-	})
-}
-
 func TestWhatHappensToAConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		on     Server

@@ -10,7 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
-// The pause between two statements is a sixth of the time since the last packet, within these limits.
+// The pause between the starts of two round trips is a sixth of the time since the last packet, within these limits.
 const (
 	pauseMin       = 500 * time.Microsecond
 	pausePromptMax = 12 * time.Millisecond
@@ -36,6 +36,7 @@ func (e *Endpoint) poll(ctx context.Context) {
 	defer timer.Stop()
 	var active time.Time
 	for ctx.Err() == nil {
+		began := time.Now()
 		busy, err := e.exchange(ctx, exchangeMax)
 		if errors.Is(err, errRestarted) {
 			e.options.Restarted()
@@ -48,7 +49,8 @@ func (e *Endpoint) poll(ctx context.Context) {
 		if busy {
 			active = time.Now()
 		}
-		timer.Reset(e.pauseAfter(time.Since(active)))
+		next := began.Add(e.pauseAfter(time.Since(active)))
+		timer.Reset(time.Until(next))
 		select {
 		case <-ctx.Done():
 		case <-e.wake:
@@ -61,7 +63,7 @@ func (e *Endpoint) poll(ctx context.Context) {
 func (e *Endpoint) pauseAfter(idle time.Duration) time.Duration {
 	pause := max(idle/6, pauseMin)
 	if idle > answerTime {
-		pause += idle - answerTime
+		pause += min(idle-answerTime, pauseMax)
 	}
 	if e.prompt.Load() {
 		return min(pause, pausePromptMax)

@@ -192,3 +192,11 @@ func TestAbandonedRowsAreDeleted(t *testing.T) {
 	require.NoError(t, db.Pool().QueryRow(t.Context(), db.SQL(`SELECT array_agg(recipient) FROM {schema}.relay`)).Scan(&left))
 	require.Equal(t, []string{"slow"}, left)
 }
+
+func TestAnEndpointThatNeverHadAPacketPauses(t *testing.T) {
+	var e Endpoint
+	require.Equal(t, pauseMin, e.pauseAfter(0))
+	require.Equal(t, pauseMax, e.pauseAfter(time.Since(time.Time{})))
+	e.prompt.Store(true)
+	require.Equal(t, pausePromptMax, e.pauseAfter(time.Since(time.Time{})))
+}

@@ -30,8 +30,8 @@ func newLogUnseal() *command {
 	cmd := newCommand(runLogUnseal, &cobra.Command{
 		Use:   "unseal",
 		Short: "Let a sealed log accept appends again",
-		Long: `Let a sealed log accept appends again. If the log has moved, and a program has used the new
-log, move that one back instead: this log lacks its transactions, and views refuse it.`,
+		Long: `Let a sealed log accept appends again. If the log has moved, and a program has used the
+new log, move that one back instead: this log lacks its transactions, and views refuse it.`,
 		Example: "  waltz log unseal --log file:///var/lib/ledger",
 		Args:    cobra.NoArgs,
 	})

@@ -67,7 +67,7 @@ its own SQL, and service.Changes or service.Updates. With handle, it is called t
 service.Handle with a caller. With expiring, the keys of these calls also expire.
 With serial, the decision does not call Prefetch.
 
-With --log-in-db, the temporary log is in a scratch schema of the same PostgreSQL, and each
+With --log-in-db, the temporary log is in a scratch schema of the same database, and each
 instance runs a server. Instances talk through the database (relay), or with TLS (direct).
 
 Your tables are not touched. A log that --log names keeps the transfers.`,

@@ -23,10 +23,12 @@ type command struct {
 	check    func(*invocation) error // also applies to --print-config; may be nil
 	children []*command
 	settings *config.Settings // nil without the flag --config
+
+	completions map[string]cobra.CompletionFunc // by flag
 }
 
 func newCommand(run runFunc, about *cobra.Command) *command {
-	cmd := &command{Command: about, run: run}
+	cmd := &command{Command: about, run: run, completions: map[string]cobra.CompletionFunc{}}
 	cmd.formats = []string{"table", "json"}
 	cmd.PreRunE = cmd.prepare
 	if run != nil { // cobra's own commands bring their function

@@ -124,8 +124,10 @@ func checkNoHTTP(cmd *invocation) error {
 	if err := checkNoProxyFlags(cmd); err != nil {
 		return err
 	}
-	if cmd.given("report") && os.Getenv(config.Variable("report")) == "" {
-		return usagef("--report needs --http-listen")
+	for _, name := range []string{"report", "backup"} {
+		if cmd.given(name) && os.Getenv(config.Variable(name)) == "" {
+			return usagef("--%s needs --http-listen", name)
+		}
 	}
 	for _, name := range []string{"db", "sink"} {
 		if name == "db" && (cmd.given("run-sinks") || !cmd.has("sink")) || cmd.given("accept-archive-loss") {

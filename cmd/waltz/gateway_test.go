@@ -150,6 +150,7 @@ func TestNoFlagsLeaveHTTPOpenInSilence(t *testing.T) {
 		"GATEWAY --http-listen 0.0.0.0:0":                             "other machines could reach",
 		"GATEWAY --http-listen :0 TLS --http-trust-loopback":          "other machines could reach",
 		"DEV --db sqlite:///views.db":                                 "needs --http-listen",
+		"DEV --backup backups":                                        "needs --http-listen",
 		"DEV --report a/b":                                            "needs --http-listen",
 		"DEV HERE --report a/b":                                       "there is no sink a",
 		"DEV HERE TLS":                                                "without a certificate: add --policy\n",

@@ -31,7 +31,7 @@ func newLogUnseal() *command {
 		Use:   "unseal",
 		Short: "Let a sealed log accept appends again",
 		Long: `Let a sealed log accept appends again. If the log has moved, and a program has used the
-new log, move that one back instead: this log lacks its transactions, and views refuse it.`,
+new log, move that one back: this log lacks its transactions, and views refuse it.`,
 		Example: "  waltz log unseal --log file:///var/lib/ledger",
 		Args:    cobra.NoArgs,
 	})

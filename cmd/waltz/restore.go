@@ -36,7 +36,7 @@ func newRestore() *command {
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "restore",
 		Short: "Make a new log from a backup, or move a log",
-		Long: `Make a new log from a backup: in a folder (--dir), in PostgreSQL (--into), or as a cluster.
+		Long: `Make a new log from a backup: in a folder (--dir), in PostgreSQL (--into) or as a cluster.
 For a cluster, start empty storage nodes first, name them with --storage, and name empty
 metadata with --zk or --metadata. Start the servers afterwards. No log is overwritten.
 
@@ -46,7 +46,7 @@ key, so restart all applications. A view continues, unless it has more than was 
 Providers remember effects that the backup lacks. So services of edition 2 run no
 reactions in the new log before waltz reaction release. Start others with HoldReactions.
 
-To move a log, run waltz log seal and waltz backup run, and give its address as --move-from.
+To move a log, run waltz log seal and waltz backup run, and name it with --move-from.
 The command then refuses a backup that lacks anything, and reactions need no release.
 
 The partitions of a backup may end at different moments. --until complete restores the

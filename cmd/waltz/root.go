@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,6 +22,9 @@ import (
 // run executes one command line.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	root := newRoot()
+	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
+		registerCompletions(root)
+	}
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	out, errs := &printable{raw: stdout}, &printable{raw: stderr}
@@ -220,6 +224,15 @@ func checkNeeded(cmd *invocation) error {
 }
 
 func completeWith(cmd *command, flag string, values ...string) {
-	// The only error is that the flag does not exist. A test would show that.
-	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+	cmd.completions[flag] = cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)
+}
+
+// registerCompletions is called only for a shell's request, because cobra then keeps the commands until the process ends.
+func registerCompletions(cmd *command) {
+	for flag, complete := range cmd.completions {
+		_ = cmd.RegisterFlagCompletionFunc(flag, complete) // it fails only if the flag does not exist
+	}
+	for _, child := range cmd.children {
+		registerCompletions(child)
+	}
 }

@@ -40,7 +40,7 @@ byte order mark.`,
 	cmd.Flags().BoolVar(&flags.spreadsheet, "spreadsheet", false, "write CSV for a spreadsheet, in which a string such as =1+1 stays text")
 	cmd.formats = []string{"csv", "json"}
 	completeWith(cmd, "output", cmd.formats...)
-	_ = cmd.RegisterFlagCompletionFunc("table", cmd.completeTables) // it fails only if the flag does not exist
+	cmd.completions["table"] = cmd.completeTables
 	return cmd
 }
 

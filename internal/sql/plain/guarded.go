@@ -34,3 +34,19 @@ func Guarded(d sqldialect.Dialect, query, guard, alias string) string {
 	}
 	return fmt.Sprintf("%s (%s) AS %s %s%s %s %[3]s.waltz_guard IS NULL%[7]s", head, guard, alias, join, tables, keyword, query[end:])
 }
+
+// Pinned makes PostgreSQL evaluate the guards in a WHERE before it looks for rows. The SELECT must be one that
+// Waltz has written, over one table.
+//
+// From version 16 on, the planner moves such a WHERE into the ON of a reader's outer join, where only matching rows
+// evaluate it. It moves nothing out of a semijoin. The one added here is always true, and does not appear in the plan.
+func Pinned(query string) string {
+	tokens := sqllex.Scan(sqldialect.PostgreSQL, query)
+	where := tokens.Index("where")
+	if where == len(tokens) {
+		return query
+	}
+	table := tokens[where-1].Text
+	at := tokens[where].End()
+	return fmt.Sprintf("%s EXISTS (SELECT WHERE true OR %s IS NULL) AND%s", query[:at], table, query[at:])
+}

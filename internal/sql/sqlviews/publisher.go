@@ -147,6 +147,7 @@ func (p Publisher) Publish(ctx context.Context, c *Change) error {
 	}
 	switch p.Dialect {
 	case sqldialect.PostgreSQL:
+		p.pinChecks(c)
 		return publishPostgreSQL(ctx, p.DB, c)
 	case sqldialect.MySQL:
 		return p.publishMySQL(ctx, c)

@@ -62,6 +62,7 @@ func (s *site) snapshot() *sql.Tx {
 
 func TestSnapshotCheckOnPostgreSQL(t *testing.T) {
 	t.Parallel()
+	testrun.Also(testrun.OnPostgreSQL)
 	s := newSite(t, "postgresql", ofSink)
 	within := func(ctx context.Context, publish func(sqltable.Conn) error) error {
 		return sqltable.InTransaction(ctx, s.open(s.address), publish)
@@ -72,8 +73,9 @@ func TestSnapshotCheckOnPostgreSQL(t *testing.T) {
 
 	old := s.snapshot()
 	s.showTable(within)
-	require.ErrorContains(t, old.QueryRow("SELECT count(*) FROM v").Scan(new(int)), "view is newer")
+	require.ErrorContains(t, old.QueryRow("SELECT count(n) FROM (SELECT 1) AS o LEFT JOIN v ON n > 0").Scan(new(int)), "view is newer")
 	assert.Contains(t, fmt.Sprint(s.read(s.address, "EXPLAIN WITH c AS (SELECT * FROM v) SELECT * FROM c WHERE n = 1")), "t_pkey")
+	assert.Contains(t, fmt.Sprint(s.read(s.address, "EXPLAIN SELECT max(n) FROM v")), "t_pkey")
 
 	// A dump is restored into a cluster that has had fewer transactions.
 	dumped := regexp.MustCompile(`'\d+'::xid8`).ReplaceAllString(definition(), "'9999999999'::xid8")

@@ -79,9 +79,17 @@ func checkEvidence(t *testing.T, db string) {
 	sink, err := sinks.Load(file, sinks.Options{})
 	require.NoError(t, err)
 	exec := func(statement string) { require.NoError(t, sqldb.Exec(t.Context(), db, statement)) }
+	started := func() bool { // the status ignores a process that has ended during its start
+		var beats []heartbeat.Beat
+		err := viewdb.With(db, func(db viewdb.DB) (err error) {
+			beats, err = heartbeat.Read(t.Context(), sqltable.Standard(db.Pool), db.Dialect, heartbeat.Subject{Kind: heartbeat.Sink, Name: "sales", Version: 1})
+			return err
+		})
+		return err == nil && len(beats) > 0 && beats[0].Alive() && !beats[0].Starting
+	}
 	repair := func() {
 		defer background(t, func(ctx context.Context) { _ = sink.Run(ctx, applier.FromClient(w.client), applier.Options{}, nil) })()
-		require.Eventually(t, func() bool { return len(partOf(w.now(), PartViews).Findings) == 0 }, patience, often)
+		require.Eventually(t, func() bool { return started() && len(partOf(w.now(), PartViews).Findings) == 0 }, patience, often)
 	}
 	_, err = sink.Build(t.Context(), w.client, sinks.BuildOptions{})
 	require.NoError(t, err)

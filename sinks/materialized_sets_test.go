@@ -101,6 +101,10 @@ func TestMaterializedGroupingSets(t *testing.T) {
 			"rolled: SELECT g, coalesce(name, 'all') AS label, count(*) AS n, sum(g) AS gs, avg(price) AS price, count(DISTINCT n) AS ns FROM items GROUP BY g, name WITH ROLLUP",
 			"years: SELECT year(born) AS y, max(n) AS n FROM items GROUP BY y WITH ROLLUP HAVING count(*) > 1",
 			"first_totals: SELECT id, n, count(*) AS c FROM parts GROUP BY id, n WITH ROLLUP LIMIT 5",
+			"own_second: SELECT id, (SELECT count(*) FROM parts p WHERE p.id = i.id GROUP BY p.n WITH ROLLUP LIMIT 1 OFFSET 1) AS n FROM items i",
+			"own_first: SELECT id, (SELECT count(*) + i.g FROM parts p WHERE p.id < i.id GROUP BY p.n WITH ROLLUP LIMIT 1) AS n FROM items i",
+			"few_parts: SELECT id FROM items i WHERE EXISTS (SELECT 1 FROM parts p WHERE p.id = i.id GROUP BY p.n WITH ROLLUP HAVING count(*) < 2)",
+			"counted: SELECT id, g IN (SELECT count(*) FROM parts p WHERE p.id = i.id GROUP BY p.n WITH ROLLUP) AS found FROM items i",
 		},
 	})
 }

@@ -46,11 +46,14 @@ func (s *clauses) changeAll(with func(*expr) *expr) {
 // finishCorrelated is like finish. Groups, partitions and LIMIT apply to each value of the
 // parameters.
 func (c *compiler) finishCorrelated(s *clauses) *query {
-	if s.totals != nil {
+	if s.totals != nil && c.Dialect != sqldialect.MySQL {
 		refuse(s.place, "a subquery that reads the query around it can't be kept with an empty grouping set: compute the total in another subquery")
 	}
 	tree := *s.tree
 	s.tree = &tree
+	if s.totals != nil {
+		return c.finishTotals(s)
+	}
 	if s.global() {
 		return c.finishGlobal(s)
 	}
@@ -143,6 +146,28 @@ func (c *compiler) finishGlobal(s *clauses) *query {
 	c.filter(s.block, s.having)
 	s.having = nil
 	return c.finish(s)
+}
+
+// finishTotals plans a correlated SELECT with an empty grouping set. Like in finishGlobal, the
+// groups are left-joined.
+func (c *compiler) finishTotals(s *clauses) *query {
+	grouped := slices.Concat(s.groupBy, collect(aggregate, s.stepExprs()...))
+	pairs, inside := c.decorrelate(s.block, grouped)
+	s.changeAll(func(e *expr) *expr {
+		return e.rewrite(func(e *expr) *expr {
+			if slices.ContainsFunc(grouped, e.same) {
+				return inside(e)
+			}
+			return nil
+		})
+	})
+	keys := inners(pairs)
+	g := c.group(s.place, s.block, slices.Concat(keys, s.groupBy), slices.Concat(s.exprs(), s.having), false)
+	on := c.matching(mapped(keys, g.translate), pairs)
+	b, translate := c.withTotals(g, s.totals, on...)
+	q := s.on(b, translate)
+	c.filter(q.block, mapped(s.having, translate))
+	return c.finish(&clauses{query: q, tree: s.tree})
 }
 
 // allowMissing makes a missing row of the left-joined step stand for a group without rows.

@@ -23,10 +23,10 @@ type groupingSets struct {
 	masked []*expr // for each key: its value, or null in the sets that lack it
 }
 
-// totals are the empty grouping sets. Each has its row even without input.
+// totals are the empty grouping sets. Each can have its row even without input.
 type totals struct {
 	number *expr // of the set
-	sets   []int
+	always *expr // over the same item: whether the set has a row without input
 }
 
 // tagName marks an expression that only wraps a column of FROM.
@@ -82,10 +82,11 @@ func (c *compiler) groupingSets(s *clauses) {
 	}
 	g.join(s)
 	empty := g.where(func(set []int) bool { return len(set) == 0 })
-	if c.Dialect == sqldialect.MySQL { // its ROLLUP has no row without input
+	if c.Dialect == sqldialect.MySQL {
 		g.checkRepeated(s.outs)
-	} else if len(empty) > 0 {
-		s.totals = &totals{g.number, empty}
+	}
+	if len(empty) > 0 {
+		s.totals = &totals{g.number, g.always(empty)}
 	}
 	s.groupBy = append([]*expr{g.number}, g.masked...)
 	s.change(func(e *expr) *expr { return e.rewrite(g.mask) })
@@ -143,6 +144,26 @@ func (g *groupingSets) join(s *clauses) {
 		}
 		g.masked = append(g.masked, e)
 	}
+}
+
+// emptyRollup counts the rows of a rollup without input: 1 on MySQL 9.7, and 0 on 8.4 and MariaDB.
+const emptyRollup = "(SELECT count(*) FROM (SELECT n FROM (SELECT 1 AS n) AS one WHERE n = 0 GROUP BY n WITH ROLLUP) AS totals)"
+
+// always returns the condition that a set has a row without input. On MySQL the server decides. The
+// fill stores its answer, so that after an upgrade no batch removes a row that was never added.
+func (g *groupingSets) always(empty []int) *expr {
+	if g.Dialect != sqldialect.MySQL {
+		return g.among(g.number, empty)
+	}
+	sets := g.number.item
+	u := unionStep{g.compiler, sets.table}
+	count := u.column("empty_rows", func(set int) *expr {
+		if slices.Contains(empty, set) {
+			return compose(typ{kind: integer}, emptyRollup)
+		}
+		return integerOf(0)
+	})
+	return equal(sets.col(count), integerOf(1))
 }
 
 // mask replaces a key or a call of grouping. The arguments of aggregates see the rows as they are.
@@ -211,8 +232,8 @@ func (g *groupingSets) checkRepeated(outs []*expr) {
 
 // withTotals returns the block with the groups, and the translation of expressions for it. If there
 // are totals, the groups are left-joined to the numbers of the sets, so that a total without input
-// is an empty group.
-func (c *compiler) withTotals(g *grouping, t *totals) (*block, func(*expr) *expr) {
+// is an empty group. on has further conditions of that join.
+func (c *compiler) withTotals(g *grouping, t *totals, on ...*expr) (*block, func(*expr) *expr) {
 	if t == nil {
 		return g.block, g.translate
 	}
@@ -220,10 +241,11 @@ func (c *compiler) withTotals(g *grouping, t *totals) (*block, func(*expr) *expr
 	number := sets.col(t.number.column)
 	stored := g.translate(t.number)
 	it := g.items[0]
-	it.on = []*expr{equal(stored, number)}
+	it.on = append(on, equal(stored, number))
 	c.addLeft(b, it)
 	g.allowMissing()
-	b.where = []*expr{compose(typ{kind: c.truth()}, "? OR ?", notNull(stored), c.among(number, t.sets))}
+	always := substitute(t.always, sets.col)
+	b.where = []*expr{compose(typ{kind: c.truth()}, "? OR ?", notNull(stored), always)}
 	return b, func(e *expr) *expr {
 		return g.translate(e).rewrite(func(e *expr) *expr {
 			if e.same(stored) {

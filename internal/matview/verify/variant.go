@@ -16,9 +16,10 @@ type way struct {
 
 // These formats keep the type of a sum, and the value of an exact one. A floating-point number loses
 // its last 12 bits, so sums that differ only by rounding become tied. mirrored errs to the other side.
+// It does not double the sum: MySQL 9 would double the hidden digits of an average, and round them otherwise.
 const (
 	rounded  = "(%[1]s + (abs(%[1]s) + 1) * 4096 - (abs(%[1]s) + 1) * 4096)"
-	mirrored = "(%[1]s * 2 - " + rounded + ")"
+	mirrored = "(%[1]s + (%[1]s - " + rounded + "))"
 )
 
 var ways = []way{{}, {ties: "ASC"}, {ties: "DESC"}, {"ASC", rounded}, {"DESC", rounded}, {"ASC", mirrored}}

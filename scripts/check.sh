@@ -89,11 +89,13 @@ mysql() {
 
 mysql-short() { WALTZ_SKIP_LONG=1 mysql; }
 
+# versions tests one server at a time, because not all tests for PostgreSQL are also for MySQL.
 versions() {
 	local mysqld postgres
 	mysqld=$(scripts/get-mysql.sh) || untested+=", MySQL 9"
 	postgres=$(scripts/get-conda.sh postgresql=18) || untested+=", PostgreSQL 18"
-	on "$mysqld" "$postgres"
+	on "$mysqld" ""
+	on "" "$postgres"
 }
 
 # newest does what go get -u does to a user's program, in a copy of go.mod.

@@ -56,7 +56,8 @@ func onServers(t *testing.T, test func(r report)) {
 }
 
 // onCountingServers is for tests that count the rows which a server reads. It leaves MySQL out, whose
-// counts for the same statements vary with the other work of the server.
+// counts for the same statements vary with the other work of the server: they include the rows of its
+// data dictionary, which it reads when a table has left its caches.
 func onCountingServers(t *testing.T, test func(r report)) {
 	testrun.Also(testrun.OnPostgreSQL)
 	t.Parallel()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,6 +24,8 @@ import (
 // Edition returns the edition of the file. Without the key edition, it is 1.
 func (s *Sink) Edition() int { return max(edition.First, int(s.spec.file.Edition.Value)) }
 
+var withRollup = regexp.MustCompile(`(?i)\bwith\s+rollup\b`)
+
 // EditionChanges says what edition: 2 would change for this file. It returns nil if the file has that edition.
 func (s *Sink) EditionChanges() (changes []string) {
 	f := &s.spec.file
@@ -35,6 +38,9 @@ func (s *Sink) EditionChanges() (changes []string) {
 	}
 	if compiled.Materializes() && !compiled.MarkBroken && f.Errors.Views.Value == "" {
 		changes = append(changes, "a failing SELECT breaks only its materialized view, and the tables continue")
+	}
+	if compiled.Materializes() && withRollup.Match(s.spec.text) {
+		changes = append(changes, "on MySQL 9, WITH ROLLUP has its grand total over no rows")
 	}
 	if f.Source.Changes != nil && f.Source.Changes.Missing.Value == "" {
 		changes = append(changes, "changes must say missing: erase, as now, or missing: keep")

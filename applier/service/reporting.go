@@ -26,7 +26,7 @@ func (t *tables) openReports(ctx context.Context, e *environment, o *Options, da
 	site := &report.Site{
 		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: database.openDB, Migrating: o.migrating,
 		Tables: t.Store, Rename: t.names.Around, ReaderPrefix: o.ReaderPrefix, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
-		KeepReaders: e.edition >= edition.Second,
+		KeepReaders: e.edition >= edition.Second, Totals: e.edition >= edition.Second,
 	}
 	site.OnlyActive = e.edition >= edition.Second && !o.migrating
 	site.Building = t.metadata.Building()

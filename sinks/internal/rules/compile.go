@@ -92,6 +92,7 @@ func (c *compiler) selects(f *file.File) {
 	}
 	s.quarantines = f.Errors.Data.Value == "quarantine_key"
 	s.MarkBroken = f.Errors.Views.Value == "mark_broken" || f.Errors.Views.Value == "" && f.SecondEdition()
+	s.Totals = f.SecondEdition()
 	s.Tick = c.tick(f.Clock)
 	for _, v := range f.Verify {
 		s.Verify = append(s.Verify, Check{v.Name.Value, v.SQL.Value})

@@ -128,6 +128,8 @@ type Sink struct {
 	Kept viewstate.Kept
 	// MarkBroken says that a materialized view whose SELECT fails does not fail the batch.
 	MarkBroken bool
+	// Totals is [ivm.Catalog.Totals]. It needs edition 2, because it gives a view new tables.
+	Totals bool
 
 	// Guarded has the columns whose unstorable values break each view. If it is nil, such a value stops the sink.
 	Guarded map[string][]string

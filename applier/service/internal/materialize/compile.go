@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/report"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/verify"
 	"github.com/waltz-log/waltz/internal/sql/plain"
@@ -44,7 +45,7 @@ func (q Query) Plain(p *model.Program, r *model.Report, now time.Time) (string, 
 func (Query) PlainIn(d sqldialect.Dialect, schema string, p *model.Program, r *model.Report, now time.Time) (setup, query string, _ error) {
 	// The other reports may be written for another database.
 	needed := &model.Program{Tables: p.Tables, Reports: p.Sources(r)}
-	c, err := compile("", needed, d, schema)
+	c, err := compile(&report.Site{Program: needed, Dialect: d}, schema)
 	if err != nil {
 		return "", "", err
 	}
@@ -64,8 +65,11 @@ type compiled struct {
 }
 
 // compile plans the reports of a program. schema is that of its tables.
-func compile(service string, p *model.Program, d sqldialect.Dialect, schema string) (*compiled, error) {
-	catalog := &ivm.Catalog{Dialect: d, Prefix: viewstate.ReportsPrefix(service), Schema: schema, Eager: true, Typed: true, Service: true}
+func compile(s *report.Site, schema string) (*compiled, error) {
+	p := s.Program
+	d := s.Dialect
+	catalog := &ivm.Catalog{Dialect: d, Prefix: viewstate.ReportsPrefix(s.Service), Schema: schema, Eager: true, Typed: true, Service: true}
+	catalog.Totals = s.Totals
 	var views []plain.View
 	for _, t := range p.Tables {
 		table := t.In(d)

@@ -68,7 +68,7 @@ func (k *keeper) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	k.compiled, err = compile(k.Service, k.Program, k.Dialect, schema)
+	k.compiled, err = compile(k.Site, schema)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (k *keeper) prepare(ctx context.Context) error {
 
 // Views implements [report.Compiler].
 func (Query) Views(s *report.Site, schema string) ([]sqlviews.View, error) {
-	c, err := compile(s.Service, s.Program, s.Dialect, schema)
+	c, err := compile(s, schema)
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/skipped"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -23,8 +23,6 @@ import (
 
 // Edition returns the edition of the file. Without the key edition, it is 1.
 func (s *Sink) Edition() int { return max(edition.First, int(s.spec.file.Edition.Value)) }
-
-var withRollup = regexp.MustCompile(`(?i)\bwith\s+rollup\b`)
 
 // EditionChanges says what edition: 2 would change for this file. It returns nil if the file has that edition.
 func (s *Sink) EditionChanges() (changes []string) {
@@ -39,7 +37,7 @@ func (s *Sink) EditionChanges() (changes []string) {
 	if compiled.Materializes() && !compiled.MarkBroken && f.Errors.Views.Value == "" {
 		changes = append(changes, "a failing SELECT breaks only its materialized view, and the tables continue")
 	}
-	if compiled.Materializes() && withRollup.Match(s.spec.text) {
+	if compiled.Materializes() && plain.WithRollup(string(s.spec.text)) {
 		changes = append(changes, "on MySQL 9, WITH ROLLUP has its grand total over no rows")
 	}
 	if f.Source.Changes != nil && f.Source.Changes.Missing.Value == "" {

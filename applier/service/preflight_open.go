@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -118,6 +119,9 @@ func (c *startChecks) adviseEdition(found *findings.List) {
 	}
 	if len(c.program.Reports) > 0 {
 		changes = append(changes, "reports over HTTP have the types of the tables' columns")
+	}
+	if slices.ContainsFunc(c.program.Reports, func(r *model.Report) bool { return plain.WithRollup(r.Query.SQL()) }) {
+		changes = append(changes, "on MySQL 9, WITH ROLLUP has its grand total over no rows")
 	}
 	details := []any{"would_change", strings.Join(changes, "; ")}
 	var refused []string

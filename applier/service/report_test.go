@@ -254,6 +254,20 @@ func TestAPastedReportWithJSON(t *testing.T) {
 	})
 }
 
+// The servers disagree on whether that has a grand total.
+func TestARollupOverNoRows(t *testing.T) {
+	testrun.Also(testrun.OnMySQL)
+	onSystems(t, []string{"mariadb"}, 1, func(t *testing.T, s site) {
+		totals := judge("totals", "SELECT plan, count(*) AS n FROM clients GROUP BY plan WITH ROLLUP")
+		r := s.with(func(o *service.Options) { o.Edition = 2 }).start(shopWith(totals)...)
+		s.requireJudged(r, totals)
+		for _, plan := range []string{"free", ""} {
+			require.NoError(t, r.tryPut(clientSet{1, plan}))
+			s.requireJudged(r, totals)
+		}
+	})
+}
+
 type takings struct {
 	Plan    string
 	Total   string `waltz:"type=decimal(14,2)"`

@@ -57,7 +57,7 @@ touches only the folder and the processes that it has made. It needs Linux, and
 ZooKeeper's Java archive in /usr/share/java; in a copy of the project,
 make install-deps installs it.
 
-With --log postgres://..., it starts no cluster, and needs no ZooKeeper. It makes a log in a
+With --log postgres://..., it needs no cluster and no ZooKeeper. It makes a log in a
 new schema of that database, and each client has a server. The faults are kill-server,
 kill-client, pause-server, cut, delay and half-open. They hit only the clients and their
 connections, but the load is heavy. The schema is dropped if the run passes. Otherwise the

@@ -88,7 +88,10 @@ func (w *world) post(_ context.Context, s *state, all []waltz.Committed) error {
 func (w *world) load(_ context.Context, s *state, all []byte) (map[byte]set, error) {
 	values := map[byte]set{}
 	for _, account := range all {
-		values[account] = s.applied & w.postings[account]
+		values[account] = s.applied
+		if s.applied != 0 { // the call without rows has not waited for the scheduler, so it must not read the world
+			values[account] &= w.postings[account]
+		}
 	}
 	return values, nil
 }

@@ -33,6 +33,7 @@ case ${RACE:-0} in
 0) at_once=(-p $((cores + 3)) -parallel $((cores + 1))) ;;
 1)
 	at_once=(-p $((cores + 2)))
+	[ -z "${WALTZ_CHECK:-}" ] || at_once=(-p "$cores") # with more, the longer forms miss the product's own timeouts
 	export CGO_ENABLED=1
 
 	# With the race detector, each process sleeps for a second before it ends, to see races of

@@ -494,7 +494,9 @@ func TestMemoryIsBounded(t *testing.T) {
 		require.NoError(t, callers.Wait())
 	}
 	memory := r.Stats().Memory[0]
-	require.Positive(t, memory.KeyBytes)
+	if testrun.Short() { // more keys overfill the filter, which is then dropped
+		require.Positive(t, memory.KeyBytes)
+	}
 	require.LessOrEqual(t, memory.Bytes+memory.KeyBytes, most)
 	require.Equal(t, []string{fmt.Sprint("500|", n/500, "|", n/500)}, r.rows(3, `SELECT count(*), min(balance), max(balance) FROM wallets`))
 }

@@ -101,7 +101,7 @@ func (c *clientProcess) finish(ctx context.Context, ask bool) error {
 		return fmt.Errorf("%s does not end: %w; see %s", c.name, err, c.log())
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w; see %s", c.name, err, c.log())
+		return fmt.Errorf("%s: %w, after %q; see %s", c.name, err, process.Tail(c.log(), 1), c.log())
 	}
 	return nil
 }

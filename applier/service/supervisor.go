@@ -38,7 +38,7 @@ func (s *supervisor) runInstances(ctx context.Context, drain func()) error {
 		_ = old.close() // its connections may be broken
 		err = s.reopen(ctx, old, next)
 		if ctx.Err() != nil || s.closed.Load() {
-			return nil
+			return nil //nolint:nilerr // the caller has ended the service, which is no failure
 		}
 		if err != nil {
 			return err

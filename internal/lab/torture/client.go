@@ -41,9 +41,6 @@ type Job struct {
 // until ctx ends. It writes its progress to stdout.
 func Client(ctx context.Context, j Job, stdout io.Writer, log *slog.Logger) error {
 	client, err := dial(ctx, cmp.Or(j.Log, os.Getenv(logVariable)), log)
-	if err != nil && !j.ToEnd {
-		return ignoreEnd(ctx, err)
-	}
 	if err != nil {
 		return err
 	}
@@ -56,7 +53,7 @@ func Client(ctx context.Context, j Job, stdout io.Writer, log *slog.Logger) erro
 	}
 	view, err := openView(ctx, client, j, log)
 	if err != nil {
-		return errors.Join(ignoreEnd(ctx, err), rec.Close(), client.Close())
+		return errors.Join(err, rec.Close(), client.Close())
 	}
 	a := &callers.Appender{Name: j.Name, Client: client, Recorder: rec, Seed: j.Seed, Goroutines: j.Goroutines, Locks: j.Locks, Chains: true}
 	g, running := errgroup.WithContext(ctx)
@@ -65,7 +62,7 @@ func Client(ctx context.Context, j Job, stdout io.Writer, log *slog.Logger) erro
 	return errors.Join(g.Wait(), view.Close(), client.Close(), rec.Close())
 }
 
-// ignoreEnd returns nil if some work has only ended because it was told to.
+// ignoreEnd returns nil if a view has only ended because it was told to.
 func ignoreEnd(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		return nil

@@ -30,6 +30,7 @@ type clientProcess struct {
 	lives   int
 	running *process.Child // the present life
 	stdin   io.Closer
+	working chan struct{} // closed when the present life first reports progress
 }
 
 // start begins the next life.
@@ -51,11 +52,17 @@ func (c *clientProcess) start(toEnd bool) error {
 	if c.stdin, err = cmd.StdinPipe(); err != nil {
 		return err
 	}
-	life, err := process.Start(cmd, process.Options{Log: c.log(), Detach: true, Orphan: syscall.SIGKILL, Line: func(string) { c.committed.Add(callers.Every) }})
+	working := make(chan struct{})
+	begun := sync.OnceFunc(func() { close(working) })
+	progress := func(string) {
+		c.committed.Add(callers.Every)
+		begun()
+	}
+	life, err := process.Start(cmd, process.Options{Log: c.log(), Detach: true, Orphan: syscall.SIGKILL, Line: progress})
 	if err != nil {
 		return fmt.Errorf("start %s: %w", c.name, err)
 	}
-	c.running = life
+	c.running, c.working = life, working
 	return nil
 }
 
@@ -90,6 +97,11 @@ func (c *clientProcess) finish(ctx context.Context, ask bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if ask {
+		select { // the last fault may have restarted it, and an interrupted start is a failure
+		case <-c.working:
+		case <-c.running.Ended():
+		case <-ctx.Done():
+		}
 		_ = c.stdin.Close()
 	}
 	err := c.running.Wait(ctx)

@@ -191,6 +191,7 @@ func TestIdleReplicasKeepNoFilesOpen(t *testing.T) {
 	fsys := vfs.NewMem()
 	o := small(fsys)
 	o.OpenFilesMax = 4
+	o.SegmentBytes = 1 << 30 // the busy replica would keep each full segment open until a checkpoint
 	s := open(t, o)
 	for p := range txn.Partition(replicas) {
 		join(t, s, p, 1).append(1, 100)

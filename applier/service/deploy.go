@@ -137,7 +137,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	t.queries = newTranslator(e.program, t.Dialect)
 	t.checker = ownsql.New(ownsql.Options{
 		Program: e.program, OwnTables: t.metadata.OwnTables(), Dialect: t.Dialect, Tables: t.Store, Log: e.log, Logger: e.logger,
-		Apply: project.DryRun, NoDryRuns: o.NoRehearsals, NoMemory: o.MemoryMax < 0,
+		Edition: o.Edition, Apply: project.DryRun, NoDryRuns: o.NoRehearsals, NoMemory: o.MemoryMax < 0,
 	})
 	open := func(p waltz.Partition) int { return statusOf(t.Status(), p).Open }
 	projector.Steps = []project.Step{decoder.Guard(open), t.checkBatch, decoder.TakeTurn(o.Name), decoder.SampleFields(), t.checker.ClaimKeys}

@@ -38,6 +38,7 @@ type Log interface {
 
 // Options describe a service to its [Checker].
 type Options struct {
+	Edition   int
 	Program   *model.Program
 	OwnTables map[string]bool // that its own statements create
 	Dialect   sqldialect.Dialect

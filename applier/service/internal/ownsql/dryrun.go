@@ -3,11 +3,13 @@ package ownsql
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/envelope"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -66,12 +68,31 @@ func (c *Checker) checkFit(ctx context.Context, d Decision, r *dryRuns) error {
 	}
 	why := c.misfit(err)
 	if why == "" {
-		return context.Cause(ctx)
+		return c.checkFinished(ctx, put.Kind, err)
 	}
 	f, _ := c.Tables.Fault(err)
 	name := put.Kind.Name
 	c.Logger.Once(why, name, "a request was refused, because it does not fit the tables: let the decision check that, or change the column", "kind", name, "reason", why, "code", f.Code, "detail", f.Text)
 	return model.Invalid(errors.New("it does not fit the tables: " + why))
+}
+
+// checkFinished fails a request whose dry run has ended with err because the database was slow or
+// unavailable. The caller can send it again. Edition 1 only warns.
+func (c *Checker) checkFinished(ctx context.Context, k *model.Kind, err error) error {
+	if err == nil || ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	fault, known := c.Tables.Fault(err)
+	transient := known && fault.Class.Transient()
+	if !transient && !errors.Is(err, context.DeadlineExceeded) {
+		return nil
+	}
+	if c.Edition >= edition.Second {
+		return fmt.Errorf("the dry run of the kind %q was interrupted, or took more than %s: %w", k.Name, dryRunMax, err)
+	}
+	c.Logger.Once("interrupted dry run", k.Name, "a transaction is appended unchecked, because its dry run was interrupted",
+		"kind", k.Name, "error", err, "fails_in_edition", edition.Second)
+	return nil
 }
 
 // dryRun calls work in an SQL transaction that is rolled back. t is the decision's transaction as
@@ -89,5 +110,9 @@ func (c *Checker) dryRun(ctx context.Context, d Decision, ahead waltz.ID, work f
 		Partition: d.Partition, ID: max(end, waltz.None) + ahead, Time: time.Now().UTC().Truncate(time.Microsecond),
 		Header: d.Put.Kind.Header, Data: d.Put.Data, Key: d.Key,
 	}
-	return c.Tables.Aside(ctx, false, func(ctx context.Context, tx model.View) error { return work(ctx, tx, t) })
+	err = c.Tables.Aside(ctx, false, func(ctx context.Context, tx model.View) error { return work(ctx, tx, t) })
+	if err != nil && ctx.Err() != nil && c.misfit(err) == "" { // each driver reports a timeout in its own way
+		return ctx.Err()
+	}
+	return err
 }

@@ -50,8 +50,8 @@ func (c *Checker) checkChanges(ctx context.Context, d Decision, r *dryRuns) erro
 	if err == nil && len(changed) > 0 { // somebody else may have changed it at that moment
 		changed, err = c.changedBy(ctx, d, changed)
 	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
+	if err := c.checkFinished(ctx, d.Put.Kind, err); err != nil {
+		return err
 	}
 	for i, u := range open {
 		same := func(other *model.Use) bool { return other.Of.LockName == u.Of.LockName }

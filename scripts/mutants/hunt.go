@@ -156,7 +156,7 @@ func (h *hunt) plant(name string) (env []string, err error) {
 		return nil, err
 	}
 	path := filepath.Join(dir, "overlay.json")
-	env = []string{"WALTZ_MUTANT=" + name, "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + path}
+	env = []string{"WALTZ_MUTANT=" + name, "WALTZ_MUTANT_DIR=" + dir, "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + path}
 	return env, os.WriteFile(path, overlay, 0o644)
 }
 

@@ -42,7 +42,7 @@ func newNodeTheatre(t *testing.T, flags ...string) *nodeTheatre {
 }
 
 func (th *nodeTheatre) startNode(address string, env ...string) {
-	th.node = &instance{t: th, name: "seats.mjs", url: "http://" + address, env: env, argv: []string{"node", nodeExample + "seats.mjs", address}}
+	th.node = &instance{t: th, name: "seats.mjs", url: "http://" + address, env: env, argv: []string{"node", exampleDir(th.T, "node") + "/seats.mjs", address}}
 	th.node.launch()
 	th.awaitHTTP(th.node)
 }

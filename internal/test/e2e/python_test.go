@@ -25,7 +25,7 @@ const pythonCustomer = 1<<53 + 1 // a float can't hold it
 
 func (th *pythonTheatre) startPython() {
 	env := []string{"WALTZ_URL=" + th.relay, "PYTHONUTF8=1"}
-	th.python = start(th.T, "seats.py", env, "python3", "../../../examples/python/seats.py", th.dir+"/python.db")
+	th.python = start(th.T, "seats.py", env, "python3", exampleDir(th.T, "python")+"/seats.py", th.dir+"/python.db")
 }
 
 // askPython gives the Python seller a customer. The function waits for the answer, which is nil if the
@@ -127,7 +127,7 @@ func TestPythonOnPostgreSQL(t *testing.T) {
 	th := newTheatre(t)
 	th.startGateway()
 	psql := filepath.Join(filepath.Dir(dbtest.Pgbench(t)), "psql")
-	env := []string{"WALTZ_URL=" + th.gateway.url, "PYTHONPATH=../../../examples/python", "PYTHONDONTWRITEBYTECODE=1"}
+	env := []string{"WALTZ_URL=" + th.gateway.url, "PYTHONPATH=" + exampleDir(th.T, "python"), "PYTHONDONTWRITEBYTECODE=1"}
 	python := start(t, "read_committed.py", env, "python3", "testdata/read_committed.py", psql, servers.PostgreSQL(t).NewDatabase(t))
 	python.count(t, 2)
 	require.Len(t, th.log.logs()[0], 1, "the seat is sold once")

@@ -28,6 +28,7 @@ type Tables interface {
 	HasAside() bool
 	Aside(ctx context.Context, keep bool, work func(context.Context, model.View) error) error
 	Fault(err error) (applier.Fault, bool)
+	Transient(err error) bool
 	Retryable(ctx context.Context, err error) error
 }
 

@@ -82,9 +82,7 @@ func (c *Checker) checkFinished(ctx context.Context, k *model.Kind, err error) e
 	if err == nil || ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	fault, known := c.Tables.Fault(err)
-	transient := known && fault.Class.Transient()
-	if !transient && !errors.Is(err, context.DeadlineExceeded) {
+	if !c.Tables.Transient(err) && !errors.Is(err, context.DeadlineExceeded) {
 		return nil
 	}
 	if c.Edition >= edition.Second {

@@ -132,6 +132,7 @@ func TestServiceMovesInEveryDirection(t *testing.T) {
 }
 
 func TestTrimmedLogMovesWithItsArchive(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	restored(t, "--from", packedBackup(t, backup.Manifest{ClusterKey: "log"}, 5), "--adopt", "--dir", dir+"/first")

@@ -54,6 +54,7 @@ func TestAllImplementationsAreExact(t *testing.T) {
 }
 
 func TestLogInTheDatabase(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s := small(t, servers.PostgreSQL(t))
 	s.Database += "&log-schema=mine&retention=wrong"

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -66,16 +66,14 @@ func (p process) requireWhole(t *testing.T, count waltz.ID) {
 	require.Equal(t, count, next)
 }
 
-// awaitReport waits until the report for waltz status has a problem, and returns what follows it.
-func (p process) awaitReport(t *testing.T, problem string) (rest string) {
+// awaitReport waits until the report for waltz status has a problem.
+func (p process) awaitReport(t *testing.T, problem string) {
 	t.Helper()
-	awaitThat(t, problem, func() (found bool) {
-		if r, _ := backup.AskServers(t.Context(), p.Client, false); r != nil {
-			_, rest, found = strings.Cut(fmt.Sprint(r.Unreachable, r.Conflict), problem)
-		}
-		return found
-	})
-	return rest
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		r, err := backup.AskServers(t.Context(), p.Client, false)
+		require.NotNil(c, r, "%v", err)
+		require.Contains(c, fmt.Sprint(r.Unreachable, r.Conflict), problem, "failing jobs: %v", r.Failures)
+	}, time.Minute, 50*time.Millisecond)
 }
 
 func archivedIn(t *testing.T, dir string) (records int64) {

@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/pglog/logdb"
+	"github.com/waltz-log/waltz/internal/pglog/pgmeta"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
@@ -114,6 +116,37 @@ func TestRemainsOfALostClaimBlockNoPartition(t *testing.T) {
 	require.NoError(t, err)
 	losses, _ := p.Losses()
 	require.Empty(t, losses)
+}
+
+// The old session may write its local start to the new database before it notices the loss.
+func TestTheStartOfALostHistoryBlocksNoPartition(t *testing.T) {
+	t.Parallel()
+	ctx := patient(t)
+	address := servers.PostgreSQL(t).NewDatabase(t) + "&retention=1MiB&archive=" + t.TempDir()
+	old := dial(t, address, Options{})
+	old.outgrow(t)
+	require.NoError(t, old.Close())
+	db, err := logdb.Open(ctx, address, logdb.Options{})
+	require.NoError(t, err)
+	defer db.Close()
+	store := pgmeta.New(db)
+	defer store.Close()
+	state, version, err := metadata.LoadPartition(ctx, store, 0)
+	require.NoError(t, err)
+	state.Start = 48
+	_, err = metadata.SavePartition(ctx, store, 0, state, version)
+	require.NoError(t, err)
+
+	p := dial(t, address, Options{Guest: true}) // a guest trims nothing
+	p.appendLarge(t, 20)
+	p.requireWhole(t, 52)
+	replica, err := p.log.node.Load().storage.State(ctx, 0)
+	require.NoError(t, err)
+	state, _, err = metadata.LoadPartition(ctx, store, 0)
+	require.NoError(t, err)
+	require.Less(t, replica.Start, waltz.ID(32))
+	require.Equal(t, replica.Start, state.Start)
+	require.True(t, state.ReachesStart(replica))
 }
 
 // The log has more sessions than a client remembers.

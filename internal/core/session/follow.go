@@ -171,7 +171,12 @@ func (l *Leader) choose() {
 		l.high, l.logMap = l.source.promise.Last, Map(l.source.promise.Map).Clone()
 		l.learnStart(l.source.start)
 	}
-	if !l.m.ReachesStart(Promise{Last: l.high, Map: l.logMap}) {
+	switch {
+	case l.m.ReachesStart(Promise{Last: l.high, Map: l.logMap}):
+	case l.trusted && l.source != nil:
+		// A failover has set the replica back, and then the old session has written its start into M.
+		l.retention.start = l.source.start
+	default:
 		l.end(fmt.Errorf("%w: %w: the best log ends at %d, and lacks transactions that were trimmed below %d", ErrNoMajority, ErrWiped, l.high, l.m.Start))
 		return
 	}
@@ -352,6 +357,9 @@ func (l *Leader) record() {
 	next.Opened, next.Members, next.Claims = l.session, nil, []txn.SessionID{l.session}
 	for _, storage := range l.targets() {
 		next.Members = append(next.Members, l.asRecorded(l.asAnswered(storage)))
+	}
+	if next.Start > l.retention.start { // it is the start of a lost history; see choose
+		next = next.startingAt(l.retention.start, l.logMap)
 	}
 	l.phase = recording
 	l.change(next)

@@ -217,7 +217,9 @@ func (l *Leader) changed() {
 // ChangeM at a time.
 func (l *Leader) settled() {
 	l.changing, l.reading = false, false
-	l.learnStart(l.m.Start)
+	if l.phase == open { // until then, M has the start that choose judges
+		l.learnStart(l.m.Start)
+	}
 	l.trimReplicas()
 	if l.touched {
 		l.touched = false

@@ -103,9 +103,10 @@ func TestCost(t *testing.T) {
 		db.exec(appendRows + "6000) id")
 		db.exec(trim + "1500) n")
 		for query, limit := range map[string]int{
-			appendRows + "1) id":                            40,
-			trim + "1) n":                                   80,
-			"SELECT replica_state(0)":                       20,
+			appendRows + "1) id":      40,
+			trim + "1) n":             80,
+			"SELECT replica_state(0)": 20,
+
 			"SELECT find_frame(0, 3100, 5999, 4321, NULL)":  50,
 			"SELECT read_frames(0, 4000, 5999, 1000, true)": 50,
 		} {

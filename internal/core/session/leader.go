@@ -217,7 +217,7 @@ func (l *Leader) changed() {
 // ChangeM at a time.
 func (l *Leader) settled() {
 	l.changing, l.reading = false, false
-	if l.phase == open { // until then, M has the start that choose judges
+	if l.phase == open { // before that, M may still have a start that the log has lost in a failover
 		l.learnStart(l.m.Start)
 	}
 	l.trimReplicas()

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/applier/service/internal/ownsql"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/ownsql"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 )
 
 // readsEntity reports whether a decision has read anything with the application's own SQL.

@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/waltz-log/waltz/applier/memory"
-	"github.com/waltz-log/waltz/applier/service/internal/inflight"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/inflight"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"

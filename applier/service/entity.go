@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/waltz-log/waltz/applier/memory"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/waltz-log/waltz/applier/memory"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 )
 
 // Normalize gives equivalent keys one form, for example with strings.ToLower. The normalized key chooses the lock

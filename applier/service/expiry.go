@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/memory"
-	"github.com/waltz-log/waltz/applier/service/internal/expiry"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/expiry"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/txcontext"

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/service/internal/vitals"
+	"github.com/waltz-log/waltz/applier/service/internal/running/vitals"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"

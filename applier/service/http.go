@@ -11,7 +11,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/service/internal/fingerprint"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/waltz"
 )
 

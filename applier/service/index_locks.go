@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/index"
-	"github.com/waltz-log/waltz/applier/service/internal/inflight"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/inflight"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 )
 
 // ErrDuplicate is in the error of a decision that was declined because two rows would have the same

@@ -3,7 +3,7 @@ package service
 import (
 	"fmt"
 
-	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 )
 
 // place checks that a row is in the partition of the decision, on this log and on any other.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 )
 
 // Plan says what a release would do if it were started now, and why [Open] would refuse it. It runs the checks of

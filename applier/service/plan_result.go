@@ -3,7 +3,7 @@ package service
 import (
 	"cmp"
 
-	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 )
 
 // DeployPlan is the result of [Plan].

@@ -7,12 +7,12 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/backfill"
-	"github.com/waltz-log/waltz/applier/service/internal/deploy"
-	"github.com/waltz-log/waltz/applier/service/internal/findings"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/applier/service/internal/survey"
-	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/backfill"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 )

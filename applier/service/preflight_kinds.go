@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/findings"
-	"github.com/waltz-log/waltz/applier/service/internal/survey"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"

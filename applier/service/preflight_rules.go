@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/service/internal/findings"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/applier/service/internal/patterns"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/patterns"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/applier/service/internal/reactor"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/servicestate/calendar"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/applier/service/internal/report"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 )
 
 // Report is a materialized view of a service's tables. R is the type of its rows. A Report keeps no rows

@@ -5,9 +5,9 @@ import (
 	"database/sql"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/applier/service/internal/project"
-	"github.com/waltz-log/waltz/applier/service/internal/report"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/base/edition"
 )
 

@@ -8,12 +8,12 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/commute"
-	"github.com/waltz-log/waltz/applier/service/internal/index"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/applier/service/internal/project"
-	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	"github.com/waltz-log/waltz/applier/service/internal/warnings"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/commute"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
+	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

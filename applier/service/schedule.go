@@ -3,7 +3,7 @@ package service
 import (
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/servicestate/calendar"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 )

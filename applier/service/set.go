@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/applier/service/internal/reactor"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"reflect"
 
-	"github.com/waltz-log/waltz/applier/service/internal/subject"
+	"github.com/waltz-log/waltz/applier/service/internal/reacting/subject"
 )
 
 // Subject says to whom the tasks of a reaction belong, such as a customer. See [SubjectField].

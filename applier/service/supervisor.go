@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/service/internal/loss"
+	"github.com/waltz-log/waltz/applier/service/internal/running/loss"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"

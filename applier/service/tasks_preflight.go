@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/findings"
-	"github.com/waltz-log/waltz/applier/service/internal/reactioncheck"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/reactioncheck"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/xslices"

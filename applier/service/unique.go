@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/waltz-log/waltz/applier/service/internal/index"
-	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/waltz"
 )
 

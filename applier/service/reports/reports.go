@@ -13,7 +13,7 @@ package reports
 
 import (
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/applier/service/internal/materialize"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/materialize"
 )
 
 // Select returns a SELECT for [service.NewReport]. [service.Open] checks it.

@@ -11,7 +11,7 @@ import (
 )
 
 // expiry knows which keys of a partition the service may have deleted. It must cover all that package
-// applier/service/internal/expiry deletes, and may cover more.
+// applier/service/internal/deciding/expiry deletes, and may cover more.
 type expiry struct {
 	last   *horizon.Record // nil: no key expires
 	oldest waltz.ID        // the record that began the oldest generation that has not expired; 0 if none has

@@ -1,5 +1,5 @@
 // Package copies reads old transactions of a service from its database, so that a start needs no archive.
-// Package applier/service/internal/archived keeps the copies.
+// Package applier/service/internal/applying/archived keeps the copies.
 //
 // A copy only answers what a transaction contains. The view's idempotency keys and dead letters say which
 // transactions matter. So a copy that a failover has lost, or that is newer than a restored dump, misleads nobody.

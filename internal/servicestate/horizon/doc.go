@@ -1,5 +1,5 @@
 // Package horizon has the records with which the idempotency keys of a service expire. Services and
-// the operator's tools share it. Package applier/service/internal/expiry appends the records,
+// the operator's tools share it. Package applier/service/internal/deciding/expiry appends the records,
 // deletes the keys, and says why that is safe.
 //
 // # Records

@@ -10,7 +10,7 @@ import (
 
 // Clock says when the causes of a partition were committed, by the clock of the instance that has
 // written it. Instances write it when the log's clock and theirs disagree. All times are in
-// microseconds since 1970. Package applier/service/internal/timeline explains its use.
+// microseconds since 1970. Package applier/service/internal/reacting/timeline explains its use.
 type Clock struct {
 	Time    int64  `json:"time"`              // shortly before the record was sent
 	Stopped bool   `json:"stopped,omitempty"` // the log's clock stands still

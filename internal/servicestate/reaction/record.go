@@ -1,5 +1,5 @@
 // Package reaction has the records with which the reactions of a service keep their state in the log, and finds them again.
-// Services and the operator's tools share it. Package applier/service/internal/reactor says how they work together.
+// Services and the operator's tools share it. Package applier/service/internal/reacting/reactor says how they work together.
 //
 // All records are transactions of one kind, whose data is a [Record] as JSON. Their business keys make each of them commit
 // once. Every view of the service stores these keys in order, so it is an index of the records:

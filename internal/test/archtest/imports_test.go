@@ -141,7 +141,7 @@ var arrows = []arrow{
 	},
 	{
 		from:   []string{"applier/...", "internal/sql/schema", "internal/sql/sqltable"},
-		except: []string{"applier/service/reports", "applier/service/internal/materialize"},
+		except: []string{"applier/service/reports", "applier/service/internal/applying/materialize"},
 		to:     []string{"internal/matview/...", "github.com/sqlc-dev/oliphant/..."},
 		deep:   true,
 		why:    "only a program that imports applier/service/reports links the SQL parser",

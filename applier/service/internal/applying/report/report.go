@@ -1,0 +1,100 @@
+// Package report has what a service needs for its reports without the SQL parser: the interface of
+// the engine, the reading of typed rows, and the removal of reports. Package materialize is the
+// engine. A program links it only by calling reports.Select.
+package report
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// ErrUnavailable means that a report is being filled, or is broken.
+var ErrUnavailable = errors.New("the report is not available")
+
+// ErrNameTaken means that the name of a report belongs to something else.
+var ErrNameTaken = errors.New("the database already has a table or a view with this name: give the report another one")
+
+// Query is the SELECT of a report, together with the engine.
+type Query interface {
+	model.Query
+	// Open checks all reports of a program, and starts to keep them. It fills those of small tables.
+	Open(ctx context.Context, s *Site) (Keeper, error)
+	// Plain checks all reports of a program, and returns a query that computes one of them from the
+	// tables, as it is at some time. It is for SQLite.
+	Plain(p *model.Program, r *model.Report, now time.Time) (string, error)
+}
+
+// ServerQuery is a [Query] that can also be computed on a database server.
+type ServerQuery interface {
+	// PlainIn is like Plain, for the tables in a schema. setup, unless it is "", must be executed first in the same session.
+	PlainIn(d sqldialect.Dialect, schema string, p *model.Program, r *model.Report, now time.Time) (setup, query string, _ error)
+}
+
+// Keeper keeps the reports of one instance. All methods may be called concurrently.
+type Keeper interface {
+	// Around calls write, which writes a batch to the tables, and makes the same change to the reports.
+	// write gets the handle for the application's own SQL.
+	Around(ctx context.Context, tx model.View, batch []*model.Transaction, write func(own model.View) error) error
+	// Run fills, repairs and removes reports, and advances their clock, until ctx ends.
+	Run(ctx context.Context)
+	// Fill returns when the reports are filled, however long that takes. Run must not be running.
+	Fill(ctx context.Context) error
+	// Source returns the query for the rows of a report in a snapshot, or an [ErrUnavailable].
+	Source(ctx context.Context, v model.View, r *model.Report) (string, error)
+	// Verify compares a report with its SELECT.
+	Verify(ctx context.Context, r *model.Report) error
+	// Stats returns what was last seen of each report.
+	Stats() []Stats
+	// Close may be called twice.
+	Close() error
+}
+
+// Site is the database of a service, as its reports see it.
+type Site struct {
+	Service    string
+	Program    *model.Program
+	Partitions int
+	Dialect    sqldialect.Dialect
+	OpenDB     func() (*sql.DB, error)
+	Tables     Tables
+	// Rename calls change, which changes SQL views and can be repeated, and then brings the fixed names up
+	// to date.
+	Rename       func(ctx context.Context, change func() error) error
+	ReaderPrefix string // of the fixed names
+	KeepReaders  bool   // a change that would break a reader's own view is refused in every database
+	Totals       bool   // WITH ROLLUP has a row without input if the server gives one
+	Migrating    bool   // the user is an administrator, and not the one that runs the service
+	Logger       *warnings.Log
+	LookEvery    time.Duration // how often the state of the reports is read
+	OnlyActive   bool          // only an active instance publishes and removes reports
+	Building     bool          // the version had not served at the start
+
+	activations atomic.Int32
+}
+
+// Tables is what reports need of the service's store.
+type Tables interface {
+	Status() []applier.PartitionStatus
+	Fault(err error) (applier.Fault, bool)
+}
+
+// Stats says how a report is doing, as an instance has last seen it.
+type Stats struct {
+	Name string
+	// Filling means that the report is new or changed, and can't be read yet.
+	Filling bool
+	// Broken is the reason why it can't be read, or why its fill has failed. It has no values of rows.
+	Broken string
+	// Since is when it broke, if that is known.
+	Since time.Time
+	// Took is how long its statements have taken in the batches of this instance.
+	Took time.Duration
+}

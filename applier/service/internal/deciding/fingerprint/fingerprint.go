@@ -1,0 +1,138 @@
+// Package fingerprint makes the locks that stand for a request with an idempotency key. The log
+// keeps the locks of a transaction, so a repeat can be compared with the first request.
+//
+// A lock is a fast hash without a salt, and whoever reads the log can test a guess against it. So a
+// fingerprint skips the request's secrets. A repeat also matches the fingerprint of the whole
+// request, which the log has if the secrets were not marked at that time. That one is never stored
+// again.
+package fingerprint
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Request is the fingerprint of a request.
+type Request struct {
+	// Locks are those of its body, and of its route if it has one.
+	Locks []waltz.LockID
+	// Suspects name what looks like a secret, and is not marked as one.
+	Suspects []string
+
+	whole   []waltz.LockID // like Locks, with the secrets
+	secrets []string
+}
+
+// Of returns the fingerprint of a body, which is the JSON of a value. White space and the order of
+// the fields don't matter.
+func Of(body []byte, value any) *Request {
+	var tree any
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.UseNumber()
+	_ = d.Decode(&tree) // it was read or written before
+	r := &Request{whole: []waltz.LockID{bodyLock(tree)}}
+	s := stripper{Request: r}
+	tree = s.value(reflect.TypeOf(value), reflect.ValueOf(value), tree, nil)
+	r.Locks = slices.Clone(r.whole)
+	if s.stripped {
+		r.Locks[0] = bodyLock(tree)
+	}
+	return r
+}
+
+func bodyLock(tree any) waltz.LockID {
+	text, _ := json.Marshal(tree) // it has come from JSON
+	return model.RequestLock.Text(string(text))
+}
+
+// AddRoute adds the method, the path and the query of an HTTP request whose body has a type. It
+// skips each parameter and wildcard that has the name of a secret field of that type. stored is the
+// pattern in the request's key, whose wildcards may have other names.
+func (r *Request) AddRoute(request *http.Request, stored string, body reflect.Type) {
+	path := strings.Split(request.URL.EscapedPath(), "/")
+	query := request.URL.Query()
+	lock := func() waltz.LockID {
+		return model.RouteLock.Text(request.Method + " " + strings.Join(path, "/") + "?" + query.Encode())
+	}
+	r.whole = append(r.whole, lock())
+
+	fields := fieldsOf(body, nil)
+	isSecret := func(name string) bool {
+		named := slices.DeleteFunc(slices.Clone(fields), func(f field) bool { return !strings.EqualFold(f.name, name) })
+		return r.judge(name, named)
+	}
+	for name, values := range query {
+		if isSecret(name) {
+			r.secrets = append(r.secrets, values...)
+			delete(query, name)
+		}
+	}
+	for i, segment := range strings.Split(request.Pattern, "/") { // the first one has the method and the host
+		name, isWildcard := strings.CutPrefix(strings.TrimSuffix(segment, "}"), "{")
+		name, takesRest := strings.CutSuffix(name, "...")
+		if !isWildcard || i >= len(path) || !isSecret(name) {
+			continue
+		}
+		r.secrets = append(r.secrets, path[i])
+		path[i] = strings.Split(stored, "/")[i]
+		if takesRest {
+			path = path[:i+1]
+		}
+	}
+	r.Locks = append(r.Locks, lock())
+}
+
+// SameBody reports whether a transaction has come from a request with the same body.
+func (r *Request) SameBody(c *waltz.Committed) bool { return r.matches(c, 0) }
+
+// SameRoute is like SameBody, for the route. It is true if the request has none.
+func (r *Request) SameRoute(c *waltz.Committed) bool { return len(r.Locks) < 2 || r.matches(c, 1) }
+
+func (r *Request) matches(c *waltz.Committed, i int) bool {
+	return c.Took(r.Locks[i]) || c.Took(r.whole[i])
+}
+
+// secretMin is the length from which a secret does not occur in a random key by chance.
+const secretMin = 8
+
+// Reveals reports whether an idempotency key contains one of the request's secrets.
+func (r *Request) Reveals(key string) bool {
+	return slices.ContainsFunc(r.secrets, func(secret string) bool {
+		return len(secret) >= secretMin && strings.Contains(key, secret)
+	})
+}
+
+// The limits of Suspects. A caller chooses the keys of maps, and the parameters of a query.
+const (
+	suspectsMax = 8
+	nameMax     = 64
+)
+
+// judge reports whether a name is that of a secret. fields are those with that name.
+func (r *Request) judge(name string, fields []field) (secret bool) {
+	if slices.ContainsFunc(fields, func(f field) bool { return f.secret }) {
+		return true
+	}
+	cleared := slices.ContainsFunc(fields, func(f field) bool { return f.notSecret })
+	if !cleared && len(name) <= nameMax && len(r.Suspects) < suspectsMax && looksSecret(name) && !slices.Contains(r.Suspects, name) {
+		r.Suspects = append(r.Suspects, name)
+	}
+	return false
+}
+
+func looksSecret(name string) bool {
+	name = strings.ToLower(strings.ReplaceAll(strings.ReplaceAll(name, "_", ""), "-", ""))
+	for _, end := range [...]string{"secret", "token", "apikey", "privatekey", "pwd", "passcode", "cvv", "cvc"} {
+		if strings.HasSuffix(name, end) {
+			return true
+		}
+	}
+	return strings.Contains(name, "passw") || strings.Contains(name, "passphrase") || name == "pin" || name == "otp"
+}

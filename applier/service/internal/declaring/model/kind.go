@@ -1,0 +1,104 @@
+package model
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/waltz-log/waltz/applier/internal/plain"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Declaration is a kind of transaction as the application declares it.
+type Declaration struct {
+	Name   string
+	Header waltz.Header
+	Type   reflect.Type
+	JSON   bool // the data is JSON
+	Encode func(v any) ([]byte, error)
+	Decode func(c waltz.Committed) (any, error)
+
+	Subjects []*Subject
+	// Write says what a transaction does to tables that Waltz keeps. It is nil without those.
+	Write func(w *Writes, v any)
+	// Apply runs the application's own SQL. It is nil without that.
+	Apply func(ctx context.Context, tx View, c waltz.Committed, v any) error
+	// Changes returns the entities that Apply changes.
+	Changes func(v any) []Change
+
+	// Earlier says that Write is an earlier function of the kind with this Type, for the transactions
+	// before the fence Before. Besides these, only Subjects is set.
+	Earlier bool
+	Before  int
+
+	Report *Report // if it is set, the declaration is a report, and nothing else is set
+
+	Ignored   bool     // the service skips the kind; only Name and Header are set
+	Ignoring  []string // fields, tables and entities that the kind skips on purpose
+	FromNowOn bool     // the tables don't need the transactions that have passed
+	Unlocked  bool     // transactions are applied even without the locks of their rows
+	Follows   bool     // another service appends them, in any partition; Unlocked is set, too
+}
+
+// Ignores reports whether the kind skips a field, a table or an entity on purpose.
+func (d *Declaration) Ignores(name string) bool {
+	return slices.ContainsFunc(d.Ignoring, func(ignored string) bool {
+		return ignored == "*" || name == ignored || strings.HasPrefix(name, ignored+".")
+	})
+}
+
+// Kind is a kind of transaction of an open service.
+type Kind struct {
+	Declaration
+	Shape *shape.Shape
+	Plain bool   // its values have no pointers, so they can be shared
+	Rules []Rule // its earlier functions, the oldest first
+
+	exact    *shape.Exact // nil: each value must be read back
+	examined atomic.Int32 // number of decisions for which Write was examined
+	room     atomic.Int32 // how many writes to allocate: the most so far, up to roomMax
+}
+
+func newKind(d Declaration) *Kind {
+	k := &Kind{Declaration: d, Shape: shape.Of(d.Type, d.JSON), Plain: plain.Is(d.Type)}
+	if k.JSON {
+		k.exact = k.Shape.Exact(k.Type)
+	}
+	return k
+}
+
+// ChangesTables reports whether the kind changes a table that Waltz keeps.
+func (k *Kind) ChangesTables() bool {
+	return slices.ContainsFunc(k.Subjects, func(s *Subject) bool { return s.Table != nil })
+}
+
+// UndeclaredTable returns a table that the kind changes and an entity reads, unless the kind says which
+// entities it changes. Otherwise it returns nil.
+func (k *Kind) UndeclaredTable(entity *Subject) *Table {
+	if k.Changes != nil {
+		return nil
+	}
+	for _, s := range k.Subjects {
+		if entity.Entity.Names(s.Table.Name) {
+			return s.Table
+		}
+	}
+	return nil
+}
+
+// merge makes one kind of an Apply and an On.
+func (k *Kind) merge(other Declaration) {
+	if other.Write != nil {
+		k.Write = other.Write
+	} else {
+		k.Apply = other.Apply
+		k.Changes = other.Changes
+	}
+	k.Subjects = slices.Concat(k.Subjects, other.Subjects)
+	k.Ignoring = slices.Concat(k.Ignoring, other.Ignoring)
+	k.FromNowOn = k.FromNowOn || other.FromNowOn
+	k.Unlocked = k.Unlocked || other.Unlocked
+}

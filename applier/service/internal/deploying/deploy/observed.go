@@ -1,0 +1,51 @@
+package deploy
+
+import (
+	"context"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+)
+
+// noteWait is how long Note waits for the locks of the metadata.
+const noteWait = 2 * time.Second
+
+// Note calls change with what instances have observed, and tries to store the result. It may call change
+// several times. It fails only if the metadata can't be read: a service must also run where it can't be written.
+func (m *Metadata) Note(ctx context.Context, tables *store.Store, change func(*registry.Observed)) error {
+	if !m.stored {
+		change(new(registry.Observed))
+		return nil
+	}
+	var r *registry.Record
+	err := tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) (err error) {
+		r, err = m.Read(ctx, v)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	was := r.String()
+	change(&r.Observed)
+	if r.String() == was || !tables.HasAside() {
+		return nil
+	}
+	wait := noteWait
+	if deadline, has := ctx.Deadline(); has { // the request needs the rest of its time
+		wait = min(wait, time.Until(deadline)/4)
+	}
+	limited, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	err = tables.Aside(limited, true, func(ctx context.Context, tx model.View) error {
+		return m.Edit(ctx, tx, func(r *registry.Record) error {
+			change(&r.Observed)
+			return nil
+		})
+	})
+	if err != nil && ctx.Err() == nil {
+		m.Logger.Warn("the deploy metadata can't be updated, so a later release may not learn of this instance's routes and warnings", "error", err)
+	}
+	return context.Cause(ctx)
+}

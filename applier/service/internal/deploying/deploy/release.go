@@ -1,0 +1,105 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
+	"github.com/waltz-log/waltz/internal/sql/plain"
+)
+
+// Release returns the program as the metadata remembers it.
+func (m *Metadata) Release(terms fence.Terms) *release.Release {
+	identity := []byte(m.Build)
+	for _, r := range m.Program.Reports { // their SQL may come from a file
+		identity = fmt.Appendln(identity, r.Name, r.Query.SQL())
+	}
+	identity = fmt.Appendln(identity, m.ReactionNames) // they may depend on settings
+	build := fmt.Sprintf("%08x", uint32(xxh3.Hash(identity)))
+	r := &release.Release{Terms: terms, Edition: m.Edition, Build: build}
+	r.Declare(m.Parts())
+	return r
+}
+
+// Parts returns what the program declares.
+func (m *Metadata) Parts() (all []release.Part) {
+	for _, k := range m.declared.Kinds {
+		kind := release.Part{Sort: release.Kind, Kind: k.Header, KindName: k.Name, Followed: k.Follows}
+		all = append(all, kind)
+		for _, f := range k.Fields {
+			all = append(all, kind.Of(release.Field, f.Path, ""), kind.Of(release.GoType, f.Path, f.GoType))
+		}
+		for _, s := range k.Changes {
+			all = append(all, kind.Of(release.Change, s.Name, s.Sort))
+		}
+		for _, name := range m.Program.ByHeader[k.Header].Ignoring {
+			all = append(all, kind.Of(release.Ignoring, name, ""))
+		}
+		if k.Keeps && !k.FromNowOn {
+			all = append(all, kind.Of(release.Past, "", ""))
+		}
+	}
+	for header := range m.declared.Ignored {
+		all = append(all, release.Part{Sort: release.Ignored, Kind: header})
+	}
+	for name := range m.declared.Own {
+		all = append(all, release.Part{Sort: release.OwnTable, Name: name})
+	}
+	for name, columns := range m.declared.Tables {
+		all = append(all, release.TableParts(name, columns)...)
+	}
+	return all
+}
+
+// Releases returns the releases that the metadata remembers.
+func (m *Metadata) Releases(ctx context.Context, tables *store.Store) (all release.List, _ error) {
+	err := tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
+		r, err := m.Read(ctx, v)
+		if err == nil {
+			all = r.Releases
+		}
+		return err
+	})
+	return all, err
+}
+
+// Remember stores that a release serves, or is about to. A restart of the last release writes nothing.
+func (m *Metadata) Remember(ctx context.Context, tables *store.Store, r *release.Release) error {
+	if !m.stored || !tables.HasAside() {
+		return nil
+	}
+	stored, err := m.Releases(ctx, tables)
+	if err != nil || stored.EndsWith(r) {
+		return err
+	}
+	return tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
+		return m.update(ctx, tx, func(p *registry.Passage) {
+			p.Releases = p.Releases.With(r)
+			p.Reports = nil
+			for _, report := range m.Program.Reports {
+				p.Reports = append(p.Reports, plain.View{Name: report.Name, SQL: report.Query.SQL()})
+			}
+			p.Changed = true
+		})
+	})
+}
+
+// Lacks reports whether the metadata should say that a release serves under a fence with some records, and does not.
+func (m *Metadata) Lacks(ctx context.Context, tables *store.Store, serving *release.Release, records int) (lacks bool, _ error) {
+	if !m.stored || !tables.HasAside() {
+		return false, nil
+	}
+	err := tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
+		return m.Inspect(ctx, v, func(r *registry.Record) error {
+			lacks = r.Format > 0 && (r.Building || r.Admitted < records || r.Releases.Lacks(serving))
+			return nil
+		})
+	})
+	return lacks, err
+}

@@ -1,0 +1,211 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/sql/columnlist"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+const (
+	pageRows    = 2000    // that one query reads
+	examplesMax = 10      // for each table
+	unnamedMax  = 100_000 // surplus rows whose locks are searched in the log
+)
+
+// compareAll compares the tables that the database has with the program's columns.
+func (p *pass) compareAll(ctx context.Context, v model.View) error {
+	for _, table := range p.Program.Tables {
+		was := p.state.record.Tables[table.Name]
+		if was == nil || !was.Made {
+			continue
+		}
+		unused, fits := columnlist.Added(was.Columns, table.Rows.String())
+		if !fits {
+			continue
+		}
+		t := xslices.Find(p.Tables, func(t *Table) bool { return t.Table == table })
+		var indexes []*Entries // they need no replay, so one pass checks all rows
+		if t == nil {
+			indexes = completeIndexes(table, p.state.record)
+			t = &Table{Table: table, Wrong: map[Mismatch]int64{}, Excused: map[Excuse]int64{}, Shares: map[Function]*Share{}, Entries: indexes}
+			p.Tables = append(p.Tables, t)
+		}
+		t.excuse = p.excuses[table]
+		if err := p.compare(ctx, v, t, unused, indexes); err != nil {
+			return fmt.Errorf("compare the table %s: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// compare reads a table, and removes its rows from the replay. The unused columns may not exist yet, and
+// package nullcheck checks them.
+func (p *pass) compare(ctx context.Context, v model.View, t *Table, unused []string, indexes []*Entries) error {
+	in := t.In(v.Dialect)
+	in.Columns = slices.DeleteFunc(slices.Clone(in.Columns), func(c sqltable.Column) bool { return slices.Contains(unused, c.Name) })
+	each := func(cells []schema.Value) {
+		for i, c := range t.Rows.Columns {
+			if slices.Contains(unused, c.Name) {
+				cells = slices.Insert(slices.Clip(cells), i, schema.Null)
+			}
+		}
+		key, stored := t.Rows.OfCells(cells)
+		for _, entries := range indexes {
+			entries.expect(key, stored)
+		}
+		if id := (model.RowID{Of: &t.Subject, Key: key}); p.rows.inRange(id) {
+			t.Stored++
+			p.judge(t, id, stored, unused)
+		}
+	}
+	if err := p.scan(ctx, v, in, each, indexes); err != nil {
+		return err
+	}
+	for id := range p.rows.all {
+		if id.Of == &t.Subject {
+			p.judge(t, id, rowtype.Missing, unused)
+		}
+	}
+	return p.countSurplus(ctx, v, indexes)
+}
+
+// scan calls each with all rows of a table. After each page, it looks up the entries that the indexes expect.
+func (p *pass) scan(ctx context.Context, v model.View, t *sqltable.Table, each func([]schema.Value), indexes []*Entries) error {
+	var last []schema.Value
+	for rows := 0; ; {
+		before := rows
+		err := t.LoadPage(ctx, v.Conn(), sqltable.Page{After: slices.Clone(last), Limit: pageRows}, func(cells []schema.Value) error {
+			rows++
+			last = append(last[:0], cells[:t.Keys]...)
+			each(cells)
+			return nil
+		})
+		for i := 0; err == nil && i < len(indexes); i++ {
+			err = indexes[i].lookUp(ctx, v)
+		}
+		if err != nil || rows-before < pageRows {
+			return err
+		}
+		if p.due() {
+			p.Logger.Info("comparing a table with the replay", "table", t.Name, "rows", rows)
+		}
+	}
+}
+
+// judge compares one row.
+func (p *pass) judge(t *Table, id model.RowID, stored rowtype.Row, unused []string) {
+	e := p.rows.all[id]
+	delete(p.rows.all, id)
+	for _, w := range e.writers {
+		valueOf(t.Shares, w.Function).Rows++
+	}
+	example := t.difference(id.Key, e.row, stored, unused)
+	if example.Mismatch == "" {
+		return
+	}
+	if excuse := cmp.Or(e.excuse, t.excuse); excuse != "" {
+		t.Excused[excuse]++
+		return
+	}
+	t.Wrong[example.Mismatch]++
+	t.Examples = append(t.Examples, example)
+	slices.SortFunc(t.Examples, func(a, b Example) int { return cmp.Compare(a.Key, b.Key) })
+	t.Examples = t.Examples[:min(len(t.Examples), examplesMax)]
+	switch {
+	case len(e.writers) == 0:
+		if len(p.unnamed) < unnamedMax {
+			p.unnamed[t.lockOf(id.Key).Hash()] = unnamed{t, id.Key}
+		}
+	case e.unsampled:
+		for _, w := range e.writers {
+			t.Shares[w.Function].Wrong.Add(Count{1, w.at})
+		}
+	default:
+		t.ByHand++
+	}
+}
+
+// difference returns an example without a Mismatch if two rows are equal.
+func (t *Table) difference(key string, replayed, stored rowtype.Row, unused []string) Example {
+	e := Example{Key: key}
+	switch {
+	case replayed == stored:
+	case replayed == rowtype.Missing:
+		e.Mismatch = Surplus
+	case stored == rowtype.Missing:
+		e.Mismatch = Missing
+	default:
+		want := t.Rows.Cells(nil, key, replayed)
+		for i, cell := range t.Rows.Cells(nil, key, stored) {
+			if name := t.Rows.Columns[i].Name; cell != want[i] && !slices.Contains(unused, name) {
+				e.Mismatch = Differing
+				e.Columns = append(e.Columns, name)
+			}
+		}
+	}
+	return e
+}
+
+func (t *Table) lockOf(key string) waltz.LockID {
+	if zero := reflect.Zero(t.KeyType); zero.CanInt() || zero.CanUint() {
+		return t.Subject.LockName.Int(t.Rows.Cells(nil, key, rowtype.Missing)[0].Int)
+	}
+	return t.Subject.LockName.Text(key)
+}
+
+// unnamed is a surplus row that no function of the program names.
+type unnamed struct {
+	table *Table
+	key   string
+}
+
+// traceUnnamed reads the log again, to find the transactions that have locked the unnamed rows. A row
+// without such a transaction was inserted by hand, unless a kind changes its table without locks.
+func (p *pass) traceUnnamed(ctx context.Context) error {
+	if len(p.unnamed) == 0 {
+		return nil
+	}
+	clear(p.next)
+	err := p.advance(ctx, func(c *waltz.Committed, terms *fence.Terms) {
+		k := p.Program.ByHeader[c.Header]
+		for _, hash := range c.LockHashes() {
+			if row, has := p.unnamed[hash]; has && k != nil {
+				delete(p.unnamed, hash)
+				p.explain(row, c, terms, Function{k, terms.Number})
+			}
+		}
+	})
+	for _, row := range p.unnamed {
+		unlocked := func(k *model.Kind) bool { return k.Unlocked && slices.Contains(k.Subjects, &row.table.Subject) }
+		if !slices.ContainsFunc(p.Program.Kinds, unlocked) {
+			row.table.ByHand++
+		}
+	}
+	return err
+}
+
+// explain notes that a transaction has written an unnamed row.
+func (p *pass) explain(row unnamed, c *waltz.Committed, terms *fence.Terms, f Function) {
+	t := row.table
+	parsed, _ := Parse(f, c) // the pass has counted the error
+	if excuse := p.excuse(c, terms, parsed); excuse != "" {
+		t.Excused[excuse]++
+		t.Wrong[Surplus]--
+		t.Examples = slices.DeleteFunc(t.Examples, func(e Example) bool { return e.Key == row.key })
+		return
+	}
+	share := valueOf(t.Shares, f)
+	share.Rows++
+	share.Wrong.Add(Count{1, Position{c.Partition, c.ID}})
+}

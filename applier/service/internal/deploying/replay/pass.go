@@ -1,0 +1,215 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// pass reads the log once, for one range of rows. It changes the result only when it compares the tables.
+type pass struct {
+	*run
+	rows    *Rows
+	state   *state
+	next    map[waltz.Partition]waltz.ID
+	fences  map[waltz.Partition]*fence.History
+	calls   map[Function]*Calls
+	refused map[Position]Function   // by this pass and the earlier passes
+	excuses map[*model.Table]Excuse // for all rows of a table
+}
+
+// refusedMax limits the refused transactions that are counted.
+const refusedMax = 1_000_000
+
+func (r *run) newPass(rows *Rows) *pass {
+	return &pass{
+		run: r, rows: rows, next: map[waltz.Partition]waltz.ID{}, fences: map[waltz.Partition]*fence.History{},
+		calls: map[Function]*Calls{}, refused: maps.Clone(r.refused), excuses: map[*model.Table]Excuse{},
+	}
+}
+
+// complete replays and compares. It returns errMoved if the pass must begin again.
+func (p *pass) complete(ctx context.Context) error {
+	err := p.Snapshot(ctx, func(ctx context.Context, v model.View) (err error) {
+		p.state, err = p.readState(ctx, v)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := p.advance(ctx, p.apply); err != nil || p.Rebuild {
+		return err
+	}
+	return p.Snapshot(ctx, func(ctx context.Context, v model.View) error {
+		now, err := p.readState(ctx, v)
+		if err != nil {
+			return err
+		}
+		if !now.extends(p.state) {
+			return errMoved
+		}
+		p.state = now
+		if err := p.advance(ctx, p.apply); err != nil {
+			return err
+		}
+		return p.compareAll(ctx, v)
+	})
+}
+
+// advance visits the further transactions that the tables have applied, with the terms of their fence.
+func (p *pass) advance(ctx context.Context, visit func(*waltz.Committed, *fence.Terms)) error {
+	for _, n := range slices.Sorted(maps.Keys(p.state.marks)) {
+		mark := p.state.marks[n]
+		history := cmp.Or(p.fences[n], &fence.History{Service: p.Service})
+		for c, err := range p.Log.Read(ctx, n, p.next[n], mark) {
+			if err != nil {
+				return err
+			}
+			history = history.With(&c)
+			if !p.state.letters[Position{n, c.ID}] {
+				visit(&c, history.At(c.ID))
+			}
+			p.next[n] = c.ID + 1
+			if p.due() {
+				p.Logger.Info("replaying the log", "partition", n, "at", c.ID, "of", mark, "percent_of_rows_done", p.rows.PercentBefore())
+			}
+		}
+		if p.next[n] <= mark {
+			return fmt.Errorf("the tables have transaction %s, and the log has not: run waltz status for the remedy", Position{n, mark})
+		}
+		p.fences[n] = history
+	}
+	return nil
+}
+
+func (p *pass) apply(c *waltz.Committed, terms *fence.Terms) {
+	k := p.Program.ByHeader[c.Header]
+	p.excuseIgnoredTables(c.Header, k)
+	if k == nil {
+		return
+	}
+	by := writer{Function{k, terms.Number}, Position{c.Partition, c.ID}}
+	calls := valueOf(p.calls, by.Function)
+	calls.Transactions++
+	parsed, err := Parse(by.Function, c)
+	excuse := p.excuse(c, terms, parsed)
+	otherKeys := err == nil && p.signature.Exact(c) && OtherKeys(c, parsed)
+	switch {
+	case err == nil && !otherKeys:
+	case excuse != "": // any row may have been changed
+		for _, s := range k.Subjects {
+			p.excuses[s.Table] = excuse
+		}
+	case err != nil:
+		calls.Undecodable.Add(Count{1, by.at})
+	default:
+		calls.OtherKeys.Add(Count{1, by.at})
+	}
+	p.write(by, parsed, excuse)
+}
+
+// write changes the rows of a transaction, or counts its refusal.
+func (p *pass) write(by writer, parsed *model.Parsed, excuse Excuse) {
+	e := p.rows.Evaluate(parsed.Writes, func(*model.Table) bool { return true })
+	if e.Failed != nil {
+		excuse = cmp.Or(excuse, p.rows.all[e.Failed.ID()].excuse, p.excuses[e.Failed.Of.Table])
+	}
+	if e.Declined && by.Kind.Follows && len(p.state.marks) > 1 {
+		excuse = unordered
+	}
+	if e.Failed != nil || parsed.Err != nil {
+		if excuse == "" && len(p.refused) < refusedMax {
+			p.refused[by.at] = by.Function
+		}
+		e.Rows = nil // the rows keep their values, and still get the writer
+		for i := range parsed.Writes {
+			w := &parsed.Writes[i]
+			e.Rows = append(e.Rows, model.ChangedRow{Use: w.Use, After: p.rows.all[w.ID()].row})
+		}
+	}
+	for _, changed := range e.Rows {
+		row := p.rows.all[changed.ID()]
+		row.row = changed.After
+		row.excuse = cmp.Or(row.excuse, excuse)
+		row.unsampled = row.unsampled || !p.Sampled[by.at]
+		if !p.Rebuild && !slices.ContainsFunc(row.writers, func(w writer) bool { return w.Function == by.Function }) {
+			row.writers = append(row.writers, by)
+		}
+		p.rows.put(changed.ID(), row)
+	}
+}
+
+// excuse returns why the tables may have applied a transaction in another way than the program does.
+func (p *pass) excuse(c *waltz.Committed, terms *fence.Terms, parsed *model.Parsed) Excuse {
+	k := parsed.Kind
+	wasApplied := func(path string) bool {
+		was := p.state.record.Kinds[k.Header]
+		return k.Ignores(path) && was != nil && was.HasDeclared(path)
+	}
+	switch {
+	case p.Rebuild:
+		return ""
+	case terms.Number > p.Fence && (terms.Version == p.Version || p.signature.Exact(c)):
+		return Withdrawn
+	case k.FromNowOn:
+		return fromNowOn
+	case slices.ContainsFunc(parsed.Found.Unknown, wasApplied), !k.JSON && len(k.Ignoring) > 0:
+		return ignored
+	case p.state.skips && k.Apply != nil:
+		return skipped
+	}
+	return ""
+}
+
+// excuseIgnoredTables excuses the tables that a kind has changed in earlier releases only. k may be nil.
+func (p *pass) excuseIgnoredTables(h waltz.Header, k *model.Kind) {
+	was := p.state.record.Kinds[h]
+	if p.Rebuild || was == nil || len(was.Changes) == 0 || k != nil && len(k.Ignoring) == 0 {
+		return
+	}
+	for _, t := range p.Program.Tables {
+		changed := was.Changes[registry.Subject{Sort: registry.Kept, Name: t.Name}.ID()] != nil
+		if changed && (k == nil || !slices.Contains(k.Subjects, &t.Subject)) {
+			p.excuses[t] = ignored
+		}
+	}
+}
+
+// Parse decodes a transaction, and calls a function. A panic of the codec is an error. The result is never nil.
+func Parse(f Function, c *waltz.Committed) (*model.Parsed, error) {
+	parsed := &model.Parsed{Kind: f.Kind}
+	err := model.Recovered(func() (err error) {
+		parsed, err = f.Kind.Under(f.Fence).Parse(c)
+		return err
+	})
+	return parsed, err
+}
+
+// OtherKeys reports whether a function names other rows than the decision that has appended the transaction.
+// A decision locks each row that it changes, and marks each table.
+func OtherKeys(c *waltz.Committed, parsed *model.Parsed) bool {
+	for _, s := range parsed.Kind.Subjects {
+		if s.Table == nil || parsed.Err != nil || parsed.Kind.Unlocked || !c.Took(model.Marker(s.LockName)) {
+			continue
+		}
+		named := false
+		for i := range parsed.Writes {
+			w := &parsed.Writes[i]
+			if w.Of == s && !c.Took(w.Lock) {
+				return true
+			}
+			named = named || w.Of == s
+		}
+		if !named {
+			return true
+		}
+	}
+	return false
+}

@@ -31,7 +31,12 @@ const (
 // new unique index has duplicates, whose version has not served yet and has dead letters, or whose decisions wait
 // for the log's archive. The error may be shown to anybody. Use Check for the health service of gRPC;
 // [Service.Ready] does so for HTTP.
-func (s *Service) Check(ctx context.Context) error { return s.current().ready(ctx) }
+func (s *Service) Check(ctx context.Context) error {
+	if s.draining.Err() != nil {
+		return errors.New("the instance is shutting down")
+	}
+	return s.current().ready(ctx)
+}
 
 func (s *instance) ready(ctx context.Context) error {
 	if err := cmp.Or(s.witness.Err(), s.archived.Err()); err != nil {

@@ -63,6 +63,11 @@ func (s *Service) Serve(ctx context.Context, address string, handler http.Handle
 	})
 }
 
+// Drain announces that the instance will stop, and returns at once. From then on the instance is not ready, begins
+// no takeover, and hands its reactions over. It still decides and reads until the context of [Service.Run] or
+// [Service.Serve] ends. Call Drain at SIGTERM, and end that context when your load balancer has noticed.
+func (s *Service) Drain() { s.drain() }
+
 // drainMax is how long requests and decisions that have begun may take after the context has ended.
 const drainMax = 10 * time.Second
 
@@ -88,12 +93,15 @@ func (s *Service) run(ctx context.Context, work func(context.Context) error) err
 
 // run runs an instance until ctx ends or the view stops. Then it calls drain, and finishes what has
 // begun. If the log has lost its tail, it finishes nothing, and returns the next instance's witness.
-func (s *instance) run(ctx context.Context, drain func()) (*loss.Witness, error) {
+func (s *instance) run(ctx, announced context.Context, drain func()) (*loss.Witness, error) {
 	ctx = retry.WithBoard(ctx, &s.reporter.board)
 	s.reporter.describe.Store(new(s.describe))
 	working, stopWork := context.WithCancel(ctx)
 	defer stopWork()
-	context.AfterFunc(working, s.takeover.Retire)
+	reacting, stopReacting := context.WithCancel(working)
+	defer stopReacting()
+	defer context.AfterFunc(announced, stopReacting)()
+	context.AfterFunc(reacting, s.takeover.Retire)
 	applying, stopApplying := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopApplying()
 	applied := make(chan error, 1)
@@ -108,7 +116,7 @@ func (s *instance) run(ctx context.Context, drain func()) (*loss.Witness, error)
 	}
 	reacted := make(chan error, 1)
 	go func() {
-		err := s.reactions.run(working)
+		err := s.reactions.run(reacting)
 		if err != nil {
 			stopWork()
 		}

@@ -95,6 +95,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 		return nil, errors.Join(err, c.log.Close())
 	}
 	s := &Service{&supervisor{options: o, events: slices.Clone(all)}}
+	s.draining, s.drain = context.WithCancel(context.Background())
 	s.present.Store(in)
 	return s, nil
 }

@@ -22,6 +22,9 @@ type supervisor struct {
 	events  []Event
 	present atomic.Pointer[instance]
 	closed  atomic.Bool
+
+	draining context.Context // ends at [Service.Drain]
+	drain    context.CancelFunc
 }
 
 func (s *supervisor) current() *instance { return s.present.Load() }
@@ -31,7 +34,7 @@ func (s *supervisor) current() *instance { return s.present.Load() }
 func (s *supervisor) runInstances(ctx context.Context, drain func()) error {
 	for {
 		old := s.current()
-		next, err := old.run(ctx, drain)
+		next, err := old.run(ctx, s.draining, drain)
 		if next == nil {
 			return err
 		}

@@ -77,6 +77,11 @@ type Options struct {
 	// RequestMax limits the time for a request of [Handle], [Respond], [Do] and [Table.Get], and for every request to
 	// [Service.Serve]. After that, the request's context ends, and [Service.Answer] tells the caller what is known. Default 10s.
 	RequestMax time.Duration
+	// StopMax limits a stop, from [Service.Drain] or else from the end of the context of [Service.Run]. After that
+	// time, running requests, decisions and effects are canceled, and other instances repeat the effects. Handing
+	// over and closing take a moment more, so choose 5s less than the platform's grace period.
+	// Default 0: an effect may take its whole Timeout.
+	StopMax time.Duration
 	// RequestKeysFor lets idempotency keys expire: those of [Handle], [Respond] and [Do], and those of
 	// settled tasks of reactions. A request's key is kept for at least this time. After about one and
 	// a half times as long, a request with the same key is a new request, and gets other IDs. Keys of [Service.Decide]
@@ -126,6 +131,7 @@ func (o Options) filled() (Options, error) {
 	var m options.Mistakes
 	options.Between(&m, "Edition", &o.Edition, edition.First, edition.First, edition.Latest)
 	options.AtLeast(&m, "RequestMax", &o.RequestMax, 10*time.Second, time.Millisecond)
+	m.Want(o.StopMax >= 0, "StopMax is %v: want more than 0, or 0 for no limit", o.StopMax)
 	options.AtLeast(&m, "ReactionLease", &o.ReactionLease, 5*time.Second, 100*time.Millisecond)
 	m.Want(o.RequestKeysFor == 0 || o.RequestKeysFor >= time.Second, "RequestKeysFor is %v: want at least 1s, or 0 for keys that never expire", o.RequestKeysFor)
 	options.Between(&m, "Version", &o.Version, 1, 1, 1<<30)

@@ -31,8 +31,8 @@ func TestPartsOfAServiceStayApart(t *testing.T) {
 		require.Contains(t, g.all, module+"/"+path)
 		return g.all[module+"/"+path]
 	}
-	forbid(parts+"model", named(parts+"model").Imports, inputOutput, "the model only describes a service")
-	peers := []string{parts + "deploy", parts + "ownsql", parts + "project", parts + "takeover"}
+	forbid(parts+"declaring/model", named(parts+"declaring/model").Imports, inputOutput, "the model only describes a service")
+	peers := []string{parts + "deploying/deploy", parts + "deciding/ownsql", parts + "applying/project", parts + "deploying/takeover"}
 	for _, peer := range peers {
 		forbid(peer, named(peer).Deps, peers, "a part names what it needs of another in an interface")
 	}

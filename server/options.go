@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -108,7 +109,7 @@ type Options struct {
 	// minimum 1,024.
 	LockMarksMax int
 	// CacheBytesMax limits the committed records that are kept for subscribers, in all
-	// partitions together. The default is 32 MiB.
+	// partitions together. The default is 32 MiB, or less under a memory limit.
 	CacheBytesMax int
 	// ReaderBytesMax limits the records that feeds and reads hold for clients, all together. Each
 	// client gets a share of it. The default is 256 MiB. Reads of an archive get a quarter of that
@@ -156,7 +157,7 @@ func (o Options) withDefaults() (Options, error) {
 	options.Between(&m, "InFlightBytesMax", &o.InFlightBytesMax, 16<<20, 64<<10, 1<<30)
 	options.Between(&m, "FrameBytesMax", &o.FrameBytesMax, 1<<20, 4<<10, 64<<20)
 	options.Between(&m, "LockMarksMax", &o.LockMarksMax, 4*windowTransactions, 1<<10, 1<<28)
-	options.Between(&m, "CacheBytesMax", &o.CacheBytesMax, 32<<20, 0, 1<<40)
+	options.Between(&m, "CacheBytesMax", &o.CacheBytesMax, membudget.Fit(32<<20), 0, 1<<40)
 	options.Between(&m, "ReadIDsMax", &o.ReadIDsMax, 10_000, 1, 1<<20)
 	options.Between(&m, "SubscribersMax", &o.SubscribersMax, 10_000, 1, 1<<20)
 	options.Between(&m, "ReopenFirst", &o.ReopenFirst, 20*time.Millisecond, time.Millisecond, time.Minute)

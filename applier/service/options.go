@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
@@ -75,7 +76,8 @@ type Options struct {
 	// Then a value that fits no column is left to Policy, and a forgotten [Changes] is not refused.
 	NoRehearsals bool
 	// RequestMax limits the time for a request of [Handle], [Respond], [Do] and [Table.Get], and for every request to
-	// [Service.Serve]. After that, the request's context ends, and [Service.Answer] tells the caller what is known. Default 10s.
+	// [Service.Serve]. After that, the request's context ends, and [Service.Answer] tells the caller what is known.
+	// [Stream] exempts a route. Default 10s.
 	RequestMax time.Duration
 	// StopMax limits a stop, from [Service.Drain] or else from the end of the context of [Service.Run]. After that
 	// time, running requests, decisions and effects are canceled, and other instances repeat the effects. Handing
@@ -89,7 +91,8 @@ type Options struct {
 	// option can't run the service again. Default 0: keys never expire. Otherwise at least 1s.
 	RequestKeysFor time.Duration
 	// MemoryMax limits the memory for what decisions have read and for the filter of business keys, in bytes. A value that is in memory is as
-	// exact as one in the tables, and is there at once. Default 256 MiB. With -1, decisions always
+	// exact as one in the tables, and is there at once. Default 256 MiB, and less if GOMEMLIMIT or the container's limit
+	// is below 1 GiB. With -1, decisions always
 	// read the tables, and don't take turns. Then a transaction that can't be applied refuses all decisions of its partition,
 	// whatever Policy is.
 	MemoryMax int
@@ -145,7 +148,8 @@ func (o Options) filled() (Options, error) {
 	return o, m.Err("open service " + o.Name)
 }
 
-const memoryMax = 256 << 20
+// The defaults for a process with enough memory.
+const memoryMax, batchBytesMax = 256 << 20, 8 << 20
 
 // memoryShares divides MemoryMax between the values that decisions read, and the rows that the applier
 // has last written.
@@ -153,7 +157,7 @@ func (o *Options) memoryShares(p *model.Program) (values, written int) {
 	if o.MemoryMax < 0 {
 		return 0, 0
 	}
-	all := cmp.Or(o.MemoryMax, memoryMax)
+	all := cmp.Or(o.MemoryMax, membudget.Fit(memoryMax))
 	if len(p.Tables) > 0 {
 		written = all / 8
 	}
@@ -169,6 +173,7 @@ const quarantineMax = 2 << 20
 
 func (o *Options) applier() applier.Options {
 	a := applier.Options{Policy: o.Policy, QuarantineMax: quarantineMax, Linger: linger, Logger: o.Logger}
+	a.BatchBytesMax = membudget.Fit(batchBytesMax)
 	if o.Policy == applier.PolicyQuarantineKey { // strangers send the requests, and must not be able to stop the service
 		a.AnyInARow, a.DeadMax = true, math.MaxInt
 	}

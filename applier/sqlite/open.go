@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -68,7 +69,7 @@ func dsn(path string) string {
 	q := url.Values{
 		"_pragma": {
 			"busy_timeout(5000)", "journal_mode(wal)", "synchronous(full)", "foreign_keys(1)",
-			"temp_store(memory)", "cache_size(-16384)",
+			"temp_store(memory)", fmt.Sprintf("cache_size(-%d)", membudget.Fit(16<<20)>>10),
 		},
 		"_txlock":      {"immediate"},
 		"_time_format": {"sqlite"},

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/base/hole"
+	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -41,7 +42,7 @@ type ReaderOptions struct {
 	First []txn.ID
 	// Holes are lost. [Reader.At] searches around them, and [Reader.Stamps] needs no entries for them.
 	Holes hole.List
-	// CacheBytes bounds the indexes and the records read ahead. The default is 64 MiB.
+	// CacheBytes bounds the indexes and the records read ahead. The default is 64 MiB, or less under a memory limit.
 	CacheBytes int64
 }
 
@@ -60,7 +61,7 @@ type Reader struct {
 
 // NewReader returns a reader. It sends no request.
 func NewReader(o ReaderOptions) *Reader {
-	r := &Reader{first: o.First, holes: o.Holes, cache: cache{bytesMax: cmp.Or(o.CacheBytes, 64<<20)}}
+	r := &Reader{first: o.First, holes: o.Holes, cache: cache{bytesMax: cmp.Or(o.CacheBytes, int64(membudget.Fit(64<<20)))}}
 	if o.Current != nil {
 		r.sources = append(r.sources, &Source{Archive: o.Current})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
+	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
@@ -81,7 +82,7 @@ func (f *preflight) replayable(v *survey.Version) error {
 func (f *preflight) replayOf(v *survey.Version) replay.Options {
 	o := replay.Options{
 		Service: f.name, Program: f.program, Fence: f.options.Fence, Version: v.Number, Rebuild: v != f.own,
-		Log: f.log, BytesMax: memoryMax, Logger: f.logger.Logger,
+		Log: f.log, BytesMax: membudget.Fit(memoryMax), Logger: f.logger.Logger,
 		Snapshot: func(ctx context.Context, read func(context.Context, model.View) error) error {
 			return f.snapshot(ctx, v, read)
 		},

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/nullcheck"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -64,7 +65,7 @@ func (d *deployment) checkColumns(ctx context.Context, r *registry.Record) error
 	d.added.used = make([]atomic.Bool, len(d.added.all))
 	o := nullcheck.Options{
 		Program: d.Program, Signature: d.Signature, Columns: d.added.all, Log: d.Log,
-		Understand: d.Understand, Observe: d.Observe, BytesMax: replayBytesMax / len(partitions), Logger: d.Logger,
+		Understand: d.Understand, Observe: d.Observe, BytesMax: membudget.Fit(replayBytesMax) / len(partitions), Logger: d.Logger,
 	}
 	for _, p := range partitions {
 		d.added.replays = append(d.added.replays, nullcheck.New(o, p))

@@ -154,6 +154,10 @@ type Crashes struct {
 	Suspect txn.ID `json:"suspect,omitempty"`
 }
 
+// Excused is the count of takeovers in the claims of an owner that is stopping, and has subtracted its own end in
+// advance. Earlier releases count at most one takeover after it, which starts no trial.
+const Excused = -1
+
 // Data returns the data of the record's transaction.
 func (r *Record) Data() []byte {
 	data, _ := json.Marshal(hide(*r)) // its types can't fail

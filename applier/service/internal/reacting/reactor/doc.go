@@ -80,6 +80,9 @@
 // gets a strike. Other lanes may have been running, so from then on it runs with no other attempt in
 // the process. After enough strikes it is dead-lettered.
 //
+// A platform kills an instance that stops too slowly. So an owner that stops while attempts run first
+// claims that its end is no crash: see [reaction.Excused].
+//
 // # What operators see
 //
 // From its first failure on, a task has its error in the service's database, until it has an outcome.

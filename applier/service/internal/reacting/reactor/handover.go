@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -13,9 +14,12 @@ import (
 // releaseMax limits the wait for the log when an instance stops. Without the claim, the next owner has to wait for the lease.
 const releaseMax = 2 * time.Second
 
+// noticeMax is how long a lane waits for attempts that it has canceled.
+const noticeMax = time.Second
+
 // end waits for the attempts that run, and keeps the lease for them. Then it gives the lane up. An effect with
-// subjects keeps the lease only briefly, and no longer waits once resumes is true.
-func (l *lane) end(cut context.Context, resumes func() bool) {
+// subjects keeps the lease only briefly, and no longer waits once resumes is true. ctx ends when the instance stops.
+func (l *lane) end(ctx, cut context.Context, resumes func() bool) {
 	tick := time.NewTicker(l.r.Lease / 8)
 	defer tick.Stop()
 	claim := func(owner string) {
@@ -24,30 +28,43 @@ func (l *lane) end(cut context.Context, resumes func() bool) {
 		_ = l.claimFor(ctx, owner) // the lease only runs out
 	}
 	began := time.Now()
-	for l.hear(); l.running > 0 && cut.Err() == nil; l.hear() {
+	for l.hear(); l.running > 0 && cut.Err() == nil && !parallel.Closed(l.r.outOfTime); l.hear() {
+		l.stopping = ctx.Err() != nil
+		unannounced := l.stopping && l.claim.Crashes.Takeovers != reaction.Excused
 		leaves := l.Subjects != nil && !l.Anywhere && time.Since(began) >= l.r.Lease/4
 		switch {
 		case leaves && l.owned():
 			claim("")
 		case leaves && resumes():
 			return
-		case l.owned() && time.Since(l.heard) >= l.r.Lease/2:
+		case l.owned() && (unannounced || time.Since(l.heard) >= l.r.Lease/2):
 			claim(l.r.name)
 		}
 		select {
 		case <-l.inbox.wake:
 		case <-tick.C:
+		case <-l.r.outOfTime:
 		case <-cut.Done():
 		}
 	}
+
+	// The calls end before the last claim, so that the next owner can repeat them at once.
+	if l.running > 0 {
+		l.cancelAttempts()
+		l.awaitCanceled()
+	}
+
 	for range 2 { // a claim whose answer was lost may have the next number
 		outdated := l.claim.Owner == "" && len(l.claim.Draining) > len(l.draining) // it names calls that have ended
 		if (l.owned() || !l.asked.IsZero() || outdated) && cut.Err() == nil {
 			claim("")
 		}
 	}
-	// The attempts are canceled. One that does not notice can't be ended, and is left behind.
-	over := time.NewTimer(time.Second)
+}
+
+// awaitCanceled waits for canceled attempts. One that does not notice can't be ended, and is left behind.
+func (l *lane) awaitCanceled() {
+	over := time.NewTimer(noticeMax)
 	defer over.Stop()
 	for ; l.running > 0; l.hear() {
 		select {
@@ -66,9 +83,14 @@ func (l *lane) drainingCalls(leaves bool) (all []reaction.Call) {
 	now := l.r.backoffTime()
 	ends := maps.Clone(l.draining)
 	if leaves && l.running > 0 {
+		callMax := l.Timeout
+		if l.stopping && l.r.StopMax > 0 {
+			callMax = min(callMax, l.r.StopMax)
+		}
+
 		for _, t := range l.since(0) {
 			if t.running {
-				ends[t.cause.ID] = now.Add(l.Timeout + l.r.Lease) // the call may begin only now, and its outcome must commit
+				ends[t.cause.ID] = now.Add(callMax + l.r.Lease) // the call may begin only now, and its outcome must commit
 			}
 		}
 	}

@@ -49,6 +49,7 @@ type lane struct {
 
 	refused     bool // the host has returned ErrPaused, or the lane is offering
 	offering    bool // the lane is given up for a task that it can't run
+	stopping    bool // the instance stops in order
 	interrupted bool // the lane was paused, and must claim again before it starts an attempt
 	slow        bool // the lane's last claim has taken nearly half a lease, or more
 	checkpoint  bool // the horizon has moved since the last claim
@@ -104,7 +105,7 @@ func (l *lane) run(ctx, cut context.Context, drain time.Duration) {
 		resumed, ok := l.r.pause.awaitResume(ctx)
 		if !ok {
 			if l.running > 0 && cut.Err() == nil { // a pause has ended just before ctx
-				l.end(cut, func() bool { return false })
+				l.end(ctx, cut, func() bool { return false })
 			}
 			return
 		}
@@ -132,7 +133,7 @@ func (l *lane) serve(ctx, resumed, cut context.Context, drain time.Duration) {
 
 	l.noteTimers(false)
 	overdue := time.AfterFunc(l.Timeout+drain, l.cancelAttempts)
-	l.end(cut, func() bool {
+	l.end(ctx, cut, func() bool {
 		paused, _ := l.r.pause.get()
 		return resumed.Err() != nil && !paused && ctx.Err() == nil
 	})

@@ -118,6 +118,8 @@ func (l *lane) claimFor(ctx context.Context, owner string) error {
 	switch {
 	case owner == "":
 		next.Crashes = reaction.Crashes{}
+	case l.stopping:
+		next.Crashes = reaction.Crashes{Takeovers: reaction.Excused}
 	case l.owned():
 		next.Crashes = l.trial.crashes
 	default:

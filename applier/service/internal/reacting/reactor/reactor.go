@@ -82,6 +82,8 @@ type Options struct {
 
 	Set partset.Set // the partitions whose lanes it runs; nil: all
 
+	StopMax time.Duration // for running attempts, from the end of the context of [Reactor.Run]; 0: no limit
+
 	// AwaitServe makes the reactions begin at [Reactor.Serve], and not at [New].
 	AwaitServe bool
 	// OwnersLease makes a standby wait for the lease in the owner's claim, and not for Lease.
@@ -102,6 +104,7 @@ type Reactor struct {
 	all        []*shared
 	recount    chan struct{} // has a token if other tasks may be set aside now
 	tidy       chan struct{} // has a token if stored errors may be those of tasks that have ended
+	outOfTime  chan struct{} // closed when a stop has taken StopMax
 	pause      pauseSwitch
 	hold       restoreHold
 	gate       gate
@@ -140,6 +143,7 @@ func (s *shared) laneIn(p waltz.Partition) *lane {
 func New(ctx context.Context, o Options) *Reactor {
 	r := &Reactor{Options: o, name: rand.Text()[:13], recount: make(chan struct{}, 1), began: time.Now()}
 	r.tidy = make(chan struct{}, 1)
+	r.outOfTime = make(chan struct{})
 	r.settingMax.Store(r.moment().Wall)
 	r.pause.set(byOption, o.Held)
 	r.hold.losses = reaction.Losses{}
@@ -194,6 +198,7 @@ func (r *Reactor) Started(ctx context.Context, p waltz.Partition, ended <-chan s
 
 // Run starts attempts until ctx ends. Then it waits for those that run, and gives up its lanes. A running effect gets its whole Timeout, so
 // that a deploy does not repeat it. After the last one, Run waits for at most drain. If life ends, it cancels all attempts at once.
+// After StopMax, it cancels them, too, but still gives up its lanes.
 // Trouble with the log or the database does not end it, but a reaction that does not fit the log does.
 func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 	if r.Held {
@@ -210,6 +215,14 @@ func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 		for began := time.Now(); r.calling(time.Since(began)) && retry.Sleep(cut, drain/100) == nil; {
 		}
 		_ = retry.Sleep(cut, drain)
+	})
+	cutting.Go(func() {
+		<-ctx.Done()
+		if r.StopMax > 0 && retry.Sleep(cut, r.StopMax) == nil {
+			close(r.outOfTime)
+			_ = retry.Sleep(cut, noticeMax+releaseMax)
+			cancel()
+		}
 	})
 	for _, p := range r.partitions {
 		g.Go(func() error { return p.run(ctx, cut, drain) })

@@ -35,7 +35,7 @@ func (l *lane) crashesAtTakeover() reaction.Crashes {
 	c := l.claim.Crashes
 	oldest := l.first()
 	fenced := l.claim.ID < l.r.Host.Takeover(l.Partition) // an outdated instance ends without a last claim
-	if l.claim.Owner == "" || oldest == nil || fenced {
+	if l.claim.Owner == "" || oldest == nil || fenced || c.Takeovers == reaction.Excused {
 		return reaction.Crashes{}
 	}
 	if c.Oldest != oldest.cause.ID {

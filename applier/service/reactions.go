@@ -49,6 +49,7 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 	}
 	ro := reactor.Options{Service: by.name, Log: by.log, Host: r, Lease: o.ReactionLease, Now: by.now, LookEvery: o.lookEvery, Logger: by.logger.Logger}
 	ro.StableKeys = o.StableEffectKeys
+	ro.StopMax = o.StopMax
 	ro.Held = o.HoldReactions
 	ro.HoldRestored = by.edition >= edition.Second
 	ro.Set = by.set

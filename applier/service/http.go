@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/waltz"
@@ -20,7 +22,7 @@ const bodyMax = 1 << 20
 
 // Handle returns a handler that makes a decision for each request. The body of a request is a T, as
 // JSON. The answer says whether the transaction is committed, as [Service.Answer] describes. It comes within
-// [Options.RequestMax], in any router.
+// [Options.RequestMax], in any router. A panic of decide is logged, and answered with 500.
 //
 // If a request has the header Idempotency-Key, it is done only once, however often it is sent. The key applies to
 // one service, one caller ([WithCaller]), one pattern of a ServeMux and one partition. If the key was already used
@@ -67,7 +69,18 @@ func Respond[T, Answer any](s *Service, decide func(d *Decision, request T) (Ans
 func readRequest[T any](s *Service, w http.ResponseWriter, r *http.Request) (_ *keyed, request func() T, _ error) {
 	in := s.current()
 	unused := new(T)
-	body, err := readJSON(http.MaxBytesReader(w, r.Body, bodyMax), unused)
+
+	// The server reads what follows the value before it answers, so that must arrive in time, too.
+	connection := unlimitedOf(w, r)
+	connection.setBodyDeadline(time.Now().Add(in.requestMax))
+	limited := http.MaxBytesReader(w, r.Body, bodyMax)
+	body, err := readJSON(limited, unused)
+	if _, err := io.Copy(io.Discard, limited); errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil, nil, fmt.Errorf("wait for the body of the request: %w", context.DeadlineExceeded)
+	} else if err == nil {
+		connection.setBodyDeadline(time.Time{})
+	}
+
 	if errors.Is(err, io.EOF) && needsNoBody(reflect.TypeFor[T]()) {
 		body, err = []byte("{}"), nil
 	}
@@ -89,6 +102,7 @@ func readRequest[T any](s *Service, w http.ResponseWriter, r *http.Request) (_ *
 			once.wildcards = &wildcardRequest{by: in.decider, muxes: in.handlers, request: r, under: under}
 		}
 	}
+	once.recovers = true
 	once.call = func(c *call) { c.request = r }
 	return once, func() (value T) {
 		if unused != nil {
@@ -178,20 +192,6 @@ func (s *Service) Ready(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.write(w, http.StatusOK, map[string]bool{"ready": true})
-}
-
-// Limit returns a handler whose requests end after [Options.RequestMax]. [Service.Serve] does that for all.
-// In another server, use it for handlers of your own that call [Service.Read] or [Entity.Get].
-//
-// Like Serve, it takes nil for http.DefaultServeMux, and hides the debug pages of that mux.
-func (s *Service) Limit(handler http.Handler) http.Handler {
-	s.current().handlers.addRouter(handler)
-	handler = withoutDebugPages(handler)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), s.current().requestMax)
-		defer cancel()
-		handler.ServeHTTP(w, r.WithContext(ctx))
-	})
 }
 
 func (s *Service) write(w http.ResponseWriter, status int, value any) {

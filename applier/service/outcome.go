@@ -135,6 +135,9 @@ func (s *Service) Explain(err error) (Code, string) {
 			in.logger.Warn("request not done", "error", err)
 		}
 	case CodeInternal:
+		if errors.Is(err, errPanicked) { // it is logged with its stack
+			return code, err.Error()
+		}
 		in.logger.Error("request failed; to refuse it on purpose, return service.Decline", "error", err)
 	case CodeMisdirected:
 		return code, "nothing was done: " + misdirected(err).Error()

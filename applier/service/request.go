@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"time"
 	"unicode/utf8"
 
@@ -137,6 +138,7 @@ type keyed struct {
 	fingerprint *fingerprint.Request // nil without a key
 	answers     bool                 // the caller gets a value
 	separate    bool                 // that value is not the transaction
+	recovers    bool                 // a panic becomes errPanicked
 	call        func(*call)          // completes the call; may be nil
 	wildcards   *wildcardRequest     // nil unless its key has a pattern with wildcards
 }
@@ -154,11 +156,20 @@ func (r *keyed) identify(e *environment, route, key string, f *fingerprint.Reque
 	}
 }
 
+// errPanicked does not say that nothing was done, because a repeated request may have committed before.
+var errPanicked = errors.New("there is a mistake in the service, see its log")
+
 // once makes a decision within RequestMax. If its key was used, it checks that this was the same request. It
 // returns the transaction's value if the request answers with it.
 func (d *decider) once(ctx context.Context, r *keyed, decide func(*Decision) error) (res txcontext.Result, value any, err error) {
 	began := time.Now()
-	defer func() { d.count(res, err, began) }()
+	err = errPanicked // every return replaces it
+	defer func() {
+		if r.recovers && errors.Is(err, errPanicked) {
+			d.logger.Error("a decision has panicked", "panic", recover(), "stack", string(debug.Stack()))
+		}
+		d.count(res, err, began)
+	}()
 	ctx, cancel := context.WithTimeout(ctx, d.requestMax)
 	defer cancel()
 	if r.wildcards != nil {

@@ -2,6 +2,8 @@ package app
 
 import (
 	"context"
+	"flag"
+	"fmt"
 	"net/http"
 	"os"
 	"os/signal"
@@ -9,12 +11,14 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/pglog"
 )
 
 // Main runs the command that the command line names, and ends the process. Without a command, Main serves HTTP
-// until SIGINT or SIGTERM, and then answers the requests that it has accepted. --help lists the commands,
-// flags and variables. Flags that the program has defined with package flag work, too.
+// until SIGINT or SIGTERM, and then answers the requests that it has accepted. At SIGTERM, it first fails /readyz,
+// and serves for --stop-delay. --help lists the commands, flags and variables. Main also parses the flags that the
+// program has defined with package flag. If the options or the events depend on them, use [MainWith].
 //
 // Only o.Name is required. routes registers the handlers of the service, and may be nil. Main calls routes once, before
 // the instance can take over, and adds /readyz.
@@ -22,10 +26,37 @@ import (
 // The exit code is 2 after a mistake in the command line or without addresses, and 1 after any other
 // error, a plan with a refusal, or a verification with a difference.
 func Main(o service.Options, routes func(s *service.Service, mux *http.ServeMux), all ...service.Event) {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
-	p := &program{options: o, routes: routes, events: all, getenv: os.Getenv, stdout: os.Stdout, stderr: os.Stderr}
-	os.Exit(p.main(ctx, os.Args)) //nolint:forbidigo // this is the main function of a program
+	MainWith(func() (Definition, error) { return Definition{Options: o, Routes: routes, Events: all}, nil })
+}
+
+// MainWith is like [Main], for a program with flags or commands of its own. Define the flags with package flag, and
+// don't call flag.Parse. MainWith parses the command line, and then calls define once, except for --help.
+// A flag of the program replaces a flag that this package has gained after Waltz 0.5.0.
+func MainWith(define func() (Definition, error), commands ...Command) {
+	membudget.LimitHeap()
+
+	p := &program{define: define, commands: commands, flags: flag.CommandLine, getenv: os.Getenv, stdout: os.Stdout, stderr: os.Stderr}
+	os.Exit(p.main(untilSignal(), os.Args)) //nolint:forbidigo // this is the main function of a program
+}
+
+// errTerminated is the cause with which SIGTERM ends the program's context.
+var errTerminated = fmt.Errorf("%w by SIGTERM", context.Canceled)
+
+// untilSignal returns a context that ends at the first signal. A second signal ends the process at once.
+func untilSignal() context.Context {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+
+	ctx, cancel := context.WithCancelCause(context.Background())
+	go func() {
+		defer cancel(nil)
+		defer signal.Stop(signals)
+		if <-signals == syscall.SIGTERM {
+			cancel(errTerminated)
+		}
+	}()
+
+	return ctx
 }
 
 // Open is service.Open with [Options], for a program that has a server of its own. Call Run or Serve next.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"flag"
 	"io"
 	"net"
 	"net/http"
@@ -37,13 +38,16 @@ type environment map[string]string
 func notes(env environment, change func(string) string) *program {
 	table := service.NewTable[int64, note]("notes")
 	noted := service.Apply("noted", func(w *service.Writes, n note) { table.Insert(w, n.ID, note{n.ID, change(n.Text)}) }, table)
-	return &program{
+	p := &program{
+		flags:   new(flag.FlagSet),
 		options: service.Options{Name: "notes"}, events: []service.Event{noted},
 		routes: func(s *service.Service, mux *http.ServeMux) {
 			mux.Handle("POST /notes", service.Handle(s, func(d *service.Decision, n note) error { return d.Put(n) }))
 		},
 		getenv: func(name string) string { return env[name] },
 	}
+	p.define = func() (Definition, error) { return Definition{p.options, p.routes, p.events}, nil }
+	return p
 }
 
 // exits runs a command line, and returns what it has printed.
@@ -56,7 +60,7 @@ func exits(t *testing.T, want int, p *program, args ...string) (stdout, stderr s
 	return out.String(), errs.String()
 }
 
-// serving returns when a program is ready. signal is like SIGTERM, and wait returns the exit code.
+// serving returns when a program is ready. signal is like Ctrl-C, and wait returns the exit code.
 func serving(t *testing.T, p *program, args ...string) (url string, signal func(), wait func() int) {
 	address := dbtest.FreeAddress(t)
 	p.stdout = io.Discard
@@ -110,6 +114,8 @@ func TestMistakesEndTheProgramBeforeItCreatesAnything(t *testing.T) {
 		{nil, "mysql://app:secret@db/app", 2, "unknown command"},
 		{nil, "plan now", 2, `unexpected argument "now"`},
 		{nil, "plan --output yaml", 2, "want text or json"},
+		{nil, "--stop-max -1s", 2, "want 0 or more"},
+		{environment{"WALTZ_STOP_DELAY": "5"}, "", 2, "WALTZ_STOP_DELAY"},
 		{environment{"WALTZ_TIMEOUT": "5"}, "", 2, "WALTZ_TIMEOUT"},
 		{environment{"WALTZ_LOG": log, "WALTZ_DB": db, "WALTZ_LISTEN": taken.Addr().String()}, "", 1, "--listen"},
 		{environment{"WALTZ_LOG": log, "WALTZ_DB": db}, "--listen 127.0.0.1:0 --metrics-listen " + taken.Addr().String(), 1, "--metrics-listen"},

@@ -13,6 +13,8 @@
 //	./seats verify                                    # do all rows equal a replay of the log?
 //	./seats migrate                                   # as the owner of the tables
 //
+// [MainWith] adds flags and commands of your own.
+//
 // Everything in this package uses edition 2, unless the options name a later edition. The package links all
 // databases, ZooKeeper, S3 and Prometheus. For a smaller program, call service.Open with Edition: 2.
 //

@@ -23,7 +23,7 @@ Commands:
   plan     say what this build would do, and how to roll it back; writes nothing
   verify   compare every row with a replay of the log; writes nothing
   migrate  create and change the tables, as their owner
-
+%[2]s
 Examples:
   %[1]s dev
   export WALTZ_LOG=postgres://app@db/app WALTZ_DB=postgres://app@db/app
@@ -38,6 +38,12 @@ Flags:
 // timeoutDefault is how long a start waits for the log.
 const timeoutDefault = 30 * time.Second
 
+// stopDelayDefault lets a balancer that checks each second see two failures.
+const stopDelayDefault = 3 * time.Second
+
+// reservedFlags are the names that a program can't have. Never add one: the program's flag wins over any other.
+var reservedFlags = []string{"log", "db", "dir", "listen", "metrics-listen", "output", "log-level", "timeout", "hold-reactions", "version"}
+
 // The commands.
 const (
 	commandServe   = ""
@@ -49,24 +55,30 @@ const (
 
 // commandLine is what the arguments and the environment ask for.
 type commandLine struct {
-	set *flag.FlagSet
+	builtIn  *flag.FlagSet // the variables set these, even if the program has taken the name
+	set      *flag.FlagSet // for the arguments
+	commands []Command
 
 	command       string
+	args          []string
 	log, db, dir  string // without their variables, which the options of the program override
 	listen        string
 	metricsListen string
 	output        string
 	logLevel      slog.Level
 	timeout       time.Duration
+	stopDelay     time.Duration
+	stopMax       time.Duration
 	holdReactions bool
 	version       bool
 }
 
 // newCommandLine defines the flags. own has the flags of the program.
-func newCommandLine(own *flag.FlagSet) (*commandLine, error) {
+func newCommandLine(own *flag.FlagSet, commands []Command) (*commandLine, error) {
 	set := flag.NewFlagSet("", flag.ContinueOnError)
-	set.SetOutput(io.Discard)
-	c := &commandLine{set: set}
+	c := &commandLine{builtIn: set, set: flag.NewFlagSet("", flag.ContinueOnError), commands: commands}
+	c.set.SetOutput(io.Discard)
+
 	set.StringVar(&c.log, "log", "", "`address` of the log: postgres://…, zk://…, waltz://… or file:///…; or set WALTZ_LOG")
 	set.StringVar(&c.db, "db", "", "`address` of the database: postgres://…, mysql://… or sqlite://…; or set WALTZ_DB")
 	set.StringVar(&c.dir, "dir", "", "`folder` with the log and the database of dev, which by default uses NAME-data")
@@ -75,16 +87,28 @@ func newCommandLine(own *flag.FlagSet) (*commandLine, error) {
 	set.StringVar(&c.output, "output", "text", "`format` of a command's result: text or json")
 	set.TextVar(&c.logLevel, "log-level", slog.LevelInfo, "`level` of the log output: debug, info, warn or error; or set WALTZ_LOG_LEVEL")
 	set.DurationVar(&c.timeout, "timeout", timeoutDefault, "`time` to wait for the log at the start, such as 10s; or set WALTZ_TIMEOUT")
+	set.DurationVar(&c.stopDelay, "stop-delay", stopDelayDefault, "`time` to serve after SIGTERM, while /readyz fails; or set WALTZ_STOP_DELAY")
+	set.DurationVar(&c.stopMax, "stop-max", 0, "`time` from a signal until requests and effects are canceled, if not 0; or set WALTZ_STOP_MAX")
 	set.BoolVar(&c.holdReactions, "hold-reactions", false, "run no reactions in this instance; or set WALTZ_HOLD_REACTIONS=true")
 	set.BoolVar(&c.version, "version", false, "print the versions of the service and of Waltz")
+
 	var taken error
 	own.VisitAll(func(f *flag.Flag) {
-		if set.Lookup(f.Name) != nil {
+		if slices.Contains(reservedFlags, f.Name) {
 			taken = errors.Join(taken, fmt.Errorf("the program defines the flag --%s, which app.Main has: remove or rename the program's flag", f.Name))
 			return
 		}
-		set.Var(f.Value, f.Name, f.Usage)
+		c.set.Var(f.Value, f.Name, f.Usage)
 	})
+	set.VisitAll(func(f *flag.Flag) {
+		if c.set.Lookup(f.Name) == nil {
+			c.set.Var(f.Value, f.Name, f.Usage)
+		}
+	})
+
+	if slices.ContainsFunc(commands, func(own Command) bool { return own.Name == "" || own.Run == nil }) {
+		return c, errors.New("a command of the program is incomplete: set its Name and Run")
+	}
 	return c, taken
 }
 
@@ -100,42 +124,80 @@ func setting(getenv func(string) string, name string) string {
 
 // parse reads the variables, and then the arguments. Flags may stand before and after the command.
 func (c *commandLine) parse(args []string, getenv func(string) string) error {
-	for _, name := range []string{"listen", "metrics-listen", "log-level", "timeout", "hold-reactions"} {
+	for _, name := range []string{"listen", "metrics-listen", "log-level", "timeout", "hold-reactions", "stop-delay", "stop-max"} {
 		value := setting(getenv, name)
-		if value != "" && c.set.Set(name, value) != nil {
+		if value != "" && c.builtIn.Set(name, value) != nil {
 			return usage.Errorf("%s has the invalid value %q: see --help", variable(name), safeurl.Show(value))
 		}
 	}
-	err := c.set.Parse(args)
-	if err == nil && c.set.NArg() > 0 {
-		c.command = c.set.Arg(0)
-		err = c.set.Parse(c.set.Args()[1:])
+
+	words, err := c.parseFlags(args)
+	if len(words) > 0 {
+		c.command = words[0]
+		c.args = words[1:]
 	}
+
+	builtIn := c.ownCommand() == nil
 	switch {
-	case errors.Is(err, flag.ErrHelp) || c.command == "help":
+	case errors.Is(err, flag.ErrHelp) || c.command == "help" && builtIn:
 		return flag.ErrHelp
 	case err != nil:
 		return usage.Errorf("%w: see --help", err)
-	case !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandMigrate}, c.command):
-		return usage.Errorf("unknown command %q: want dev, plan, verify or migrate, or no command to serve", safeurl.Show(c.command))
-	case c.set.NArg() > 0:
-		return usage.Errorf("unexpected argument %q: see --help", safeurl.Show(c.set.Arg(0)))
+	case builtIn && !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandMigrate}, c.command):
+		return usage.Errorf("unknown command %q: want dev, plan, verify or migrate, or no command to serve; --help lists all", safeurl.Show(c.command))
+	case builtIn && len(c.args) > 0:
+		return usage.Errorf("unexpected argument %q: see --help", safeurl.Show(c.args[0]))
 	case c.output != "text" && c.output != "json":
 		return usage.Errorf("--output %q: want text or json", safeurl.Show(c.output))
 	case c.timeout <= 0:
 		return usage.Errorf("--timeout %v: want more than 0", c.timeout)
+	case c.stopDelay < 0 || c.stopMax < 0:
+		return usage.Errorf("--stop-delay %v and --stop-max %v: want 0 or more", c.stopDelay, c.stopMax)
+	}
+	return nil
+}
+
+// parseFlags returns the arguments that are no flags. After the command, "--" ends the flags.
+func (c *commandLine) parseFlags(args []string) (words []string, _ error) {
+	for {
+		if err := c.set.Parse(args); err != nil || c.set.NArg() == 0 {
+			return words, err
+		}
+
+		rest := c.set.Args()
+		if used := len(args) - len(rest); len(words) > 0 && used > 0 && args[used-1] == "--" {
+			return append(words, rest...), nil
+		}
+		words = append(words, rest[0])
+		args = rest[1:]
+	}
+}
+
+// ownCommand returns the program's command that the arguments name, or nil.
+func (c *commandLine) ownCommand() *Command {
+	for _, own := range c.commands {
+		if own.Name == c.command {
+			return &own
+		}
 	}
 	return nil
 }
 
 // given reports whether the command line or a variable has set a flag.
 func (c *commandLine) given(name string) (is bool) {
-	c.set.Visit(func(f *flag.Flag) { is = is || f.Name == name })
+	note := func(f *flag.Flag) { is = is || f.Name == name }
+	c.builtIn.Visit(note)
+	c.set.Visit(note)
 	return is
 }
 
 func (c *commandLine) printHelp(out io.Writer, program string) {
-	fmt.Fprintf(out, help, program)
+	var commands strings.Builder
+	for _, own := range c.commands {
+		fmt.Fprintf(&commands, "  %-8s %s\n", own.Name, own.Usage)
+	}
+	fmt.Fprintf(out, help, program, &commands)
+
 	c.set.VisitAll(func(f *flag.Flag) {
 		value, text := flag.UnquoteUsage(f)
 		if value != "" && f.DefValue != "" {

@@ -6,40 +6,28 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
-	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-
-	"github.com/waltz-log/waltz/applier/metrics"
-	"github.com/waltz-log/waltz/applier/service"
 )
 
 // monitor serves metrics and probes on an address that callers don't reach. It answers during a long start, too,
 // so that no supervisor ends the process.
 type monitor struct {
 	registry *prometheus.Registry
-	service  atomic.Pointer[service.Service] // nil during the start
 	server   *http.Server
 	serving  sync.WaitGroup
 }
 
 // startMonitor serves until stop is called. Without an address, it serves nothing.
-func startMonitor(ctx context.Context, address string, logger *slog.Logger) (*monitor, error) {
+func startMonitor(ctx context.Context, address string, ready http.HandlerFunc, logger *slog.Logger) (*monitor, error) {
 	m := &monitor{registry: prometheus.NewRegistry()}
 	// The default registry has the metrics of Go, of the process and of the application.
 	gatherers := prometheus.Gatherers{prometheus.DefaultGatherer, m.registry}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		s := m.service.Load()
-		if s == nil || ctx.Err() != nil {
-			http.Error(w, "the service is starting or stopping", http.StatusServiceUnavailable)
-			return
-		}
-		s.Ready(w, r)
-	})
+	mux.HandleFunc("GET /readyz", ready)
 	m.server = newServer(mux, logger)
 	if address == "" {
 		return m, nil
@@ -51,12 +39,6 @@ func startMonitor(ctx context.Context, address string, logger *slog.Logger) (*mo
 	m.serving.Go(func() { _ = m.server.Serve(listener) }) // ends when the server is closed
 	logger.Info("serving metrics", "address", "http://"+listener.Addr().String()+"/metrics")
 	return m, nil
-}
-
-// watch adds the metrics and the readiness of a service.
-func (m *monitor) watch(s *service.Service) {
-	m.registry.MustRegister(metrics.ForServices(s))
-	m.service.Store(s)
 }
 
 func (m *monitor) stop() {

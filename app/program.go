@@ -22,8 +22,12 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// program is one call of [Main].
+// program is one call of [MainWith].
 type program struct {
+	define   func() (Definition, error)
+	commands []Command
+	flags    *flag.FlagSet
+
 	options service.Options
 	routes  func(*service.Service, *http.ServeMux)
 	events  []service.Event
@@ -61,16 +65,29 @@ func (p *program) main(ctx context.Context, args []string) int {
 }
 
 func (p *program) run(ctx context.Context, args []string) (err error) {
-	p.line, err = newCommandLine(flag.CommandLine)
+	p.line, err = newCommandLine(p.flags, p.commands)
 	if err != nil {
 		return err
 	}
 	if err := p.line.parse(args, p.getenv); err != nil {
 		return err
 	}
+
+	defined, err := p.define()
+	if err != nil {
+		return err
+	}
+	p.options = defined.Options
+	p.routes = defined.Routes
+	p.events = defined.Events
+
 	if p.line.version {
 		return p.print(versionOf(p.options))
 	}
+	if own := p.line.ownCommand(); own != nil {
+		return own.Run(ctx, &Call{Args: p.line.args, program: p})
+	}
+
 	if err := p.configure(); err != nil {
 		return err
 	}
@@ -110,6 +127,9 @@ func (p *program) configure() (err error) {
 		o.Logger = slog.New(slog.NewTextHandler(p.stderr, &slog.HandlerOptions{Level: p.line.logLevel}))
 	}
 	o.HoldReactions = o.HoldReactions || p.line.holdReactions
+	if p.line.stopMax > 0 {
+		o.StopMax = p.line.stopMax
+	}
 	if p.line.command == commandDev || p.line.dir != "" {
 		dir, err := filepath.Abs(p.devFolder())
 		if err != nil {

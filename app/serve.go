@@ -12,14 +12,16 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/applier/metrics"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 const (
-	headerMax = 10 * time.Second // for a caller to send the headers of a request
+	headerMax = 10 * time.Second // for a caller to send the headers of a request; Service.Limit then gives the body its own time
 	idleMax   = 15 * time.Minute // longer than load balancers keep an idle connection
-	drainMin  = 10 * time.Second // for the requests that were accepted before a signal
+	drainMin  = 10 * time.Second // for the requests that were accepted before the port was closed
 )
 
 // serve runs the service until ctx ends, or until the log in its folder fails. Such a log does not recover, and
@@ -41,30 +43,74 @@ func (p *program) listenAndServe(ctx context.Context) error {
 		return err
 	}
 	defer listener.Close()
-	monitor, err := startMonitor(ctx, p.line.metricsListen, p.logger)
+
+	front := &front{started: make(chan struct{})}
+	monitor, err := startMonitor(ctx, p.line.metricsListen, front.ready, p.logger)
 	if err != nil {
 		return err
 	}
 	defer monitor.stop()
 	monitor.registry.MustRegister(p.folder, &p.database)
 
-	s, err := p.open(ctx)
-	if ctx.Err() != nil && s == nil {
-		return nil // a signal has ended the start
+	// A signal ends ctx. The service must outlive the server's last request, so only a failure ends running early.
+	running, stopRunning := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopRunning()
+	ctx, fail := context.WithCancel(ctx)
+	defer fail()
+	context.AfterFunc(running, fail)
+
+	var parts errgroup.Group
+	server := newServer(front, p.options.Logger)
+	parts.Go(func() error {
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			fail()
+			return fmt.Errorf("serve HTTP: %w", err)
+		}
+		return nil
+	})
+
+	err = p.start(ctx, front, monitor)
+	if err == nil {
+		p.logger.Info("serving HTTP", "service", p.options.Name, "address", "http://"+listener.Addr().String())
+		parts.Go(func() error {
+			defer stopRunning()
+			return front.service.Run(running)
+		})
+		<-ctx.Done()
+		front.service.Drain()
+	} else if ctx.Err() != nil {
+		err = nil // a signal has ended the start
 	}
+
+	p.stopServer(running, server, front, context.Cause(ctx))
+	stopRunning()
+	return errors.Join(err, parts.Wait())
+}
+
+// start opens the service, and passes it to the front.
+func (p *program) start(ctx context.Context, front *front, monitor *monitor) error {
+	defer close(front.started)
+	if err := p.checkLog(ctx); err != nil {
+		return err
+	}
+
+	front.hasLog.Store(true)
+	s, err := p.open(ctx)
 	if err != nil {
 		return err
 	}
-	server := newServer(p.handler(s), p.options.Logger)
-	monitor.watch(s)
-	p.logger.Info("serving HTTP", "service", s.Name(), "address", "http://"+listener.Addr().String())
-	return run(ctx, s, server, listener, max(drainMin, p.options.RequestMax))
+
+	mux := http.NewServeMux()
+	if p.routes != nil {
+		p.routes(s, mux)
+	}
+	front.routes = s.Limit(mux)
+	front.service = s
+	monitor.registry.MustRegister(metrics.ForServices(s))
+	return nil
 }
 
 func (p *program) open(ctx context.Context) (*service.Service, error) {
-	if err := p.checkLog(ctx); err != nil {
-		return nil, err
-	}
 	s, err := service.Open(ctx, p.options, p.events...)
 	_, inUse := errors.AsType[*embedded.LockedError](err)
 	if err != nil && !inUse && p.line.command == commandDev && p.line.db == "" && p.line.log == "" {
@@ -73,48 +119,27 @@ func (p *program) open(ctx context.Context) (*service.Service, error) {
 	return s, err
 }
 
-// handler returns the routes of the program, and /readyz in front of them and of their middleware.
-func (p *program) handler(s *service.Service) http.Handler {
-	mux := http.NewServeMux()
-	if p.routes != nil {
-		p.routes(s, mux)
-	}
-	limited := s.Limit(mux)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/readyz" {
-			s.Ready(w, r)
-			return
-		}
-		limited.ServeHTTP(w, r)
-	})
-}
+// stopServer serves until a balancer has noticed the stop, closes the port, and finishes the accepted requests.
+func (p *program) stopServer(running context.Context, server *http.Server, front *front, cause error) {
+	front.stopping.Store(true)
 
-// run serves until ctx ends, or the service or the server fails. The service outlives the server's last request.
-func run(ctx context.Context, s *service.Service, server *http.Server, listener net.Listener, drain time.Duration) error {
-	serving, stopServing := context.WithCancel(ctx)
-	defer stopServing()
-	running, stopRunning := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopRunning()
-	var parts errgroup.Group
-	parts.Go(func() error {
-		defer stopServing()
-		return s.Run(running)
-	})
-	parts.Go(func() error {
-		defer stopServing()
-		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("serve HTTP: %w", err)
-		}
-		return nil
-	})
-	<-serving.Done()
-	draining, cancel := context.WithTimeout(running, drain)
+	var delay time.Duration
+	if errors.Is(cause, errTerminated) && p.line.command != commandDev && front.inUse.Load() {
+		delay = p.line.stopDelay
+	}
+	drain := max(drainMin, p.options.RequestMax)
+	if limit := p.options.StopMax; limit > 0 {
+		delay = min(delay, limit/2) // the last requests need time, too
+		drain = min(drain, limit-delay)
+	}
+
+	_ = retry.Sleep(running, delay) // a service that fails ends the delay
+
+	draining, cancel := context.WithTimeout(context.WithoutCancel(running), drain)
 	defer cancel()
 	if server.Shutdown(draining) != nil {
 		_ = server.Close() // the remaining callers repeat their requests
 	}
-	stopRunning()
-	return parts.Wait()
 }
 
 func listen(ctx context.Context, flagName, address string) (net.Listener, error) {
@@ -127,7 +152,7 @@ func listen(ctx context.Context, flagName, address string) (net.Listener, error)
 
 func newServer(handler http.Handler, logger *slog.Logger) *http.Server {
 	return &http.Server{
-		Handler: handler, ReadHeaderTimeout: headerMax, IdleTimeout: idleMax,
+		Handler: handler, ReadHeaderTimeout: headerMax, ReadTimeout: headerMax, IdleTimeout: idleMax,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelError),
 	}
 }

@@ -77,7 +77,7 @@ func (s *site) note(format string, args ...any) {
 
 func (s *site) command(file string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(s.t.Context(), file, args...)
-	cmd.Env = append(os.Environ(), "WALTZ_LOG="+s.log, "WALTZ_DB="+s.database.address, "WALTZ_LOG_LEVEL=warn")
+	cmd.Env = append(os.Environ(), "WALTZ_LOG="+s.log, "WALTZ_DB="+s.database.address, "WALTZ_LOG_LEVEL=warn", "WALTZ_STOP_DELAY=0")
 	return cmd
 }
 

@@ -21,7 +21,7 @@ type seatsFleet struct {
 }
 
 func seatsVariables(log, db string) []string {
-	return []string{"WALTZ_LOG=" + log, "WALTZ_DB=" + db}
+	return []string{"WALTZ_LOG=" + log, "WALTZ_DB=" + db, "WALTZ_STOP_DELAY=0"}
 }
 
 // startSeats starts all instances at once, so they race to create the log.

@@ -1,0 +1,89 @@
+package app
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"sync/atomic"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/base/parallel"
+)
+
+// waitingMax is how many requests may wait for the start, as in a socket's backlog. Further requests get 503.
+const waitingMax = 4096
+
+// front answers requests from the moment at which the port is bound, when there is no service yet.
+type front struct {
+	hasLog  atomic.Bool
+	waiting atomic.Int64
+
+	started chan struct{}    // closed when the next two fields are final
+	service *service.Service // nil if the start has failed
+	routes  http.Handler
+
+	inUse    atomic.Bool // a balancer may be sending requests here
+	stopping atomic.Bool
+}
+
+// ServeHTTP puts /readyz in front of the program's routes and their middleware.
+func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	// Closing an idle connection would race with a proxy's next request. So each answer ends its own connection.
+	if f.stopping.Load() {
+		w.Header().Set("Connection", "close")
+	}
+
+	if r.URL.Path == "/readyz" {
+		f.ready(w, r)
+		return
+	}
+	if !f.awaitStart(r) {
+		answer(w, http.StatusServiceUnavailable, "error", "nothing was done, because the instance has not started: send it again")
+		return
+	}
+
+	f.inUse.Store(true)
+	f.routes.ServeHTTP(w, r)
+}
+
+// awaitStart reports whether there is a service for a request.
+func (f *front) awaitStart(r *http.Request) bool {
+	defer f.waiting.Add(-1)
+	if f.waiting.Add(1) <= waitingMax {
+		select {
+		case <-f.started:
+		case <-r.Context().Done():
+		}
+	}
+
+	return f.hasService()
+}
+
+func (f *front) hasService() bool { return parallel.Closed(f.started) && f.service != nil }
+
+// ready serves /readyz on both ports.
+func (f *front) ready(w http.ResponseWriter, r *http.Request) {
+	var err error
+	switch {
+	case f.hasService():
+		err = f.service.Check(r.Context())
+	case f.hasLog.Load():
+		err = errors.New("the instance is starting: opening and checking the tables")
+	default:
+		err = errors.New("the instance is starting: waiting for the log")
+	}
+	if err != nil {
+		answer(w, http.StatusServiceUnavailable, "error", err.Error())
+		return
+	}
+
+	f.inUse.Store(true)
+	answer(w, http.StatusOK, "ready", true)
+}
+
+// answer writes a JSON object with one member.
+func answer(w http.ResponseWriter, status int, name string, value any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string]any{name: value}) // it fails only if the caller is gone
+}

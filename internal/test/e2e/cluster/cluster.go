@@ -39,6 +39,9 @@ type Options struct {
 	Storage func(*storage.Options) // changes each storage's options
 	Server  func(*server.Options)  // changes each server's options
 	Logger  *slog.Logger           // default: none
+	// Latency delays what the servers receive from the storages. A load in virtual time needs some,
+	// because that time only passes while all goroutines wait.
+	Latency time.Duration
 }
 
 func (o *Options) key() string {

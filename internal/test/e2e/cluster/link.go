@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 )
@@ -15,6 +16,8 @@ var errCut = errors.New("the test has cut the link")
 // Link is a network link to one listener, with all its connections. Use newLink to make
 // one.
 type Link struct {
+	latency time.Duration // of each read; set before the first Dial
+
 	mu    sync.Mutex
 	to    *memnet.Listener // nil if nobody listens
 	cut   bool
@@ -116,6 +119,14 @@ func (c *conn) wait() {
 
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
+	if c.link.latency > 0 {
+		select {
+		case <-time.After(c.link.latency):
+		case <-c.done:
+			return 0, net.ErrClosed // what was under way is lost
+		}
+	}
+
 	c.wait()
 	return n, err
 }

@@ -37,6 +37,7 @@ func (c *Cluster) newServer(store metadata.Store, prepare func(*Server, *server.
 	storages := map[string]server.Storage{}
 	for _, st := range c.Storages {
 		l := newLink()
+		l.latency = c.o.Latency
 		l.lead(st.net)
 		if !st.Running() {
 			l.lead(nil)

@@ -172,7 +172,6 @@ func TestCurrentTablesNeedNoArchive(t *testing.T) {
 	s.Edition = 2
 	s.Fence = 1
 	s.RequestKeysFor = time.Hour
-	s.ReactionLease = 2 * time.Second
 	var post postOffice
 	events := withLibrary(post.effect(), nothing[order]("ordered"))
 	r := s.start(events...)
@@ -180,6 +179,12 @@ func TestCurrentTablesNeedNoArchive(t *testing.T) {
 	_, err := r.Log().Append(t.Context(), 0, waltz.Transaction{Header: txn.HeaderOf("returned"), Data: []byte(`{"Book":"never lent"}`)})
 	require.NoError(t, err)
 	s.trim(r)
+	require.NoError(t, r.stop())
+
+	// With this lease, a claim follows the trimming. During the appends, such a claim could be anywhere
+	// among them, and would need no successor.
+	s.ReactionLease = 2 * time.Second
+	r = s.start(events...)
 	soon(t, "a new claim has replaced the first one", func() bool {
 		const claims = "SELECT content ->> 'id' > 40 FROM waltz_service_copies WHERE content LIKE '%claim:%:announce:%'"
 		return strings.Join(s.sql(claims), ",") == "1"

@@ -159,17 +159,20 @@ func TestUnknownKindsWithLocks(t *testing.T) {
 	require.Equal(t, []string{"A1", "A2", "A3", "A4"}, r.rows(1, `SELECT seat FROM sales ORDER BY 1`))
 }
 
+// Each dead letter takes several SQL transactions. In virtual time, that work does not count against waitMax.
 func TestDeadLettersOfUnknownKindsAreBounded(t *testing.T) {
 	testrun.Long(t)
-	s := onSQLite(t, 1).with(blockingUnknown)
-	for i := range 1001 {
-		s.raw(0, "busy", `{}`, waltz.LockName("elsewhere").Int(int64(i)))
-	}
-	require.ErrorContains(t, s.start(onSale).ends(), "has 1000 dead letters already")
-	require.Equal(t, []string{"1000"}, s.sql(`SELECT count(*) FROM waltz_dead_letters`))
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1).with(blockingUnknown)
+		for i := range 1001 {
+			s.raw(0, "busy", `{}`, waltz.LockName("elsewhere").Int(int64(i)))
+		}
+		require.ErrorContains(t, s.start(onSale).ends(), "has 1000 dead letters already")
+		require.Equal(t, []string{"1000"}, s.sql(`SELECT count(*) FROM waltz_dead_letters`))
 
-	s.withRules().start(onSale).put(sale{"A1", 1})
-	require.Equal(t, []string{"1001"}, s.sql(`SELECT count(*) FROM waltz_dead_letters`), "edition 2 continues")
+		s.withRules().start(onSale).put(sale{"A1", 1})
+		require.Equal(t, []string{"1001"}, s.sql(`SELECT count(*) FROM waltz_dead_letters`), "edition 2 continues")
+	})
 }
 
 func TestANewVersionWithDeadLettersIsNotReady(t *testing.T) {

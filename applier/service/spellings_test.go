@@ -52,19 +52,32 @@ func (p *purse) open(log *waltztest.Log) *service.Service {
 	return p.start(p.options(log, p.table), p.event())
 }
 
+// decide returns the final answer to a payment. Like any caller, it sends the payment again while the
+// service says that nothing was done, as after a read or a dry run that was too slow.
 func (p *purse) decide(s *service.Service, v paid, allowed func(balance int) bool) service.Code {
-	_, err := s.Decide(p.t.Context(), "", func(d *service.Decision) error {
+	decision := func(d *service.Decision) error {
 		balance, err := p.accounts.Read(d, p.key(v))
 		if err == nil && !allowed(balance) {
 			return service.Decline(errors.New("no"))
 		}
 		return cmp.Or(err, d.Put(v))
-	})
-	if s.CodeOf(err) == service.CodeInternal {
-		p.t.Errorf("%+v: %v", v, err)
 	}
-	return s.CodeOf(err)
+
+	for sent := 1; ; sent++ {
+		_, err := s.Decide(p.t.Context(), "", decision)
+		code := s.CodeOf(err)
+		if code == service.CodeInternal {
+			p.t.Errorf("%+v: %v", v, err)
+		}
+		if code != service.CodeUnavailable || sent == sendsMax {
+			return code
+		}
+		p.t.Logf("%+v is sent again: %v", v, err)
+	}
 }
+
+// sendsMax ends a test whose service stays unavailable.
+const sendsMax = 20
 
 func (p *purse) pay(s *service.Service, account string, amount int) service.Code {
 	return p.decide(s, paid{account, amount}, func(balance int) bool { return balance+amount >= 0 })
@@ -120,7 +133,10 @@ func TestOneSpellingDecides(t *testing.T) {
 			if c.before != "" {
 				p.exec(c.before)
 			}
-			instances, keys := []*service.Service{p.open(log), p.open(log)}, oddKeys()
+			o := p.options(log, p.table)
+			o.Edition = 2 // after a slow dry run, edition 1 would commit a key that its column can't hold
+			instances := []*service.Service{p.start(o, p.event()), p.start(o, p.event())}
+			keys := oddKeys()
 			require.Equal(t, !c.exact, strings.Contains(p.warnings.String(), "the first spelling wins"), p.warnings)
 			codes := make([]service.Code, len(keys))
 			var callers sync.WaitGroup

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"net/http"
 	"net/http/httptest"
-	"sync/atomic"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,25 +13,29 @@ import (
 // If an instance dies, the load goes on at the other one, and the result counts the failures.
 func TestLoadGoesOnWithoutAnInstance(t *testing.T) {
 	t.Parallel()
-	var served [2]atomic.Int64
 	var instances [2]*httptest.Server
 	warm := make(chan struct{})
+	warmedUp := sync.OnceFunc(func() { close(warm) })
+	killed := make(chan struct{})
 	for i := range instances {
-		instances[i] = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			if served[i].Add(1) == 50 && i == 1 {
-				close(warm)
+		instances[i] = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			// The second instance dies during its first transfer, and no transfer is answered before that.
+			if r.Method == http.MethodPost {
+				if i == 1 {
+					warmedUp()
+				}
+				<-killed
 			}
 			w.WriteHeader(http.StatusCreated)
 		}))
 	}
 	defer instances[0].Close()
-	killed := make(chan struct{})
+	defer instances[1].Close()
 	go func() {
 		defer close(killed)
 		<-warm
 		_ = instances[1].Listener.Close()
 		instances[1].CloseClientConnections()
-		instances[1].Close()
 	}()
 	var stdout, stderr bytes.Buffer
 	err := run(t.Context(), []string{
@@ -42,7 +46,7 @@ func TestLoadGoesOnWithoutAnInstance(t *testing.T) {
 	require.ErrorContains(t, err, "got no answer, and were sent to another instance")
 	r := object(t, stdout.String())
 	require.NotZero(t, r["failures"])
-	require.Greater(t, r["transfers"], 50.0)
+	require.Positive(t, r["transfers"])
 	require.Equal(t, 1, exitCode(err, &stderr))
 }
 

@@ -158,7 +158,7 @@ func measureOn(ctx context.Context, c *cobra.Command, f loadFlags, on target) er
 	}
 	t.behind = time.Since(ended)
 	r := loadResult{
-		Connections: f.connections, Accounts: f.accounts, Seconds: f.duration.Seconds(), Transfers: t.done.Load(),
+		Connections: f.connections, Accounts: f.accounts, Seconds: t.duration(f).Seconds(), Transfers: t.done.Load(),
 		TransfersPerSec: t.perSec(f), P50Ms: t.times.Ms(50), P99Ms: t.times.Ms(99),
 		Declined: t.declined.Load(), Unavailable: t.again.Load(), Failures: on.failures(), BehindSeconds: t.behind.Seconds(),
 	}
@@ -228,10 +228,16 @@ type tally struct {
 	done, declined, again atomic.Int64
 	times                 *Latencies
 	behind                time.Duration // until the tables had everything
+	overtime              atomic.Int64  // nanoseconds from the end of --duration to the first answer, if that came later
+}
+
+// duration returns how long the measurement has lasted.
+func (t *tally) duration(f loadFlags) time.Duration {
+	return f.duration + time.Duration(t.overtime.Load())
 }
 
 func (t *tally) perSec(f loadFlags) float64 {
-	return float64(t.done.Load()) / (f.duration + t.behind).Seconds()
+	return float64(t.done.Load()) / (t.duration(f) + t.behind).Seconds()
 }
 
 // closedLoop makes transfers on all connections until the time is up. Each connection makes one
@@ -241,20 +247,25 @@ func closedLoop(ctx context.Context, f loadFlags, transfer func(context.Context,
 	t := &tally{times: NewLatencies()}
 	began := time.Now()
 	from, until := began.Add(f.warmup), began.Add(f.warmup+f.duration)
+
+	// On a slow machine, the measurement continues until it has one answer.
+	over := func(now time.Time) bool { return now.After(until) && t.done.Load()+t.declined.Load() > 0 }
+
 	workers, ctx := errgroup.WithContext(ctx)
 	for i := range f.connections {
 		rng := rand.New(rand.NewPCG(f.seed, uint64(i)))
 		workers.Go(func() error {
 			for n := int64(0); ; n++ {
 				start := time.Now()
-				if start.After(until) {
+				if over(start) {
 					return nil
 				}
 				declined, again, err := transfer(ctx, f.draw(rng, i, n))
 				if err != nil {
 					return err
 				}
-				if end := time.Now(); start.After(from) && end.Before(until) {
+				if end := time.Now(); start.After(from) && !over(end) {
+					t.overtime.Store(int64(max(0, end.Sub(until))))
 					t.add(end.Sub(start), declined, again)
 				}
 			}

@@ -57,6 +57,21 @@ func TestLoadCounts(t *testing.T) {
 	})
 }
 
+// On a busy machine, the time of a short load can be up before its goroutines have begun.
+func TestALoadThatIsDrainedAtOnceHasMadeCalls(t *testing.T) {
+	call := func(context.Context) error { return nil }
+
+	for range 100 {
+		closed := Start(t.Context(), 8, func() Call { return call })
+		require.NoError(t, closed.Drain())
+		require.GreaterOrEqual(t, closed.Tally().Done.Load(), int64(8))
+
+		open := StartAtRate(t.Context(), 1000, call)
+		require.NoError(t, open.Drain())
+		require.Positive(t, open.Tally().Done.Load())
+	}
+}
+
 func TestFailureEndsTheWait(t *testing.T) {
 	boom := errors.New("boom")
 	fail := func(context.Context) error { return boom }

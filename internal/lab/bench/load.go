@@ -63,21 +63,27 @@ func StartAtRate(ctx context.Context, perSec int, call Call) *Load {
 		timer := delay.NewTimer()
 		defer timer.Close()
 		slots := make(chan struct{}, unansweredMax)
-		for due := time.Now(); l.ctx.Err() == nil && !l.draining.Load(); due = due.Add(time.Second / time.Duration(perSec)) {
+		for due := time.Now(); l.ctx.Err() == nil; due = due.Add(time.Second / time.Duration(perSec)) {
 			timer.SleepUntil(due)
 			slots <- struct{}{}
 			l.running.Go(func() {
 				l.count(0, due, call)
 				<-slots
 			})
+			if l.draining.Load() {
+				return
+			}
 		}
 	})
 	return l
 }
 
 func (l *Load) work(worker int, call Call) {
-	for l.ctx.Err() == nil && !l.draining.Load() {
+	for l.ctx.Err() == nil {
 		l.count(worker, time.Now(), call)
+		if l.draining.Load() {
+			return
+		}
 	}
 }
 
@@ -119,6 +125,7 @@ func (l *Load) Stop() {
 }
 
 // Drain ends the load when the calls that are under way are answered. It returns the first error.
+// Each loop makes at least one call, so even a short load on a busy machine has figures.
 func (l *Load) Drain() error {
 	defer l.Stop()
 	l.draining.Store(true)

@@ -67,12 +67,18 @@ func TestReportsHaveTheTypesOfACapturedSource(t *testing.T) {
 	defer process.Wait()
 	defer stop()
 
+	// The sinks are built side by side, so the first one can take as long as all together. The checks
+	// begin afterwards, because the gateway limits the time of each read.
+	buildMax := time.Duration(len(targets)) * processGiveUp
+	for name := range targets {
+		require.EventuallyWithT(t, func(t *assert.CollectT) {
+			_, body := get(t, "http://"+address+"/v1/reports/"+name+"/kept")
+			assert.Contains(t, body, `"complete"`)
+		}, buildMax, 250*time.Millisecond)
+	}
+
 	for name := range targets {
 		base := "http://" + address + "/v1/reports/" + name + "/"
-		require.EventuallyWithT(t, func(t *assert.CollectT) {
-			_, body := get(t, base+"kept")
-			assert.Contains(t, body, `"complete"`)
-		}, processGiveUp, 50*time.Millisecond)
 		answers := func(path string, status int, want string) {
 			t.Helper()
 			code, body := get(t, base+path)

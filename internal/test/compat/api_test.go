@@ -142,8 +142,8 @@ func (w *typeWalk) compare(old, now types.Type, where string) {
 }
 
 // reportSite is a parameter that package service passes to package reports. The API hands out none, and
-// a program can't name the type.
-const reportSite = module + "/applier/service/internal/applying/report.Site"
+// a program can't name the type. The path is the one in the newest release, and not in the checkout.
+const reportSite = module + "/applier/service/internal/report.Site"
 
 func (w *typeWalk) named(old, now *types.Named, where string) {
 	name := old.Obj()

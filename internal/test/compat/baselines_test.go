@@ -17,9 +17,10 @@ const (
 	secondRelease = "ae7903f"
 	thirdRelease  = "2c3e5af"
 	fourthRelease = "8086dafd"
+	fifthRelease  = "c210a45d"
 
 	// newest runs every check.
-	newest = fourthRelease
+	newest = fifthRelease
 )
 
 // older lists the checks that each earlier release still runs.
@@ -56,6 +57,14 @@ var older = map[string][]check{
 		// It is the last release with protocol version 3.
 		checkOldClient, checkRollingUpgrade,
 	},
+	fourthRelease: {
+		// Its deploy metadata lacks members, and its fences and horizons have no copies.
+		checkServiceFeatures,
+		// It stores format 1 of a captured sink's version, and archives without a writer.
+		checkCapture, checkPacks, checkTrimmedLog,
+		// It is the last release with protocol version 4. Its client takes part in the upgrade.
+		checkRollingUpgrade,
+	},
 }
 
 // check names a test that can run against several releases. A test of something that only one
@@ -70,6 +79,7 @@ const (
 	checkOutput
 	checkGatewayRoutes
 	checkServiceRoutes
+	checkAppInterface
 
 	// Stored data.
 	checkClusterData
@@ -88,6 +98,9 @@ const (
 	checkPacks
 	checkTrimmedLog
 	checkGatewayUpgrade
+	checkAppData
+	checkSeal
+	checkHoles
 
 	// Processes of two releases together.
 	checkOldClient
@@ -97,6 +110,8 @@ const (
 	checkRestoredLog
 	checkRoles
 	checkTraceContexts
+	checkTwoServices
+	checkPostgreSQLLog
 )
 
 // eachBaseline runs a test for each release that has the check. The tests share what was built.

@@ -150,7 +150,7 @@ func (c *caller) noteJSON(where, text string) {
 // times, random identities and messages for people.
 func varies(field string) bool {
 	return slices.Contains([]string{
-		"time", "stamp", "log_id", "cluster_key", "release", "title", "detail", "error", "type", "cursor",
+		"time", "stamp", "stamps", "log_id", "cluster_key", "release", "title", "detail", "error", "type", "cursor",
 	}, field)
 }
 

@@ -9,7 +9,7 @@
 // other, the later one counts, and testdata/COMMIT.txt lists what the earlier one has lost.
 //
 // Data is written by a release's own programs, and then opened by those of the checkout. Processes of
-// both are also run together, as in a rolling upgrade. The folders client, members, seats and shop are
+// both are also run together, as in a rolling upgrade. The folders with a main.go are
 // applications that are built with each release's library, so they may use only the API of the
 // oldest release that runs them.
 package compat

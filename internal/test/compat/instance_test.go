@@ -3,7 +3,10 @@
 package compat
 
 import (
+	"context"
+	"errors"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,6 +47,20 @@ func (i *instance) post(want int, path, key, body string) string {
 	require.NoError(i.t, err)
 	require.Equal(i.t, want, status, answer)
 	return answer
+}
+
+// awaitHeartbeats waits until a release's service status lists so many ready instances.
+func (i *instance) awaitHeartbeats(r *release, log, db string, ready int) {
+	i.t.Helper()
+	waltz := r.waltz(i.t)
+
+	i.until(i.t, func(ctx context.Context) error {
+		status, err := try(ctx, waltz, "service", "status", "--log", log, "--db", db)
+		if strings.Count(status, "  ready\n") != ready {
+			return errors.Join(errors.New(status), err)
+		}
+		return err
+	})
 }
 
 // place is the position of a transaction, as a service answers it.

@@ -66,9 +66,12 @@ func TestServiceOutput(t *testing.T) {
 			club := startService(t, r.application(t, "members"), "-report", "-fence", "1", "-keys", "1h", log, db)
 			club.post(http.StatusOK, "/members", "ann", savedMember(1, "ann", 0))
 			club.get("/sizes")
+			club.awaitHeartbeats(r, log, db, 1)
 			s := &session{t: t, r: r, shown: metricsOf(t, "a service", club.address)}
 			s.show("service status", "members", "--log", log, "--db", db)
-			s.show("service fence", "members", "--to", "0", "--log", log, "--db", db)
+			s.show("service verify", "members", "--log", log, "--db", db)
+			s.show("service fence", "members", "--to", "0", "--force", "--log", log, "--db", db)
+			s.show("service forget", "members", "--db", db)
 			return s.shown
 		}
 		requireNoBreaks(t, old, "members", without(show(old), show(now)))

@@ -92,10 +92,11 @@ func (r *release) application(t *testing.T, folder string) string {
 }
 
 // compileFlags returns the flags with which the go command compiles the release. All releases share
-// the compiled dependencies of a plain go build. The own packages of an earlier release serve only
+// the compiled dependencies of a plain go build. With -trimpath, as in CI, the newest release also
+// shares the packages that have not changed since. The own packages of an older release serve only
 // these tests, and compile a third faster without inlining.
 func (r *release) compileFlags() []string {
-	if r.name == checkout {
+	if r.name == checkout || r.name == newest {
 		return nil
 	}
 	return []string{"-gcflags=" + module + "/...=-dwarf=false -l"}

@@ -14,7 +14,7 @@ import (
 // violates handles a broken rule of edition 2. It returns the reason there. In edition 1 it warns once,
 // and returns nil.
 func (c *call) violates(reason error) error {
-	if c.by.edition >= edition.Second {
+	if c.by.rules.RefuseUnsafeDecisions {
 		return reason
 	}
 	message := reason.Error()
@@ -60,7 +60,7 @@ func (d *Decision) checkUnlockedReads() error {
 	case len(d.reads) == d.putReads:
 		return d.violates(fmt.Errorf("a decision puts %q after %s, and no lock protects the result: "+
 			"decide on an index of NewGroup or NewUnique instead, or first Read a row that changes whenever the result does, such as the parent of the rows", kind, d.unlocked.query))
-	case d.by.edition < edition.Second:
+	case !d.by.rules.RefuseUnsafeDecisions:
 		d.by.logger.Once("query", "", "a decision makes a query: no lock protects the result, unless one of the rows that the decision reads changes whenever the result does", "call", d.unlocked.query)
 	}
 	return nil
@@ -70,7 +70,7 @@ func (d *Decision) checkUnlockedReads() error {
 // of Decide. It costs a read of the log, so edition 1 only checks that the log still has the transaction,
 // and only if it may not.
 func (d *decider) checkKeyOwner(ctx context.Context, res txcontext.Result) (txcontext.Result, error) {
-	strict := d.edition >= edition.Second
+	strict := d.rules.CheckKeyOwner
 	if !res.AlreadyDone || !strict && !d.logMayLose {
 		return res, nil
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
@@ -85,7 +84,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	t.names = &fixednames.Publisher{
 		Service: o.Name, Version: o.Version, Prefix: o.ReaderPrefix, Dialect: database.dialect(),
 		OpenFirst: o.Database.openDB, OpenOwn: database.openDB, Logger: e.logger.Logger,
-		KeepReaders: e.edition >= edition.Second,
+		KeepReaders: e.rules.KeepReaders,
 	}
 	projector := &project.Projector{Signature: e.signature, Partitions: e.partitioner.Count, Gate: t.metadata, Context: e.tracer.within}
 	if _, bytes := o.memoryShares(e.program); bytes > 0 {
@@ -137,7 +136,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	t.queries = newTranslator(e.program, t.Dialect)
 	t.checker = ownsql.New(ownsql.Options{
 		Program: e.program, OwnTables: t.metadata.OwnTables(), Dialect: t.Dialect, Tables: t.Store, Log: e.log, Logger: e.logger,
-		Edition: o.Edition, Apply: project.DryRun, NoDryRuns: o.NoRehearsals, NoMemory: o.MemoryMax < 0,
+		Rules: o.rules, Apply: project.DryRun, NoDryRuns: o.NoRehearsals, NoMemory: o.MemoryMax < 0,
 	})
 	open := func(p waltz.Partition) int { return statusOf(t.Status(), p).Open }
 	projector.Steps = []project.Step{decoder.Guard(open), t.checkBatch, decoder.TakeTurn(o.Name), decoder.SampleFields(), t.checker.ClaimKeys}

@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/patterns"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -31,7 +30,7 @@ type handlerChecks struct {
 func (h *handlerChecks) addRequest(e *environment, t reflect.Type) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.closed || e.edition < edition.Second {
+	if h.closed || !e.rules.RefuseSecrets {
 		return
 	}
 	if fields := fingerprint.Untagged(t); len(fields) > 0 {

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/applier/memory"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/txcontext"
 )
@@ -36,7 +35,7 @@ func (c *call) commitNew(ctx context.Context, keys []string) (txcontext.Result, 
 		return notDone(c.partition), memory.ErrKeyUsed
 	}
 	// Edition 1 promises that a repeated request does not run its decision.
-	early := c.by.edition >= edition.Second && c.reacting == nil && c.by.memory.Cold(c.partition)
+	early := c.by.rules.DecideDuringLookup && c.reacting == nil && c.by.memory.Cold(c.partition)
 	if early || len(keys) > 1 {
 		ctx = context.WithValue(ctx, expectationKey{}, &expectation{keys: keys, early: early})
 	}

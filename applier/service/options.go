@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/membudget"
@@ -120,6 +121,7 @@ type Options struct {
 	// Logger gets what an operator should know. Default: slog.Default().
 	Logger *slog.Logger
 
+	rules     rules.Rules   // of Edition
 	lookEvery time.Duration // how often a timer looks whether the clock was set
 	ownClock  bool          // Now is not the default
 	migrating bool          // Migrate is the caller
@@ -141,10 +143,10 @@ func (o Options) filled() (Options, error) {
 	m.Want(fixednames.ValidPrefix(o.ReaderPrefix), "ReaderPrefix must have up to 30 lower-case letters, digits and '_', and begin with a letter, but not with waltz_ or sqlite_")
 	options.Between(&m, "Fence", &o.Fence, 0, 0, 1<<30)
 	m.Want(o.Database != nil, "Database is missing: use sqlite.At, postgres.At or mysql.At")
-	if o.Edition >= edition.Second {
-		o.StableEffectKeys = true
-		o.BlockUnknownKinds = true
-	}
+
+	o.rules = rules.Of(o.Edition)
+	o.StableEffectKeys = o.StableEffectKeys || o.rules.StableEffectKeys
+	o.BlockUnknownKinds = o.BlockUnknownKinds || o.rules.BlockUnknownKinds
 	return o, m.Err("open service " + o.Name)
 }
 

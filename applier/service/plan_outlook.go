@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
@@ -53,7 +52,7 @@ func (f *preflight) outlook(ctx context.Context) (old OldInstances, back Rollbac
 	if !way.known {
 		back.Until = f.newParts()
 		back.Reason = "the serving release has not recorded what it declares, so it may lack more"
-		if way.command != nil && f.edition >= edition.Second {
+		if way.command != nil && f.rules.RememberReleases {
 			back.Reason += ", and the command will ask for --force"
 		}
 	} else if f.isNewVersion() {

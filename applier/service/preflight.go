@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -85,7 +84,7 @@ type preflight struct {
 // newPreflight reads the databases. The caller closes the result, and uses it only until ctx ends.
 func newPreflight(ctx context.Context, c candidate) (_ *preflight, err error) {
 	o := c.options
-	f := &preflight{candidate: c, terms: newTerms(o, c.program), dialect: o.Database.dialect(), found: &findings.List{Edition: o.Edition}}
+	f := &preflight{candidate: c, terms: newTerms(o, c.program), dialect: o.Database.dialect(), found: &findings.List{Rules: o.rules}}
 	if f.pools, err = existingVersions(ctx, o); err != nil {
 		return nil, err
 	}
@@ -112,7 +111,7 @@ func (f *preflight) run(ctx context.Context, checks []preflightCheck) (unfinishe
 			unfinished = append(unfinished, check)
 		case f.found.Err() != nil && ctx.Err() == nil: // the verdict is known, and may be the cause
 			f.found.Add(findings.Unchecked, findings.Service, f.name, "a check has failed, so run the plan again after the edits: "+err.Error())
-		case f.edition < edition.Second && !f.patient && ctx.Err() == nil: // the start itself fails for what it needs
+		case !f.rules.CompleteChecks && !f.patient && ctx.Err() == nil: // the start itself fails for what it needs
 			unfinished = append(unfinished, check)
 			f.logger.Warn(uncheckedRelease, "error", err)
 		default:

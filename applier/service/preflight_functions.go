@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
@@ -97,7 +96,7 @@ func (f *preflight) compareFunctions(ctx context.Context, v *survey.Version) err
 		}
 		return f.checkUnapplied(ctx, e.Samples)
 	})
-	if err != nil && !f.thorough && f.edition < edition.Second { // a warning is no reason to fail or to wait
+	if err != nil && !f.thorough && !f.rules.RefuseRisks { // a warning is no reason to fail or to wait
 		return context.Cause(ctx)
 	}
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -23,7 +22,7 @@ func checkSkippedKinds(ctx context.Context, f *preflight) error {
 	if !v.Applied() && f.serving != nil {
 		v = f.serving
 	}
-	strict := f.edition >= edition.Second
+	strict := f.rules.RefuseRisks
 	if f.thorough || strict && !v.Record.KindsChecked {
 		search := skippedSearch{preflight: f, version: v, reported: map[waltz.Header]bool{}}
 		if err := search.run(ctx); err != nil {

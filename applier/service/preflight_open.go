@@ -8,7 +8,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -101,7 +100,7 @@ func (c *startChecks) warn(found *findings.List) {
 
 // adviseEdition logs, in one line, what edition 2 would change for a program of edition 1.
 func (c *startChecks) adviseEdition(found *findings.List) {
-	if c.edition >= edition.Second || c.options.migrating {
+	if c.rules.Latest() || c.options.migrating {
 		return
 	}
 	changes := []string{"a decision fails if it appends after a read without a lock"}

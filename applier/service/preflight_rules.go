@@ -11,7 +11,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/patterns"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -30,7 +29,7 @@ func checkNullTypes(_ context.Context, f *preflight) error {
 func checkServerZone(ctx context.Context, f *preflight) error {
 	hasSQL := slices.ContainsFunc(f.program.Kinds, func(k *model.Kind) bool { return k.Apply != nil })
 	db := cmp.Or(f.own.DB, f.pools[1])
-	if f.dialect != sqldialect.PostgreSQL || !hasSQL || db == nil || f.edition < edition.Second && !f.thorough {
+	if f.dialect != sqldialect.PostgreSQL || !hasSQL || db == nil || !f.rules.RefuseRisks && !f.thorough {
 		return nil
 	}
 	const query = `SELECT setting, source IN ('client', 'session') OR ` + sessionIsUTC + ` FROM pg_settings WHERE name = 'TimeZone'`
@@ -48,7 +47,7 @@ func checkServerZone(ctx context.Context, f *preflight) error {
 
 // checkObserved passes the patterns of routes on to a new version. For a plan, it lists what only requests show.
 func checkObserved(ctx context.Context, f *preflight) error {
-	if f.thorough && f.edition >= edition.Second {
+	if f.thorough && f.rules.RefuseSecrets {
 		f.found.Add(findings.Unchecked, findings.Route, "", "a plan sees no routes: the start refuses a request with an untagged secret, before the takeover")
 	}
 	if f.serving == nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -96,7 +95,7 @@ func (t *task) checkDiscard() error {
 	if err == nil && t.Origin != nil {
 		err = by.checkOutcome(t.Origin.Partition)
 	}
-	if err == nil || by.edition >= edition.Second {
+	if err == nil || by.rules.KeepForeignTasks {
 		return err
 	}
 	by.logger.Warn("a task of another set of partitions is discarded, although it may not have run: edition 2 refuses that",

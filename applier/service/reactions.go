@@ -11,7 +11,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/reactioncheck"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -51,10 +50,10 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 	ro.StableKeys = o.StableEffectKeys
 	ro.StopMax = o.StopMax
 	ro.Held = o.HoldReactions
-	ro.HoldRestored = by.edition >= edition.Second
+	ro.HoldRestored = by.rules.HoldRestored
 	ro.Set = by.set
-	ro.AwaitServe = by.edition >= edition.Second
-	ro.OwnersLease = by.edition >= edition.Second
+	ro.AwaitServe = by.rules.BeginWhenServing
+	ro.OwnersLease = by.rules.OwnersLease
 	for _, d := range all {
 		ro.Reactions = append(ro.Reactions, r.describe(d))
 	}

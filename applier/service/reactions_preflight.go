@@ -10,7 +10,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/reactioncheck"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -31,7 +30,7 @@ func checkSchedules(_ context.Context, f *preflight) error {
 
 // checkRecordedReactions compares the reactions with those that the log has recorded.
 func checkRecordedReactions(ctx context.Context, f *preflight) error {
-	if len(f.reactions) == 0 && f.edition < edition.Second && !f.thorough {
+	if len(f.reactions) == 0 && !f.rules.RefuseRisks && !f.thorough {
 		return nil
 	}
 	err := f.soon(ctx, func(ctx context.Context) error { return compareReactions(ctx, f) })
@@ -69,7 +68,7 @@ func compareReactions(ctx context.Context, f *preflight) error {
 			return err
 		}
 	}
-	if f.edition < edition.Second && f.patient && !f.thorough { // a takeover does not wait for warnings
+	if !f.rules.RefuseRisks && f.patient && !f.thorough { // a takeover does not wait for warnings
 		return nil
 	}
 	if err := release.CheckNames(ctx, first); err != nil || !f.thorough {
@@ -99,7 +98,7 @@ func reactionsOfRelease(f *preflight, tables *survey.Version, history *fence.His
 		TakesOver: history.Standing(&f.terms) == fence.Raising, Original: tables.Record.OriginalReactions,
 	}
 	release.Dropped = tables.Record.Releases.Ignores
-	release.Served = f.edition >= edition.Second && f.own.Record.Releases.Contains(f.metadata.Release(f.terms))
+	release.Served = f.rules.RememberReleases && f.own.Record.Releases.Contains(f.metadata.Release(f.terms))
 	release.NewKind = tables.Record.Format > 0 && slices.ContainsFunc(f.program.Kinds, func(k *model.Kind) bool {
 		return tables.Record.Kinds[k.Header] == nil && f.own.Record.Kinds[k.Header] == nil
 	})

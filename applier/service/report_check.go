@@ -12,7 +12,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -28,7 +27,7 @@ type reportCheck struct {
 func checkReports(ctx context.Context, f *preflight) (err error) {
 	c := &reportCheck{preflight: f}
 	c.site = &report.Site{Service: f.name, Program: f.program, Dialect: f.dialect, ReaderPrefix: f.options.ReaderPrefix}
-	c.site.Totals = f.edition >= edition.Second
+	c.site.Totals = f.rules.RollupTotals
 	c.was, err = c.site.Published(ctx, cmp.Or(f.serving, f.own).DB)
 	if err != nil || len(c.was)+len(f.program.Reports) == 0 {
 		return err

@@ -8,7 +8,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/internal/base/edition"
 )
 
 // reporting is the part of a service that has its reports. The zero value has none.
@@ -26,9 +25,9 @@ func (t *tables) openReports(ctx context.Context, e *environment, o *Options, da
 	site := &report.Site{
 		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: database.openDB, Migrating: o.migrating,
 		Tables: t.Store, Rename: t.names.Around, ReaderPrefix: o.ReaderPrefix, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
-		KeepReaders: e.edition >= edition.Second, Totals: e.edition >= edition.Second,
+		KeepReaders: e.rules.KeepReaders, Totals: e.rules.RollupTotals,
 	}
-	site.OnlyActive = e.edition >= edition.Second && !o.migrating
+	site.OnlyActive = e.rules.AwaitReports && !o.migrating
 	site.Building = t.metadata.Building()
 	if len(e.program.Reports) == 0 {
 		has, err := site.HasReports(ctx, db)

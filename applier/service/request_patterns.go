@@ -11,7 +11,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/patterns"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
@@ -44,7 +43,7 @@ func (w *wildcardRequest) resolve(ctx context.Context, r *keyed, decide func(*De
 		chosen = w.under(route.Stored)
 	}
 	if caller, _ := ctx.Value(callerKey{}).(string); caller != "" {
-		mayAppend := several || route.Stored != own || w.by.edition >= edition.Second
+		mayAppend := several || route.Stored != own || w.by.rules.TrackRoutes
 		if mayAppend && !route.Recorded.Load() {
 			if err := w.record(ctx, route, w.placed(ctx, chosen, decide).partition); err != nil {
 				return err
@@ -162,7 +161,7 @@ func (s patternStore) Aliases(ctx context.Context, pattern string) (found map[st
 // a while, read gets the tables as they are, once the instance has seen the request's own partition.
 func (s patternStore) caughtUp(ctx context.Context, read func(context.Context, model.View) error) error {
 	ends := s.reachableEnds(ctx)
-	if s.edition >= edition.Second {
+	if s.rules.TrackRoutes {
 		_, err := s.tables.AtLeast(ctx, ends, read)
 		return err
 	}

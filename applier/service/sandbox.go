@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -98,7 +99,7 @@ func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error
 }
 
 func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error) {
-	b.decider.edition = b.Edition
+	b.decider.rules = rules.Of(b.Edition)
 	d := &Decision{call: c, ctx: ctx, source: &b.state}
 	b.deciding = d
 	err := d.execute()

@@ -14,12 +14,12 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/freshness"
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/patterns"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
 	"github.com/waltz-log/waltz/applier/service/internal/running/loss"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
@@ -51,7 +51,7 @@ type instance struct {
 // environment is what all parts of a service share. Nothing changes it after Open.
 type environment struct {
 	name        string
-	edition     int
+	rules       rules.Rules
 	program     *model.Program
 	signature   model.Signature
 	log         *waltz.Client
@@ -150,7 +150,7 @@ func newCandidate(ctx context.Context, o Options, all []Event, log *waltz.Client
 		}
 	}
 	e := &environment{
-		name: o.Name, edition: o.Edition, program: program, signature: model.NewSignature(o.Name, o.Version),
+		name: o.Name, rules: o.rules, program: program, signature: model.NewSignature(o.Name, o.Version),
 		log: log, partitioner: model.Partitioner{Count: log.Partitions(), ForKey: log.PartitionFor},
 		opened: time.Now(), ends: make([]freshness.Partition, log.Partitions()),
 		logger: warnings.New(o.Logger.With("service", o.Name)), tracer: newTracer(&o, log.Partitions()),
@@ -164,7 +164,7 @@ func newCandidate(ctx context.Context, o Options, all []Event, log *waltz.Client
 		return candidate{}, errors.Join(fmt.Errorf("open service %s: %w", o.Name, programError{err}), log.Close())
 	}
 	metadata := deploy.New(deploy.Options{
-		Service: o.Name, Edition: o.Edition, Version: o.Version, Fence: o.Fence, Partitions: log.Partitions(), Set: e.set, Program: program, Statements: o.Tables,
+		Service: o.Name, Rules: o.rules, Version: o.Version, Fence: o.Fence, Partitions: log.Partitions(), Set: e.set, Program: program, Statements: o.Tables,
 		Build: samples.ThisBuild(), Reactions: len(reactions) > 0, Dialect: o.Database.dialect(), Logger: e.logger.Logger,
 		ReactionNames: xslices.Map(reactions, func(r *reaction) string { return r.name }),
 	})
@@ -176,7 +176,7 @@ func (e *environment) newDecoder(o *Options, observe func(*waltz.Committed) (*fe
 	return project.NewDecoder(project.DecoderOptions{
 		Program: e.program, Signature: e.signature, Partitioner: e.partitioner, Recent: new(model.Recent), Logger: e.logger,
 		Terms: newTerms(o, e.program), BlockUnknownKinds: o.BlockUnknownKinds, KindName: e.kindName,
-		ManyUnknown: e.edition >= edition.Second, Observe: observe,
+		ManyUnknown: e.rules.BlockUnknownKinds, Observe: observe,
 	})
 }
 

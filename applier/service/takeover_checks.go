@@ -10,7 +10,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -68,7 +67,7 @@ func (c *instanceChecks) finishPreflight(ctx context.Context, raises bool) error
 // asEditionWaits runs a check that needs the log. Edition 1 takes over without the result, if ZooKeeper or
 // the archive is away.
 func (c *instanceChecks) asEditionWaits(ctx context.Context, check func(context.Context) error) error {
-	if c.edition >= edition.Second {
+	if c.rules.CompleteChecks {
 		return check(ctx)
 	}
 	limited, cancel := context.WithTimeout(ctx, preflightWait)
@@ -114,7 +113,7 @@ func (c *instanceChecks) checkSnapshots(ctx context.Context, raises bool) error 
 // transaction, which no earlier release can apply either.
 func (c *instanceChecks) checkWritable(ctx context.Context, _ bool) error {
 	d := c.tables.Dialect
-	if c.edition < edition.Second || d == sqldialect.SQLite || !c.tables.HasAside() {
+	if !c.rules.CheckPrivileges || d == sqldialect.SQLite || !c.tables.HasAside() {
 		return nil
 	}
 	all := xslices.Map(c.program.Tables, func(t *model.Table) *sqltable.Table { return t.In(d) })
@@ -145,7 +144,7 @@ func (c *instanceChecks) completeStart(ctx context.Context, _ bool) error {
 
 // rememberFirst stores the release before it has any effect, so that a rollback is also checked after a kill.
 func (c *instanceChecks) rememberFirst(ctx context.Context, raises bool) error {
-	if !raises && c.edition < edition.Second {
+	if !raises && !c.rules.RememberReleases {
 		return nil
 	}
 	return c.tables.remember(ctx)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/reactioncheck"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -40,7 +39,7 @@ func checkRestore(ctx context.Context, f *preflight) error {
 	}
 	switch {
 	case err != nil || !hold.Applies():
-	case f.edition >= edition.Second:
+	case f.rules.HoldRestored:
 		f.found.Add(findings.Warning, findings.Service, f.name, "the log was restored, so the reactions are held. Unless this is a trial, start the service, "+
 			"compare the open tasks with what providers have done, and run: "+records.ReleaseCommand(f.name))
 	case !f.options.HoldReactions:

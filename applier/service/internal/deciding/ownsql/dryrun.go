@@ -85,7 +85,7 @@ func (c *Checker) checkFinished(ctx context.Context, k *model.Kind, err error) e
 	if !c.Tables.Transient(err) && !errors.Is(err, context.DeadlineExceeded) {
 		return nil
 	}
-	if c.Edition >= edition.Second {
+	if c.Rules.RequireDryRuns {
 		return fmt.Errorf("the dry run of the kind %q was interrupted, or took more than %s: %w", k.Name, dryRunMax, err)
 	}
 	c.Logger.Once("interrupted dry run", k.Name, "a transaction is appended unchecked, because its dry run was interrupted",

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/spelling"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/modeltest"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -130,7 +131,7 @@ func TestOnlyNewExtremesGetADryRun(t *testing.T) {
 func TestADryRunThatTimesOutProvesNothing(t *testing.T) {
 	for edition, want := range map[int]error{1: nil, 2: context.DeadlineExceeded} {
 		s := newSite(t)
-		s.Edition = edition
+		s.Rules = rules.Of(edition)
 		apply := s.Apply
 		s.Apply = func(context.Context, model.View, *model.Kind, waltz.Committed) error { return context.DeadlineExceeded }
 		total := entity("total", `SELECT count(*) + length(?) FROM users`)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/partset"
@@ -20,7 +21,7 @@ import (
 type Options struct {
 	Service    string
 	Build      string // names the executable
-	Edition    int
+	Rules      rules.Rules
 	Version    int
 	Fence      int
 	Partitions int         // of its log

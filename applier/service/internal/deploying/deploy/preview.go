@@ -10,7 +10,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -63,7 +62,7 @@ func (m *Metadata) Preview(ctx context.Context, v Preview) (changes bool, _ erro
 	}
 	fromNowOn := slices.ContainsFunc(m.Program.Kinds, func(k *model.Kind) bool { return k.FromNowOn })
 	fills := slices.ContainsFunc(m.Program.Indexes(), func(ix *model.Index) bool { return !p.record.Complete(ix.Recorded()) })
-	mayLockOut := m.Edition >= edition.Second && fromNowOn && fills
+	mayLockOut := m.Rules.DeferLockout && fromNowOn && fills
 	if refusals == nil && (v.Thorough || mayLockOut) {
 		refusals = d.checkColumns(ctx, p.record)
 		m.FirstUses = d.firstUses()
@@ -158,7 +157,7 @@ func (m *Metadata) CompareWith(ctx context.Context, other *survey.Version, v Pre
 		return failed
 	}
 	higher := d.Version > other.Number
-	if !higher || d.Edition < edition.Second {
+	if !higher || !d.Rules.RefuseRisks {
 		for _, h := range kinds {
 			if err := d.refuseAtStop(ctx, h, record.Kinds[h].Name); err != nil {
 				return err

@@ -22,7 +22,7 @@ func (m *Metadata) Release(terms fence.Terms) *release.Release {
 	}
 	identity = fmt.Appendln(identity, m.ReactionNames) // they may depend on settings
 	build := fmt.Sprintf("%08x", uint32(xxh3.Hash(identity)))
-	r := &release.Release{Terms: terms, Edition: m.Edition, Build: build}
+	r := &release.Release{Terms: terms, Edition: m.Rules.Edition, Build: build}
 	r.Declare(m.Parts())
 	return r
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 )
@@ -31,7 +30,7 @@ func (d *deployment) openSchema(ctx context.Context) error {
 	_, err := d.state().Metadata(ctx, d.Service)
 	err = probe(viewstate.MetadataTable, err)
 	d.stored = err == nil
-	if err != nil && (len(d.Program.Tables) > 0 || d.Edition >= edition.Second) {
+	if err != nil && (len(d.Program.Tables) > 0 || d.Rules.RequireMetadata) {
 		return fmt.Errorf("%w; %w", err, ErrNeedsOwner)
 	}
 	if err := d.runWithout(ctx, err, "deploys are not checked against the tables, because the service can't use the table "+viewstate.MetadataTable); err != nil {

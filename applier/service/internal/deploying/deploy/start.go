@@ -8,7 +8,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
@@ -74,7 +73,7 @@ type plan struct {
 func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 	d := &deployment{Metadata: m, Site: s, markOf: s.Tables.HighWaterMark}
 	d.past = d.newPast()
-	if m.Edition >= edition.Second && m.Displaces {
+	if m.Rules.DeferLockout && m.Displaces {
 		d.phase = registry.Deferring
 	}
 	if err := d.openSchema(ctx); err != nil {
@@ -105,7 +104,7 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 	if err := d.carryOut(ctx, p); err != nil {
 		return false, err
 	}
-	if m.Edition >= edition.Second && (m.Displaces || len(d.firstUses()) > 0) {
+	if m.Rules.DeferLockout && (m.Displaces || len(d.firstUses()) > 0) {
 		m.deferred.Store(d)
 		return p.applied, nil
 	}

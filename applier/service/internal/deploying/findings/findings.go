@@ -5,6 +5,7 @@ package findings
 import (
 	"errors"
 
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/internal/base/edition"
 )
 
@@ -64,8 +65,8 @@ type Finding struct {
 
 // List collects the findings of one release. It is not safe for concurrent use.
 type List struct {
-	Edition int // of the program
-	All     []Finding
+	Rules rules.Rules // of the program
+	All   []Finding
 }
 
 // Add records a finding that is no refusal.
@@ -85,7 +86,7 @@ func (l *List) Refuse(part Part, name string, reason error) {
 
 // Rule records that the release breaks a rule of edition 2: a refusal there, and a warning in edition 1.
 func (l *List) Rule(part Part, name string, reason error) {
-	if l.Edition >= edition.Second {
+	if l.Rules.RefuseRisks {
 		l.Refuse(part, name, reason)
 		return
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 )
@@ -57,7 +56,7 @@ func (r *Release) tell(level findings.Level, name, format string, args ...any) {
 // beginning says from when new reactions and schedules apply.
 func (r *Release) beginning() string {
 	switch {
-	case r.Found.Edition < edition.Second:
+	case !r.Found.Rules.BeginWhenServing:
 		return "when the first instance is opened, even if the release never serves"
 	case r.TakesOver:
 		return "at the takeover"

@@ -5,63 +5,57 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/sql/grace"
 )
 
-// activation tells the operator's tools and SQL readers that an instance is active.
-type activation struct {
-	*environment
-	tables    *tables
-	reactions *reactions
-	fences    *takeover.Fences
-}
+// confirmEvery is how often an active instance checks that the database still has its activation.
+const confirmEvery = 20 * time.Second
 
-// confirmMax limits the check of an activation, because the instance does not follow the fence meanwhile.
-const confirmMax = 2 * time.Second
-
-// begin is takeover.Hooks.Active.
-func (a activation) begin(ctx context.Context, restored bool) {
-	a.reactions.serve()
-	a.reporter.writer.Wake()
-	a.store(ctx)
-	a.tables.reports.activate(ctx)
-	a.tables.names.Publish(ctx, restored)
-}
-
-// confirm is takeover.Hooks.Confirm. It repeats an activation that a failover has lost.
-func (a activation) confirm(ctx context.Context, restored bool) {
-	limited, cancel := context.WithTimeout(ctx, confirmMax)
-	defer cancel()
-	t := a.tables
-	records, admitted := a.fenceRecords()
-	if !admitted {
+// announceActive tells the operator's tools and SQL readers that the instance is active, until ctx ends. It repeats
+// an announcement that a failover has lost.
+func (s *instance) announceActive(ctx context.Context) {
+	t := s.tables
+	restored := t.fences.Restored()
+	standing, records := t.fences.Standing()
+	if standing != fence.Admitted { // the owner is about to cancel ctx
 		return
 	}
-	lost, err := t.metadata.Lacks(limited, t.Store, t.release, records)
-	if err != nil || !lost || t.MarkServed(limited) != nil {
-		return // the applier reports trouble with the database
+	if records > 0 {
+		s.logger.Info("the fence admits this instance", "fence", t.release.Terms.Number)
 	}
-	a.store(limited)
+
+	s.reporter.wake()
+	t.storeActivation(ctx, records)
+	t.reports.activate(ctx)
 	t.names.Publish(ctx, restored)
-}
 
-// fenceRecords counts the records of the fence. A takeover may have come since the activation.
-func (a activation) fenceRecords() (records int, admitted bool) {
-	history := a.fences.History(a.set.First())
-	return len(history.Entries), history.Standing(&a.tables.release.Terms) == fence.Admitted
-}
-
-func (a activation) store(ctx context.Context) {
-	if records, admitted := a.fenceRecords(); admitted && records > 0 && a.tables.HasAside() {
-		err := a.tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
-			return a.tables.metadata.MarkAdmitted(ctx, tx, records)
-		})
-		if err != nil && ctx.Err() == nil {
-			a.logger.Warn("waltz service status may show another version as the active one", "error", err)
+	for retry.Sleep(ctx, confirmEvery) == nil {
+		// The applier reports trouble with the database.
+		lost, err := t.metadata.Lacks(ctx, t.Store, t.release, records)
+		if err == nil && lost && t.MarkServed(ctx) == nil {
+			t.storeActivation(ctx, records)
+			t.names.Publish(ctx, restored)
 		}
 	}
-	if err := a.tables.remember(ctx); err != nil && ctx.Err() == nil {
-		a.logger.Warn("waltz service fence can't check a rollback to this release yet", "error", err)
+}
+
+// storeActivation records that the release is active after a number of records of the fence.
+func (t *tables) storeActivation(ctx context.Context, records int) {
+	ctx, release := grace.Context(ctx) // an instance may stop right after its first decision
+	defer release()
+
+	if records > 0 && t.HasAside() {
+		err := t.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
+			return t.metadata.MarkAdmitted(ctx, tx, records)
+		})
+		if err != nil && ctx.Err() == nil {
+			t.env.logger.Warn("waltz service status may show another version as the active one", "error", err)
+		}
+	}
+
+	if err := t.remember(ctx); err != nil && ctx.Err() == nil {
+		t.env.logger.Warn("waltz service fence can't check a rollback to this release yet", "error", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -72,7 +73,7 @@ func (b database[W, R]) existing(ctx context.Context, alone bool) (map[int]*sql.
 		return pools, nil
 	}
 	if err := b.addLaterVersions(ctx, pools); err != nil {
-		closePools(pools)
+		survey.Close(pools)
 		return nil, err
 	}
 	return pools, nil
@@ -117,14 +118,8 @@ func existingVersions(ctx context.Context, o *Options) (map[int]*sql.DB, error) 
 		own[o.Version] = db
 		delete(pools, 1)
 	}
-	closePools(pools)
+	survey.Close(pools)
 	return own, nil
-}
-
-func closePools(pools map[int]*sql.DB) {
-	for _, db := range pools {
-		_ = db.Close() // nothing was written
-	}
 }
 
 // handler applies transactions with any driver. It gets all of them, because their locks tell whether
@@ -134,6 +129,7 @@ type handler struct {
 	decode func(c waltz.Committed) (*model.Transaction, error)
 	keys   func(t *model.Transaction) []string
 	apply  func(ctx context.Context, tx model.View, batch []*model.Transaction) error
+	hooks  store.Hooks
 }
 
 func (b database[W, R]) open(ctx context.Context, log *waltz.Client, o applier.Options, h handler) (*store.Store, error) {
@@ -146,5 +142,5 @@ func (b database[W, R]) open(ctx context.Context, log *waltz.Client, o applier.O
 	if err != nil {
 		return nil, err
 	}
-	return store.New(o.Name, log, a, store.Handles[W, R]{Dialect: dialect, Write: b.d.Write, Read: b.d.Read}), nil
+	return store.New(o.Name, log, a, store.Handles[W, R]{Dialect: dialect, Write: b.d.Write, Read: b.d.Read}, h.hooks), nil
 }

@@ -146,9 +146,9 @@ func (c *call) run(ctx context.Context) (res txcontext.Result, err error) {
 	if err := c.by.checkPartition(c.partition); err != nil {
 		return nothing, err
 	}
-	err = c.by.takeover.Await(ctx)
+	err = c.by.gate.Await(ctx)
 	if err == nil {
-		err = c.by.started(ctx, c.partition)
+		err = c.by.reactions.started(ctx, c.partition)
 	}
 	if err != nil {
 		return nothing, &txcontext.ExpiredError{Partition: c.partition, Cause: err}
@@ -176,7 +176,7 @@ func (c *call) commit(ctx context.Context) (txcontext.Result, error) {
 	runner := cmp.Or(c.reacting, c.by.runner)
 	work := txcontext.Work[source]{Partition: c.partition, Key: c.loggedKey(c.key), Execute: c.attempt}
 	res, err := runner.Run(ctx, work)
-	if err != nil && errors.Is(err, ErrFenced) && c.by.takeover.Readmitted(ctx, c.partition) {
+	if err != nil && errors.Is(err, ErrFenced) && c.by.readmitted(ctx, c.partition) {
 		res, err = runner.Run(ctx, work)
 	}
 	if err != nil && errors.Is(err, errUnchanged) {
@@ -188,6 +188,9 @@ func (c *call) commit(ctx context.Context) (txcontext.Result, error) {
 func (c *call) execute(ctx context.Context, from source, b *txcontext.Builder) (err error) {
 	if err := c.by.admit(ctx, c.partition, from); err != nil {
 		return err
+	}
+	if !c.by.gate.Decides() {
+		return errJustAdmitted
 	}
 	if c.premise != nil {
 		if err := c.premise(); err != nil {

@@ -17,7 +17,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/inflight"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
-	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
 	"github.com/waltz-log/waltz/internal/servicestate/copies"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -31,7 +30,8 @@ type decider struct {
 	*environment
 	decoder   *project.Decoder
 	tables    *tables
-	takeover  *takeover.Controller
+	gate      gate
+	reactions *reactions // nil: none
 	expiry    *expiry.Keeper
 	fenceLock waltz.LockID
 	locksMax  int      // of a transaction
@@ -46,25 +46,33 @@ type decider struct {
 	runs       txcontext.Options
 	runner     *txcontext.Runner[source]
 
-	// started waits until what is committed in a partition gets its reactions.
-	started  func(ctx context.Context, p waltz.Partition) error
 	running  ambient.Tracker[Decision]
 	counters *counters
 }
 
-func newDecider(e *environment, o *Options, decoder *project.Decoder, t *tables, c *takeover.Controller) (_ *decider, err error) {
-	d := &decider{environment: e, decoder: decoder, tables: t, takeover: c, fenceLock: fence.Lock(e.name), locksMax: cmp.Or(e.log.Limits().LocksMax, math.MaxInt)}
-	d.counters = new(counters)
-	d.expiry = d.newExpiry(o)
-	d.sources = tableSources{t.Store}
-	d.runs = txcontext.Options{Logger: o.Logger}
+func newDecider(ctx context.Context, c candidate, t *tables, counters *counters) (_ *decider, err error) {
+	o := c.options
+	d := &decider{
+		environment: c.environment, decoder: t.decoder, tables: t, gate: gate{c.owner, t.fences}, counters: counters,
+		fenceLock: fence.Lock(c.name), locksMax: cmp.Or(c.log.Limits().LocksMax, math.MaxInt),
+		sources: tableSources{t.Store}, runs: txcontext.Options{Logger: o.Logger},
+	}
+
+	// The memory replaces the sources, so it comes before the runners.
 	if o.MemoryMax >= 0 {
 		if err := d.openMemory(o); err != nil {
 			return nil, err
 		}
 	}
-	d.runner, err = txcontext.NewRunner(e.log, d.sources, d.runs)
-	return d, err
+	if d.runner, err = txcontext.NewRunner(c.log, d.sources, d.runs); err != nil {
+		return nil, err
+	}
+	if d.reactions, err = openReactions(ctx, d, o, c.reactions); err != nil {
+		return nil, err
+	}
+
+	d.expiry = d.newExpiry(o)
+	return d, nil
 }
 
 func (d *decider) openMemory(o *Options) (err error) {
@@ -100,11 +108,8 @@ func (d *decider) memoryChanges(c waltz.Committed) ([]memory.Change, error) {
 	if c.Stamp != 0 && (t.Failed != nil && !follows || t.Superseded) { // a dead letter has no stamp, and blocks by its locks
 		return nil, errUnknownChanges
 	}
-	if err := d.omissions.Check(d.life, t); err != nil {
-		if reason, is := errors.AsType[*model.Stop](err); is {
-			err = d.decoder.Stop(reason)
-		}
-		return nil, err
+	if err := d.omissions.Check(d.owner.Life(), t); err != nil {
+		return nil, d.tables.stopAt(err)
 	}
 	if follows {
 		return nil, nil

@@ -3,11 +3,9 @@ package service
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
@@ -29,13 +27,13 @@ func (s *instance) declare(ctx context.Context) (settled bool) {
 			names = append(names, e.Name)
 		}
 	}
-	if s.takeover.Raises() {
+	if s.steps.start.HasTerms() {
 		names = append(names, fence.Kind)
 	}
-	if s.decoder.Terms.Has(horizon.Feature) {
+	if s.tables.decoder.Terms.Has(horizon.Feature) {
 		names = append(names, horizon.Kind)
 	}
-	if s.reactions != nil {
+	if s.decider.reactions != nil {
 		names = append(names, records.Kind)
 	}
 	err := s.log.DeclareKinds(ctx, names...)
@@ -82,15 +80,4 @@ func (e *environment) kindName(h waltz.Header) string {
 	defer cancel()
 	names, _ := e.log.Kinds(ctx) // the header will do
 	return names[h]
-}
-
-// named returns the reason with the name of the unknown kind.
-func (e *environment) named(reason *model.Stop) error {
-	if reason.Header == 0 {
-		return reason
-	}
-	if name := e.kindName(reason.Header); name != "" {
-		return fmt.Errorf("kind %q, %w", name, reason)
-	}
-	return fmt.Errorf("header %d, %w", reason.Header, reason)
 }

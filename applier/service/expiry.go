@@ -20,14 +20,14 @@ import (
 
 func (d *decider) newExpiry(o *Options) *expiry.Keeper {
 	return expiry.New(expiry.Options{
-		Service: d.name, Signature: d.signature, Log: d.log, Tables: d.tables.Store, Horizons: d.takeover.Fences, Fence: d.takeover,
+		Service: d.name, Signature: d.signature, Log: d.log, Tables: d.tables.Store, Horizons: d.gate.Fences, Fence: d.gate,
 		IsRequest: d.decoder.IsRequest, Logger: d.logger, Now: o.Now, LookEvery: o.lookEvery, Settable: o.ownClock,
-		For: o.RequestKeysFor, Held: o.HoldReactions,
+		For: o.RequestKeysFor, Held: o.HoldReactions, Paused: d.reactions.awaitRelease,
 	})
 }
 
 // horizon returns the last record about the expiry of a partition's keys that is known, or nil.
-func (d *decider) horizon(p waltz.Partition) *horizon.Record { return d.takeover.Fences.Horizon(p) }
+func (d *decider) horizon(p waltz.Partition) *horizon.Record { return d.gate.Horizon(p) }
 
 // loggedKey returns a key as the log has it in the call's generation.
 func (c *call) loggedKey(key string) string { return horizon.RequestKey(c.by.name, c.generation, key) }
@@ -50,7 +50,7 @@ func (c *call) commitRequest(ctx context.Context) (txcontext.Result, error) {
 		// The key may have expired, and then it may have been used again.
 		if h != nil {
 			err = c.by.current(ctx, c.partition)
-		} else if err = c.by.takeover.Fences.Reach(ctx, c.partition, res.Mark); err != nil {
+		} else if err = c.by.gate.Reach(ctx, c.partition, res.Mark); err != nil {
 			err = &waltz.UnknownError{Partition: c.partition, Err: err}
 		}
 		if err != nil {

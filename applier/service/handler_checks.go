@@ -79,7 +79,7 @@ func (h *handlerChecks) close() error {
 // warnOfGoneRoutes logs the patterns that have idempotency keys, and that no mux serves.
 func (h *handlerChecks) warnOfGoneRoutes(ctx context.Context, d *decider) {
 	muxes := h.knownMuxes()
-	if len(muxes) == 0 || d.takeover.Await(ctx) != nil {
+	if len(muxes) == 0 {
 		return
 	}
 	var samples []string

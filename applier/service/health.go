@@ -13,7 +13,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
 	"github.com/waltz-log/waltz/applier/service/internal/running/vitals"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -31,12 +33,7 @@ const (
 // new unique index has duplicates, whose version has not served yet and has dead letters, or whose decisions wait
 // for the log's archive. The error may be shown to anybody. Use Check for the health service of gRPC;
 // [Service.Ready] does so for HTTP.
-func (s *Service) Check(ctx context.Context) error {
-	if s.draining.Err() != nil {
-		return errors.New("the instance is shutting down")
-	}
-	return s.current().ready(ctx)
-}
+func (s *Service) Check(ctx context.Context) error { return s.current().ready(ctx) }
 
 func (s *instance) ready(ctx context.Context) error {
 	if err := cmp.Or(s.witness.Err(), s.archived.Err()); err != nil {
@@ -47,48 +44,79 @@ func (s *instance) ready(ctx context.Context) error {
 		return cmp.Or(s.archived.Err(), err) // it may have come up meanwhile
 	}
 	if s.reporter.readiness.Pass() {
-		s.reporter.writer.Wake()
+		s.reporter.wake()
 	}
 	return nil
 }
 
+// check asks the log and the owner, so that an instance is not ready if either is stuck.
 func (s *instance) check(ctx context.Context) error {
-	if err := cmp.Or(s.takeover.Problem(), s.tables.indexes.Problem()); err != nil {
-		return err
+	switch status := s.owner.Status(); {
+	case s.owner.Life().Err() != nil:
+		return lifecycle.Stopped.Err()
+	case parallel.Closed(s.stop.begun): // the owner may not have noticed yet
+		return lifecycle.Draining.Err()
+	case status.State.In(lifecycle.Opening | lifecycle.Preparing), status.State == lifecycle.Filling && s.tables.indexes.Problem() != nil:
+		return s.reason(status)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, min(checkMax, s.requestMax))
 	defer cancel()
 	var all errgroup.Group
 	all.SetLimit(16)
-	marks := slices.Repeat([]waltz.ID{waltz.None}, s.partitioner.Count)
 	for _, p := range s.tables.Status() {
-		marks[p.Partition] = p.HighWaterMark
-		all.Go(func() error {
-			if p.State != applier.StateApplying && p.State != applier.StateStandingBy {
-				return fmt.Errorf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, p.Lag(time.Now()).Transactions)
-			}
-			bounds, err := s.logBounds(ctx, p.Partition)
-			if err != nil {
-				return fmt.Errorf("partition %d of the log does not answer", p.Partition)
-			}
-			if bounds.Sealed {
-				return waltz.ErrSealed
-			}
-			fresh := p.State == applier.StateApplying && !p.Oldest.IsZero() && time.Since(p.Oldest) < behindTime
-			if behind := bounds.HighWaterMark - p.HighWaterMark; p.HighWaterMark < p.StartMark || behind > behindMax && !fresh {
-				return fmt.Errorf("partition %d is %s, and %d transactions %w", p.Partition, p.State, behind, vitals.ErrBehind)
-			}
-			return s.decider.checkLetters(ctx, p)
-		})
+		all.Go(func() error { return s.checkProgress(ctx, p) })
 	}
 	if err := all.Wait(); err != nil {
 		return err
 	}
-	err := s.takeover.Check(ctx, marks)
-	if err == nil {
-		err = s.checkReactions(ctx)
+
+	// The owner is asked last, because the partitions may have shown new records of the fence.
+	status, err := s.owner.Current(ctx)
+	if status.State != lifecycle.Active {
+		return s.reason(status)
 	}
-	return cmp.Or(s.tables.indexes.Problem(), err) // it may have come up meanwhile
+	if err != nil {
+		return errors.New("the instance has not confirmed its state in time")
+	}
+	return s.checkReactions(ctx)
+}
+
+// reason returns the reason of a status, with the details that the fence or the indexes have.
+func (s *instance) reason(status lifecycle.Status) error {
+	switch status.State {
+	case lifecycle.Fenced:
+		return cmp.Or(s.tables.fences.Refusal(), ErrFenced)
+	case lifecycle.Preparing, lifecycle.Filling:
+		return cmp.Or(s.tables.indexes.Problem(), status.Reason)
+	}
+	return status.Reason
+}
+
+// checkProgress returns an error unless the log answers, and the tables are near its end.
+func (s *instance) checkProgress(ctx context.Context, p applier.PartitionStatus) error {
+	if p.State != applier.StateApplying && p.State != applier.StateStandingBy {
+		return fmt.Errorf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, p.Lag(time.Now()).Transactions)
+	}
+
+	bounds, err := s.logBounds(ctx, p.Partition)
+	if err != nil {
+		return fmt.Errorf("partition %d of the log does not answer", p.Partition)
+	}
+	if bounds.Sealed {
+		return waltz.ErrSealed
+	}
+
+	fresh := p.State == applier.StateApplying && !p.Oldest.IsZero() && time.Since(p.Oldest) < behindTime
+	if behind := bounds.HighWaterMark - p.HighWaterMark; p.HighWaterMark < p.StartMark || behind > behindMax && !fresh {
+		return fmt.Errorf("partition %d is %s, and %d transactions %w", p.Partition, p.State, behind, vitals.ErrBehind)
+	}
+
+	if err := s.tables.fences.Reach(ctx, p.Partition, p.HighWaterMark); err != nil {
+		s.logger.Debug("could not check the fence", "error", err)
+		return errors.New("the instance has not caught up with the log, or its database does not answer")
+	}
+	return s.decider.checkLetters(ctx, p)
 }
 
 // checkLetters returns an error if the locks of a partition's dead letters can't be read. Decisions
@@ -109,7 +137,7 @@ func (d *decider) checkLetters(ctx context.Context, p applier.PartitionStatus) e
 // checkReactions returns an error while decisions wait for the start of the reactions.
 func (s *instance) checkReactions(ctx context.Context) error {
 	for _, p := range s.partitions() {
-		if s.reactions.started(ctx, p) != nil {
+		if s.decider.reactions.started(ctx, p) != nil {
 			return fmt.Errorf("the reactions have not started in partition %d yet", p)
 		}
 	}
@@ -179,7 +207,7 @@ func (s *Service) Stats() Stats {
 	c := in.decider.counters
 	stats := Stats{Decisions: map[Code]uint64{}, Within: map[time.Duration]uint64{}, Retries: c.retries.Load(), Took: time.Duration(c.took.Load())}
 	stats.Losses = c.losses.Load()
-	stats.Reactions = in.reactions.stats()
+	stats.Reactions = in.decider.reactions.stats()
 	stats.Reports = in.tables.reports.stats()
 	var sum uint64
 	for i, limit := range durations {

@@ -7,11 +7,10 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
 	"github.com/waltz-log/waltz/applier/service/internal/running/vitals"
-	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -22,32 +21,32 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// reporter tells waltz status whether the instance can decide.
+// reporter tells waltz status whether the instance can decide. Migrate has none.
 type reporter struct {
-	board     retry.Board
-	writer    *heartbeat.Writer                                       // nil until the database is open, and in Migrate
-	describe  atomic.Pointer[func(context.Context, *heartbeat.State)] // nil until the instance runs
+	writer    *heartbeat.Writer
 	readiness vitals.Readiness
 }
 
-// start begins the heartbeats. a are the options with which the tables were opened.
-func (r *reporter) start(ctx context.Context, c candidate, t *tables, a applier.Options) error {
+// startReporter begins the heartbeats. It calls describe for each one, once the instance runs.
+func startReporter(ctx context.Context, c candidate, t *tables, describe func(context.Context, *heartbeat.State)) (*reporter, error) {
 	o := c.options
 	db, err := t.database.openDB()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if a.Migrate == applier.MigrateAuto || o.migrating {
+
+	if t.migrates {
 		if err := createHeartbeats(ctx, db, t.Dialect); err != nil {
 			c.logger.Debug("could not create the table of heartbeats", "error", err) // the writer warns
 		}
 	}
 	if o.migrating {
-		return db.Close()
+		return nil, db.Close()
 	}
+
 	fixed := heartbeat.State{
 		Release: version.Own().Release, Edition: o.Edition, Log: c.log.LogID(), Fence: o.Fence, Held: o.HoldReactions,
-		Starting: true, Waiting: "it is opening its tables, or its program has not called Run or Serve yet",
+		Starting: true, Waiting: "it is " + lifecycle.Opening.String(),
 	}
 	for _, r := range c.reactions {
 		fixed.Reactions = append(fixed.Reactions, r.name)
@@ -56,21 +55,23 @@ func (r *reporter) start(ctx context.Context, c candidate, t *tables, a applier.
 	if !o.StableEffectKeys && slices.ContainsFunc(c.reactions, func(r *reaction) bool { return r.call != nil }) {
 		c.logger.Risk("effects get other idempotency keys after a restore: set Options.StableEffectKeys")
 	}
+
 	state := func(ctx context.Context) heartbeat.State {
 		state := fixed
-		if describe := r.describe.Load(); describe != nil {
-			(*describe)(ctx, &state)
+		if c.owner.Status().State != lifecycle.Opening {
+			describe(ctx, &state)
 		}
 		state.Risks = c.logger.Risks()
 		return state
 	}
-	r.writer = heartbeat.Start(heartbeat.Options{
+
+	writer := heartbeat.Start(heartbeat.Options{
 		Subject:  heartbeat.Subject{Kind: heartbeat.Service, Name: o.Name, Version: o.Version},
-		Instance: a.Instance, DB: db, Dialect: t.Dialect, Board: &r.board, Logger: c.logger.Logger, State: state,
+		Instance: t.instance, DB: db, Dialect: t.Dialect, Board: c.board, Logger: c.logger.Logger, State: state,
 		Delay: 2 * heartbeat.Interval, // a refused deploy writes nothing, but a stuck one must show
 	})
-	r.writer.TakeTurns(t.Driver)
-	return nil
+	writer.TakeTurns(t.Driver)
+	return &reporter{writer: writer}, nil
 }
 
 func createHeartbeats(ctx context.Context, db *sql.DB, d sqldialect.Dialect) error {
@@ -84,15 +85,15 @@ func createHeartbeats(ctx context.Context, db *sql.DB, d sqldialect.Dialect) err
 	return err
 }
 
-// deployed records that the tables are open.
-func (r *reporter) deployed() {
-	if r.writer != nil {
+// wake asks for a heartbeat now.
+func (r *reporter) wake() {
+	if r != nil {
 		r.writer.Wake()
 	}
 }
 
 func (r *reporter) stop(reason error) {
-	if r.writer != nil {
+	if r != nil {
 		r.writer.Stop(redacted(reason))
 	}
 }
@@ -101,16 +102,18 @@ func (r *reporter) stop(reason error) {
 func (s *instance) describe(ctx context.Context, state *heartbeat.State) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.life, cancel)()
+	defer context.AfterFunc(s.owner.Life(), cancel)()
+
 	err := s.ready(ctx)
 	s.reporter.readiness.Describe(state, err)
-	knowsFence := !state.Starting || errors.Is(err, ErrFenced) // a rebuild passes through old fences
-	if refusal := s.takeover.Fences.Refusal(); refusal != nil && knowsFence {
+	knowsFence := s.owner.Status().Fenced || errors.Is(err, ErrFenced)
+	if refusal := s.tables.fences.Refusal(); refusal != nil && knowsFence {
 		state.Waiting = refusal.Error()
-		state.Admit = s.takeover.Fences.AdmitFlags()
+		state.Admit = s.tables.fences.AdmitFlags()
 	}
-	state.Losses = s.decider.counters.losses.Load()
-	s.decider.counters.streak.Describe(state)
+
+	state.Losses = s.counters.losses.Load()
+	s.counters.streak.Describe(state)
 	if s.decider.memory != nil {
 		for _, p := range s.decider.memory.Stats() {
 			state.Wrong += p.Wrong

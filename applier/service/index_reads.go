@@ -56,7 +56,7 @@ func (d *decider) awaitIndexes(ctx context.Context) error {
 	if d.tables == nil { // a sandbox
 		return nil
 	}
-	return d.tables.AwaitIndexes(ctx)
+	return d.tables.indexes.Await(ctx)
 }
 
 func (d *decider) listFrom(ctx context.Context, from source, q *index.Query) (index.Result, error) {

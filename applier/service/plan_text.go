@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
@@ -31,7 +32,7 @@ func (p *DeployPlan) String() string {
 func (p *DeployPlan) writeAccepted(out *strings.Builder) {
 	switch {
 	case p.writeList(out, "changes", findings.Change):
-	case p.OldInstances.Fate == fateFenced:
+	case p.OldInstances.Fate == preflight.FateFenced:
 		out.WriteString("\nchanges: the fence moves\n")
 	default:
 		out.WriteString("\nchanges: none found\n")
@@ -43,7 +44,7 @@ func (p *DeployPlan) writeAccepted(out *strings.Builder) {
 		out.WriteString("migrate:       first, as the owner, if the service's user may not change tables\n")
 	}
 	fmt.Fprintf(out, "old instances: %s\n", p.OldInstances.text())
-	if p.Rollback.Way != outlookNone {
+	if p.Rollback.Way != preflight.OutlookNone {
 		fmt.Fprintf(out, "way back:      %s\n", strings.Join(p.Rollback.lines(), "\n               "))
 	}
 	out.WriteString("\nOK: start this build.\n")
@@ -95,9 +96,9 @@ func (p *DeployPlan) writeList(out *strings.Builder, title string, level finding
 
 func (o OldInstances) text() string {
 	switch o.Fate {
-	case fateFirstUse:
+	case preflight.FateFirstUse:
 		return "stop at the first use of " + strings.Join(o.FirstUse, " or ")
-	case fateFenced:
+	case preflight.FateFenced:
 		return "stop deciding when the first new instance is ready"
 	}
 	return o.Fate
@@ -106,9 +107,9 @@ func (o OldInstances) text() string {
 func (r Rollback) lines() []string {
 	lines := []string{r.Way}
 	switch r.Way {
-	case wayRestart:
+	case preflight.WayRestart:
 		lines = []string{"stop this build, and start the old build"}
-	case wayCommand:
+	case preflight.WayCommand:
 		lines = []string{strings.Join(xslices.Map(r.Command, shell.Quote), " "), "then start the old build"}
 	}
 	if len(r.Until) > 0 {

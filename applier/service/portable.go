@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/portable"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -23,9 +24,6 @@ func newTranslator(p *model.Program, d sqldialect.Dialect) *portable.Translator 
 // portable returns the View that the function of [Service.Read] gets.
 func (t *tables) portable(v model.View) View { return View{t.queries.Over(v.SQL), v.Dialect} }
 
-// sessionIsUTC is a condition for PostgreSQL.
-const sessionIsUTC = `timestamptz '2025-01-01' = '2025-01-01 00:00Z' AND timestamptz '2025-07-01' = '2025-07-01 00:00Z'`
-
 // checkSessionZone warns if PostgreSQL takes dates in another zone than the other databases do.
 // It does not set the zone, because the application may rely on it.
 func (t *tables) checkSessionZone(ctx context.Context, e *environment, db *sql.DB) error {
@@ -36,7 +34,7 @@ func (t *tables) checkSessionZone(ctx context.Context, e *environment, db *sql.D
 	if t.Dialect != sqldialect.PostgreSQL || !hasSQL && !hasTimes {
 		return nil
 	}
-	const query = `SELECT current_setting('TimeZone'), ` + sessionIsUTC
+	const query = `SELECT current_setting('TimeZone'), ` + preflight.SessionIsUTC
 	var zone string
 	var isUTC bool
 	if err := db.QueryRowContext(ctx, query).Scan(&zone, &isUTC); err != nil {

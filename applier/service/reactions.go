@@ -60,7 +60,6 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 	ctx, cancel := context.WithTimeout(ctx, logWait)
 	defer cancel()
 	r.Reactor = reactor.New(ctx, ro)
-	by.expiry.Paused = r.AwaitsRelease
 	return r, nil
 }
 
@@ -86,7 +85,7 @@ func (r *reactions) run(ctx context.Context) error {
 	if r == nil {
 		return nil
 	}
-	return r.Run(ctx, r.by.life, drainMax)
+	return r.Run(ctx, r.by.owner.Life(), drainMax)
 }
 
 func (r *reactions) close() error {
@@ -103,6 +102,9 @@ func (r *reactions) serve() {
 	}
 }
 
+// awaitRelease reports whether the reactions wait for an operator.
+func (r *reactions) awaitRelease() bool { return r != nil && r.AwaitsRelease() }
+
 // started waits until what is committed in a partition gets its reactions. A first decision lets them begin.
 func (r *reactions) started(ctx context.Context, p waltz.Partition) error {
 	if r == nil {
@@ -114,20 +116,20 @@ func (r *reactions) started(ctx context.Context, p waltz.Partition) error {
 		}
 		r.Serve()
 	}
-	return r.Started(ctx, p, r.by.life.Done())
+	return r.Started(ctx, p, r.by.owner.Life().Done())
 }
 
 // mayServe returns an error unless the fence admits the instance, and its checks have passed.
 func (r *reactions) mayServe(ctx context.Context, p waltz.Partition) error {
 	end, err := r.by.log.HighWaterMark(ctx, p)
 	if err == nil {
-		err = r.by.takeover.Fences.Reach(ctx, p, end)
+		err = r.by.gate.Reach(ctx, p, end)
 	}
 	// An instance that is fenced may have stopped applying.
-	if err := cmp.Or(r.by.takeover.Admit(p), err); err != nil {
+	if err := cmp.Or(r.by.gate.Admit(p), err); err != nil {
 		return err
 	}
-	return r.by.takeover.Await(ctx)
+	return r.by.gate.Await(ctx)
 }
 
 func (r *reactions) stats() (all []ReactionStats) {
@@ -203,7 +205,7 @@ func (r *reactions) Expired(ctx context.Context, l records.Lane, through waltz.I
 
 // Takeover implements reactor.Host.
 func (r *reactions) Takeover(p waltz.Partition) waltz.ID {
-	return r.by.takeover.Fences.History(p).Takeover(&r.by.decoder.Terms)
+	return r.by.gate.History(p).Takeover(&r.by.decoder.Terms)
 }
 
 // Lacks implements reactor.Host. It only warns, because a rollback must be able to start.
@@ -233,7 +235,7 @@ func (r *reactions) applied(ctx context.Context, c *waltz.Committed) (*model.Tra
 		<-ctx.Done()
 		return nil, err
 	}
-	if r.by.takeover.Admit(c.Partition) != nil { // the pause may come later than a cause after the fence
+	if r.by.gate.Admit(c.Partition) != nil { // the pause may come later than a cause after the fence
 		return nil, reactor.ErrPaused
 	}
 	if err == nil && d.Failed == nil && d.Kind.Apply == nil && r.by.signature.Exact(c) {

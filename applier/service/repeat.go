@@ -56,7 +56,7 @@ func (d *decider) current(ctx context.Context, p waltz.Partition) error {
 		err = d.sources.WaitFor(ctx, p, end)
 	}
 	if err == nil {
-		err = d.takeover.Fences.Reach(ctx, p, end)
+		err = d.gate.Reach(ctx, p, end)
 	}
 	if err != nil {
 		return &waltz.UnknownError{Partition: p, Err: err}

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 )
@@ -20,10 +19,11 @@ type reporting struct {
 // reportsLookMin is the shortest time between two looks at the state of the reports.
 const reportsLookMin = 50 * time.Millisecond
 
-// openReports makes a projector keep the reports of the program. It uses db only until it returns.
-func (t *tables) openReports(ctx context.Context, e *environment, o *Options, database Database, db *sql.DB, p *project.Projector) error {
+// openReports opens the reports of the program. It uses db only until it returns.
+func (t *tables) openReports(ctx context.Context, o *Options, db *sql.DB) error {
+	e := t.env
 	site := &report.Site{
-		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: database.openDB, Migrating: o.migrating,
+		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: t.database.openDB, Migrating: o.migrating,
 		Tables: t.Store, Rename: t.names.Around, ReaderPrefix: o.ReaderPrefix, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
 		KeepReaders: e.rules.KeepReaders, Totals: e.rules.RollupTotals,
 	}
@@ -44,8 +44,15 @@ func (t *tables) openReports(ctx context.Context, e *environment, o *Options, da
 	for _, r := range e.program.Reports {
 		t.reports.readers[r] = report.NewReader(r, t.Dialect)
 	}
-	p.Around = keeper.Around
 	return nil
+}
+
+// around implements project.Projector.Around.
+func (r *reporting) around(ctx context.Context, tx model.View, batch []*model.Transaction, write func(model.View) error) error {
+	if r.keeper == nil {
+		return write(tx)
+	}
+	return r.keeper.Around(ctx, tx, batch, write)
 }
 
 // run does what reports need beside the batches. It ends with ctx at the latest.

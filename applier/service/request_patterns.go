@@ -142,7 +142,7 @@ type patternStore struct {
 
 // Aliases waits for the tables only if they have no key of the pattern itself.
 func (s patternStore) Aliases(ctx context.Context, pattern string) (found map[string]waltz.ID, _ error) {
-	if err := s.takeover.Await(ctx); err != nil {
+	if err := s.gate.Await(ctx); err != nil {
 		return nil, &txcontext.ExpiredError{Partition: s.set.First(), Cause: err}
 	}
 	search := func(ctx context.Context, v model.View) (err error) {

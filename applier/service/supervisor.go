@@ -18,23 +18,32 @@ import (
 // something of the log, so all are closed and opened again, as by a restart of the process. Only the
 // client, the HTTP handlers and the counters stay. Meanwhile, the closed instance refuses all calls.
 type supervisor struct {
+	lasting
 	options Options
 	events  []Event
 	present atomic.Pointer[instance]
 	closed  atomic.Bool
+}
 
-	draining context.Context // ends at [Service.Drain]
-	drain    context.CancelFunc
+// lasting is what all instances of a supervisor share.
+type lasting struct {
+	handlers *handlerChecks
+	counters counters
+	stop     stop
+}
+
+func newSupervisor(o Options, all []Event) *supervisor {
+	return &supervisor{options: o, events: slices.Clone(all), lasting: lasting{handlers: new(handlerChecks), stop: newStop(o.StopMax)}}
 }
 
 func (s *supervisor) current() *instance { return s.present.Load() }
 
 // runInstances runs one instance after the other, until ctx ends or one stops for another reason than
-// a loss. It calls drain before that instance stops deciding.
-func (s *supervisor) runInstances(ctx context.Context, drain func()) error {
+// a loss. It calls stopServer before that instance stops deciding.
+func (s *supervisor) runInstances(ctx context.Context, stopServer func()) error {
 	for {
 		old := s.current()
-		next, err := old.run(ctx, s.draining, drain)
+		next, err := old.run(ctx, stopServer)
 		if next == nil {
 			return err
 		}
@@ -54,16 +63,14 @@ func (s *supervisor) reopen(ctx context.Context, old *instance, witness *loss.Wi
 		if s.closed.Load() {
 			return waltz.ErrClosed
 		}
-		c, err := newCandidate(ctx, s.options, s.events, old.log)
+		c, err := newCandidate(ctx, s.options, s.events, witness)
 		if err != nil {
 			return err
 		}
-		in, err := openInstance(ctx, c, witness)
+		in, err := openInstance(ctx, c, &s.lasting)
 		if err != nil {
 			return err
 		}
-		in.handlers = old.handlers
-		in.decider.counters = old.decider.counters
 		s.present.Store(in)
 		return nil
 	})
@@ -84,7 +91,7 @@ func (s *instance) hasLost(ctx context.Context) bool {
 
 // reportLoss tells the operator and all other instances of a loss. It returns the next witness.
 func (s *instance) reportLoss(ctx context.Context) (next *loss.Witness, _ error) {
-	s.decider.counters.losses.Add(1)
+	s.counters.losses.Add(1)
 	s.logger.Error("the log has lost committed transactions, so the service starts again from its tables, and its reactions wait: "+
 		"find out what callers and providers were told, and then release the reactions", "command", records.ReleaseCommand(s.name))
 	err := s.persist(ctx, "record that the log has lost transactions", func() (err error) {

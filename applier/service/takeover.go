@@ -2,11 +2,13 @@ package service
 
 import (
 	"context"
+	"fmt"
 	"reflect"
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
+	"github.com/waltz-log/waltz/applier/service/internal/running/owner"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/waltz"
@@ -44,10 +46,6 @@ func newTerms(o *Options, p *model.Program) fence.Terms {
 	return terms
 }
 
-// AwaitIndexes waits until the indexes may be read, or returns why they can't be. From then on, a
-// snapshot whose entries are incomplete fails.
-func (t *tables) AwaitIndexes(ctx context.Context) error { return t.indexes.Await(ctx) }
-
 // noticing is the fence as the keeper of the indexes needs it.
 type noticing struct {
 	*takeover.Fences
@@ -78,16 +76,37 @@ func (t *tables) remember(ctx context.Context) error {
 	return t.metadata.Remember(ctx, t.Store, t.release)
 }
 
+// gate says whether an instance may decide: its start must be complete, and the fence must admit it.
+type gate struct {
+	*owner.Owner
+	*takeover.Fences
+}
+
+// errJustAdmitted means that an instance has started fenced, and has not been checked since the rollback.
+var errJustAdmitted = fmt.Errorf("%w: the fence has just admitted it again, and its checks have not passed yet", ErrFenced)
+
+// readmitted reports whether a record that the instance had not seen yet admits it again, as after a rollback.
+func (d *decider) readmitted(ctx context.Context, p waltz.Partition) bool {
+	asking, cancel := context.WithTimeout(ctx, checkMax)
+	defer cancel()
+	end, err := d.log.HighWaterMark(asking, p)
+	if err != nil || d.gate.Reach(asking, p, end) != nil {
+		return false
+	}
+
+	return d.gate.Admit(p) == nil && d.gate.Await(ctx) == nil
+}
+
 // admit returns an error unless the fence lets the instance append on what a source has.
 func (d *decider) admit(ctx context.Context, p waltz.Partition, from source) error {
 	if err := d.learnFence(ctx, p, from); err != nil {
 		return err
 	}
-	return d.takeover.Admit(p)
+	return d.gate.Admit(p)
 }
 
 func (d *decider) admitAtEnd(ctx context.Context, p waltz.Partition) error {
-	return d.takeover.Fences.AdmitAtEnd(ctx, d.log, p)
+	return d.gate.AdmitAtEnd(ctx, d.log, p)
 }
 
 // learnFence waits until the records of the fence and of the horizon that a source has are known.
@@ -95,7 +114,7 @@ func (d *decider) learnFence(ctx context.Context, p waltz.Partition, from source
 	if err := d.witness.Err(); err != nil {
 		return err
 	}
-	fences := d.takeover.Fences
+	fences := d.gate.Fences
 	at := from.position()
 	if fences.Knows(p, at) {
 		return nil

@@ -9,9 +9,8 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
-	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
-	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
@@ -22,30 +21,30 @@ import (
 //
 // Differences are part of the result: see [Verification.OK]. An error means that Verify could not check.
 func Verify(ctx context.Context, o Options, all ...Event) (*Verification, error) {
-	var v *Verification
-	err := withPreflight(ctx, o, all, func(f *preflight) (err error) {
-		if v, err = verify(ctx, f); err != nil {
-			return fmt.Errorf("verify service %s, version %d: %w", o.Name, f.options.Version, err)
-		}
-		return nil
-	})
-	return v, err
-}
-
-func verify(ctx context.Context, f *preflight) (*Verification, error) {
-	if err := f.replayable(f.own); err != nil {
-		return nil, err
-	}
-	result, err := replay.Run(ctx, f.replayOf(f.own))
+	c, err := newCandidate(ctx, o, all, nil)
 	if err != nil {
 		return nil, err
 	}
+
+	v, err := verify(ctx, c)
+	if err != nil {
+		err = fmt.Errorf("verify service %s, version %d: %w", o.Name, c.options.Version, err)
+	}
+	return v, errors.Join(err, c.log.Close())
+}
+
+func verify(ctx context.Context, c candidate) (*Verification, error) {
+	result, record, err := preflight.Replay(ctx, c.forChecks())
+	if err != nil {
+		return nil, err
+	}
+
 	v := &Verification{
-		Service: f.name, Version: f.options.Version, DeadLetters: result.Letters,
+		Service: c.name, Version: c.options.Version, DeadLetters: result.Letters,
 		Tables: []VerifiedTable{}, Indexes: []VerifiedIndex{}, Unchecked: []string{},
 	}
-	for _, table := range f.program.Tables {
-		was := f.own.Record.Tables[table.Name]
+	for _, table := range c.program.Tables {
+		was := record.Tables[table.Name]
 		switch t := xslices.Find(result.Tables, func(t *replay.Table) bool { return t.Table == table }); {
 		case t != nil:
 			v.addTable(t)
@@ -55,42 +54,14 @@ func verify(ctx context.Context, f *preflight) (*Verification, error) {
 			v.Unchecked = append(v.Unchecked, fmt.Sprintf("the table %s: this build has not created it yet", table.Name))
 		}
 	}
-	for _, k := range f.program.Kinds {
+	for _, k := range c.program.Kinds {
 		v.addKind(k, result.Of(k))
 	}
-	if len(f.program.Reports) > 0 {
+	if len(c.program.Reports) > 0 {
 		v.Unchecked = append(v.Unchecked, "reports: Report.Verify compares a report with the tables")
 	}
 	v.Equal = len(v.differences()) == 0
 	return v, nil
-}
-
-// replayable returns why the transactions of a version can't be replayed, or nil.
-func (f *preflight) replayable(v *survey.Version) error {
-	switch {
-	case !v.Opened():
-		return errors.New("the database has no tables of this version: check the address and Options.Version, or start the service first")
-	case v.Record.Format == 0:
-		return errors.New("the database has no deploy metadata that this user may read: start the service once, and see waltz migrate grants")
-	case !v.Follows(f.log.LogID()):
-		return errors.New("the tables were built from another log: check the addresses; after a restore, start the service first")
-	}
-	return nil
-}
-
-// replayOf describes a replay of the transactions that a version has applied.
-func (f *preflight) replayOf(v *survey.Version) replay.Options {
-	o := replay.Options{
-		Service: f.name, Program: f.program, Fence: f.options.Fence, Version: v.Number, Rebuild: v != f.own,
-		Log: f.log, BytesMax: membudget.Fit(memoryMax), Logger: f.logger.Logger,
-		Snapshot: func(ctx context.Context, read func(context.Context, model.View) error) error {
-			return f.snapshot(ctx, v, read)
-		},
-	}
-	if f.options.MemoryMax > 0 {
-		o.BytesMax = f.options.MemoryMax
-	}
-	return o
 }
 
 // Verification is the result of [Verify].
@@ -147,7 +118,7 @@ func (v *Verification) addTable(t *replay.Table) {
 		Examples: xslices.Map(t.Examples, func(e replay.Example) RowDifference { return RowDifference{e.Key, string(e.Mismatch), e.Columns} }),
 	})
 	for _, excuse := range slices.Sorted(maps.Keys(t.Excused)) {
-		v.Unchecked = append(v.Unchecked, excusedRows(t, excuse))
+		v.Unchecked = append(v.Unchecked, preflight.ExcusedRows(t, excuse))
 		v.excused += t.Excused[excuse]
 	}
 	for _, ix := range t.Lookups {
@@ -169,16 +140,8 @@ func (v *Verification) addKind(k *model.Kind, calls replay.Calls) {
 	}
 	v.Kinds = append(v.Kinds, kind)
 	if k.Apply != nil {
-		v.Unchecked = append(v.Unchecked, ownSQLUnchecked(k))
+		v.Unchecked = append(v.Unchecked, preflight.OwnSQLUnchecked(k))
 	}
-}
-
-func ownSQLUnchecked(k *model.Kind) string {
-	return fmt.Sprintf("the own SQL of the kind %q and its tables: a replay runs no SQL", k.Name)
-}
-
-func excusedRows(t *replay.Table, excuse replay.Excuse) string {
-	return fmt.Sprintf("a rebuild would change %s of the table %s; such rows are not judged, because %s", plural.Count(t.Excused[excuse], "row"), t.Name, excuse)
 }
 
 // OK reports whether everything that was checked equals the replay.

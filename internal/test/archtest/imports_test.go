@@ -36,7 +36,7 @@ var systemPackages = []string{"server/...", "storage/...", "metadata/...", "embe
 var arrows = []arrow{
 	// Protocol cores.
 	{
-		from: []string{"internal/core/...", "internal/base/probe", "waltz/internal/monitor"},
+		from: []string{"internal/core/...", "internal/base/probe", "waltz/internal/monitor", parts + "running/lifecycle"},
 		to:   slices.Concat(outside, []string{"waltz/...", "proto/...", "internal/rpc/...", "internal/base/vfs"}),
 		why:  "a protocol core is pure: events in, outputs out, so that transcripts and simulation can drive it",
 	},

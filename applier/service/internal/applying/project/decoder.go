@@ -192,3 +192,14 @@ func (d *Decoder) checkUnknownKind(t *model.Transaction) error {
 	}
 	return nil
 }
+
+// Named returns the reason with the name of the unknown kind.
+func (d *Decoder) Named(reason *model.Stop) error {
+	if reason.Header == 0 {
+		return reason
+	}
+	if name := d.KindName(reason.Header); name != "" {
+		return fmt.Errorf("kind %q, %w", name, reason)
+	}
+	return fmt.Errorf("header %d, %w", reason.Header, reason)
+}

@@ -39,18 +39,23 @@ type Reader = func(ctx context.Context, v model.View, at txcontext.State) error
 // Work is what an SQL transaction does.
 type Work = func(ctx context.Context, tx model.View) error
 
+// Hooks let other parts watch the reads of a store. Each may be nil.
+type Hooks struct {
+	// Check returns an error if nobody may read a partition in a snapshot, which is not older
+	// than began.
+	Check func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error
+	// ForeseeCheck records the usual queries of Check in a batch. Loaded is told of rows that
+	// [Store.Gather] has read.
+	ForeseeCheck func(ctx context.Context, v model.View)
+	Loaded       func(waltz.Partition, model.Loaded)
+}
+
 // Store is the database of one service. All methods may be called concurrently.
 type Store struct {
 	Applier
+	Hooks
 	Dialect sqldialect.Dialect
 	Driver  any // the applier's driver.Database
-	// Check returns an error if nobody may read a partition in a snapshot, which is not older
-	// than began. It may be nil. Set it before the store is shared.
-	Check func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error
-	// ForeseeCheck records the usual queries of Check in a batch. Loaded is told of rows that
-	// [Store.Gather] has read. They, too, may be nil.
-	ForeseeCheck func(ctx context.Context, v model.View)
-	Loaded       func(waltz.Partition, model.Loaded)
 
 	lookUp   lookup.Func // nil if the driver has none
 	name     string
@@ -79,8 +84,8 @@ type asider[W any] interface {
 }
 
 // New returns the store of the service with a name. It owns a.
-func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, R]) *Store {
-	s := &Store{Applier: a, Driver: a.Database(), Dialect: h.Dialect, name: name, log: log, set: a.Partitions(), fault: a.Database().Fault}
+func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, R], hooks Hooks) *Store {
+	s := &Store{Applier: a, Hooks: hooks, Driver: a.Database(), Dialect: h.Dialect, name: name, log: log, set: a.Partitions(), fault: a.Database().Fault}
 	s.slots = make(chan struct{}, borrowedMax)
 	s.snapshot = func(ctx context.Context, p waltz.Partition, key string, read Reader) error {
 		began := time.Now()

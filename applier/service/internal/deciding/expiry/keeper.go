@@ -39,6 +39,8 @@ type Options struct {
 	// Held says that an operator may be repairing a restore, and needs the keys as they are. The
 	// instance appends nothing. It only warns of what the restore may have lost.
 	Held bool
+	// Paused reports whether the horizon must not move for now. It may be nil.
+	Paused func() bool
 }
 
 // Horizons is what the instance knows of the records.
@@ -62,9 +64,6 @@ type Fence interface {
 // Keeper looks after the expiry of keys in one instance. All methods may be called concurrently.
 type Keeper struct {
 	Options
-	// Paused reports whether the horizon must not move for now. It may be nil. Set it before Run.
-	Paused func() bool
-
 	intact []atomic.Pointer[intact] // for each partition
 }
 

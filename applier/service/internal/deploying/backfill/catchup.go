@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -171,7 +172,7 @@ func (k *Keeper) noteLetters(ctx context.Context, tx model.View, f *registry.Fil
 		f.Letters[l.Partition] = append(f.Letters[l.Partition], l.ID)
 	})
 	if err == nil && open > lettersMax {
-		err = &blockedError{fmt.Errorf("an index can't be filled while the tables lack more than %d transactions, and they lack %d: retry or discard the dead letters", lettersMax, open)}
+		err = lifecycle.Blocked{Reason: fmt.Errorf("an index can't be filled while the tables lack more than %d transactions, and they lack %d: retry or discard the dead letters", lettersMax, open)}
 	}
 	return err
 }

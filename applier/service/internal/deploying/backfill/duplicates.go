@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -26,7 +27,7 @@ type duplicate struct {
 	keys []string
 }
 
-// requireNoDuplicates returns a *blockedError while rows share a value of a unique index. It searches
+// requireNoDuplicates returns a lifecycle.Blocked while rows share a value of a unique index. It searches
 // the index again only when those that it has named are repaired.
 func (k *Keeper) requireNoDuplicates(ctx context.Context, ix *lookup) error {
 	if err := k.mayWork(); err != nil {
@@ -48,7 +49,7 @@ func (k *Keeper) requireNoDuplicates(ctx context.Context, ix *lookup) error {
 	}
 	const text = "the unique index %s is new, and at least %d of its values are in several rows: the instance's log output names their keys; " +
 		"change or delete those rows with a release that lacks the index, and this one takes over by itself"
-	return &blockedError{fmt.Errorf(text, ix, len(found))}
+	return lifecycle.Blocked{Reason: fmt.Errorf(text, ix, len(found))}
 }
 
 // search names the duplicates of a new index, and notes from where the seal must look for more.

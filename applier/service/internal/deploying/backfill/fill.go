@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
 	"github.com/waltz-log/waltz/internal/base/pace"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -72,7 +73,7 @@ func (k *Keeper) fillOf(ctx context.Context, tx model.View, r *registry.Record, 
 	}
 	if f := r.Progress(ix.recorded.Name).Fill; f != nil {
 		if f.Build != k.buildOf(ix) {
-			return nil, &blockedError{fmt.Errorf("another build of the service fills the index %s: if that no longer runs, start this instance again", ix)}
+			return nil, lifecycle.Blocked{Reason: fmt.Errorf("another build of the service fills the index %s: if that no longer runs, start this instance again", ix)}
 		}
 		return f, nil
 	}

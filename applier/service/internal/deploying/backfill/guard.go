@@ -33,7 +33,7 @@ type verified struct {
 // changes the state, or by a restore, which takes longer.
 const verifiedFor = time.Second
 
-// rely makes sure that the indexes are complete, and begins to check snapshots.
+// rely makes sure that the indexes are complete, begins to check snapshots, and makes the indexes ready.
 func (k *Keeper) rely(ctx context.Context) error {
 	return k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
 		r, err := k.Metadata.Read(ctx, v)
@@ -57,6 +57,7 @@ func (k *Keeper) rely(ctx context.Context) error {
 		if len(k.indexes) > 0 {
 			k.guard.Store(&guard{time.Now(), make([]atomic.Pointer[verified], k.Partitions)})
 		}
+		k.state.setReady()
 		return nil
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
-	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
@@ -66,12 +66,9 @@ type Log interface {
 }
 
 // Keeper looks after the indexes of one instance. After [Keeper.Check], all methods may be called
-// concurrently.
+// concurrently, but calls of Resume, Fill and Seal must not overlap.
 type Keeper struct {
 	Options
-	// MayTakeOver returns an error while the instance must not stop the serving release. Set it before Run.
-	MayTakeOver func(context.Context) error
-
 	indexes []*lookup
 	state   *state
 	guard   atomic.Pointer[guard] // nil until the instance relies on the indexes
@@ -81,11 +78,10 @@ type Keeper struct {
 	leftovers bool             // entries of a removed index wait to be deleted
 	fresh     bool             // an index was not complete at the start
 
-	build        func() string // of this program
-	checksFailed bool          // MayTakeOver has returned an error
+	build func() string // of this program
 }
 
-// lookup is an index of the program, with what Run knows about it.
+// lookup is an index of the program, with what the keeper knows about it.
 type lookup struct {
 	*model.Index
 	recorded   registry.Index
@@ -116,101 +112,93 @@ func (k *Keeper) Await(ctx context.Context) error { return k.state.await(ctx, k.
 // error may be shown to anybody.
 func (k *Keeper) Problem() error { return k.state.problem() }
 
-// MayApply waits until the instance may apply transactions. A program that removes an index must
-// leave them to the others until its own indexes are ready, because its first batch stops them.
-// The result is false if the instance has ended first.
-func (k *Keeper) MayApply(ctx context.Context) bool {
-	if len(k.removed) == 0 {
-		return true
-	}
-	select {
-	case <-k.state.ready:
-		return true
-	case <-ctx.Done():
-	case <-k.Life.Done():
-	}
-	return false
-}
+// Ready reports whether the indexes may be read. It stays true.
+func (k *Keeper) Ready() bool { return k.state.isReady() }
 
-// Run makes the indexes ready, and then tidies their entries. It returns when nothing is left to
+// Removes reports whether the tables have an index that the program lacks.
+func (k *Keeper) Removes() bool { return len(k.removed) > 0 }
+
+// Tidy waits until the indexes are ready, and then deletes superfluous entries. It returns when nothing is left to
 // do, or ctx ends. An error means that the instance must end.
-func (k *Keeper) Run(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(k.Life, cancel)()
-	if !k.state.isReady() {
-		if err := k.repeat(ctx, k.prepare); err != nil || ctx.Err() != nil {
-			return err
-		}
-		k.state.setReady()
-	}
+func (k *Keeper) Tidy(ctx context.Context) error {
 	if len(k.indexes) == 0 && !k.leftovers && len(k.removed) == 0 || !k.Tables.HasAside() {
 		return nil
 	}
-	return k.repeat(ctx, k.tidy)
+
+	select {
+	case <-k.state.ready:
+	case <-ctx.Done():
+	}
+
+	job := retry.Job{Name: "tidy the entries of its indexes", Logger: k.Logger, Pauses: retry.Backoff{Min: retryEvery, Max: 10 * retryEvery}}
+	defer job.Reset()
+	for ctx.Err() == nil {
+		err := k.attempt(ctx, k.tidy)
+		if _, stops := errors.AsType[*model.Stop](err); stops || err == nil {
+			return err
+		}
+
+		pause := retryEvery
+		if errors.Is(err, errLater) {
+			job.Reset()
+		} else {
+			pause = job.Failed(ctx, err)
+		}
+		_ = retry.Sleep(ctx, pause) // the loop ends with ctx
+	}
+	return nil
 }
 
 // retryEvery is how often work that must wait is tried again, and the first pause after a failure.
 const retryEvery = time.Second
 
-// errLater means that work must wait, and nobody needs to know.
-var errLater = errors.New("not yet")
+// errLater means that work must begin again, which is no failure.
+const errLater = lifecycle.Waiting("the indexes are not complete yet")
 
-// repeat calls work until it succeeds, ctx ends, or the instance must end.
-func (k *Keeper) repeat(ctx context.Context, work func(context.Context) error) error {
-	job := retry.Job{Name: "fill or tidy the entries of its indexes", Logger: k.Logger, Pauses: retry.Backoff{Min: retryEvery, Max: 10 * retryEvery}}
-	defer job.Reset()
-	for {
-		err := work(ctx)
-		if err == nil || ctx.Err() != nil {
-			return nil // the end of ctx is no failure
-		}
-		if _, stops := errors.AsType[*model.Stop](err); stops {
-			return err
-		}
-		if fault, _ := k.Tables.Fault(err); fault.Class == driver.ClassConfiguration && k.lostEntries(ctx) {
-			return &model.Stop{Text: "the database has lost the table for the entries of indexes, as after a failover: start the instance again", Outdated: true}
-		}
-		blocked, isBlocked := errors.AsType[*blockedError](err)
-		if isBlocked {
-			k.state.block(blocked.error)
-		}
-		pause := retryEvery
-		if isBlocked || errors.Is(err, errLater) {
-			job.Reset()
-		} else {
-			pause = job.Failed(ctx, err)
-		}
-		if retry.Sleep(ctx, pause) != nil {
-			return nil
-		}
-	}
-}
-
-// prepare makes one attempt to get the indexes ready.
-func (k *Keeper) prepare(ctx context.Context) error {
-	if err := k.Fence.Refresh(ctx); err != nil {
+// attempt calls work once, and tells the readers of the indexes if waiting would not help.
+func (k *Keeper) attempt(ctx context.Context, work func(context.Context) error) error {
+	err := work(ctx)
+	if _, stops := errors.AsType[*model.Stop](err); stops || err == nil || ctx.Err() != nil {
 		return err
 	}
-	if k.established() {
-		return k.rely(ctx)
+
+	if fault, _ := k.Tables.Fault(err); fault.Class == driver.ClassConfiguration && k.lostEntries(ctx) {
+		return &model.Stop{Text: "the database has lost the table for the entries of indexes, as after a failover: start the instance again", Outdated: true}
 	}
+	if blocked, is := errors.AsType[lifecycle.Blocked](err); is {
+		k.state.block(blocked.Reason)
+	}
+	return err
+}
+
+// Resume makes the indexes ready if the tables and the fence have them already, as at an ordinary restart.
+func (k *Keeper) Resume(ctx context.Context) error {
+	if k.Ready() {
+		return nil
+	}
+	if err := k.Fence.Refresh(ctx); err != nil || !k.established() {
+		return err
+	}
+	return k.attempt(ctx, k.rely)
+}
+
+// Fill gives each row its entries, and searches the new unique indexes for duplicates. The serving release continues.
+func (k *Keeper) Fill(ctx context.Context) error { return k.attempt(ctx, k.fillAll) }
+
+func (k *Keeper) fillAll(ctx context.Context) error {
 	if err := k.catchUpWithLog(ctx); err != nil {
 		return err
 	}
-	if k.established() { // a rebuild has reached the fence
+	if k.established() { // another instance has raised the fence
 		return k.rely(ctx)
 	}
-	if k.checksFailed { // a search for duplicates costs much more than the checks
-		if err := k.MayTakeOver(ctx); err != nil {
-			return k.waitForChecks(err)
-		}
-	}
+
 	for _, ix := range k.indexes {
 		if err := k.fill(ctx, ix); err != nil {
 			return err
 		}
 	}
+
 	if err := k.requireNoLetters(ctx); err != nil {
 		return err
 	}
@@ -222,15 +210,19 @@ func (k *Keeper) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := k.mayWork(); err != nil {
-		return err
-	}
-	if err := k.MayTakeOver(ctx); err != nil {
-		return k.waitForChecks(err)
-	}
+
+	k.state.work(nil)
+	return k.mayWork()
+}
+
+// Seal makes the filled indexes ready, and stops the releases that lack them. After an error, call Fill again.
+func (k *Keeper) Seal(ctx context.Context) error { return k.attempt(ctx, k.sealAll) }
+
+func (k *Keeper) sealAll(ctx context.Context) error {
 	if err := k.giveNotice(ctx); err != nil {
 		return err
 	}
+
 	// The seal stops the old release. So all partitions must be there, for the fence to follow at once.
 	if err := k.catchUpWithLog(ctx); err != nil {
 		return err
@@ -238,20 +230,11 @@ func (k *Keeper) prepare(ctx context.Context) error {
 	if err := k.requireNoLetters(ctx); err != nil {
 		return err
 	}
+
 	if err := k.seal(ctx); err != nil {
 		return err
 	}
 	return k.rely(ctx)
-}
-
-// waitForChecks makes the error of a check the reason why the instance is not ready.
-func (k *Keeper) waitForChecks(err error) error {
-	k.checksFailed = true
-	if reason, is := errors.AsType[takeover.NotReady](err); is {
-		k.state.work(reason)
-		return errLater
-	}
-	return fmt.Errorf("check the release before its takeover: %w", err)
 }
 
 // giveNotice stops the instances that don't know the fence. None runs beside an index that is removed.
@@ -271,7 +254,7 @@ func (k *Keeper) giveNotice(ctx context.Context) error {
 	return k.Fence.GiveNotice(ctx)
 }
 
-// requireNoLetters returns errLater while dead letters keep a new version from taking over. The old
+// requireNoLetters returns an error while dead letters keep a new version from taking over. The old
 // one serves meanwhile, and would outdate a search for duplicates. Package takeover names the letters.
 func (k *Keeper) requireNoLetters(ctx context.Context) error {
 	r, err := k.record(ctx)
@@ -287,7 +270,7 @@ func (k *Keeper) requireNoLetters(ctx context.Context) error {
 		return err
 	}
 	k.state.work(nil)
-	return errLater
+	return lifecycle.Waiting("the indexes of a new version wait for its dead letters: see waltz dead list")
 }
 
 // established reports whether the tables and the fence have exactly the program's indexes.
@@ -316,7 +299,7 @@ func (k *Keeper) catchUpWithLog(ctx context.Context) error {
 // mayWork returns an error if the instance is fenced. Its seal would stop the release that serves.
 func (k *Keeper) mayWork() error {
 	if err := k.Fence.Refusal(); err != nil {
-		return &blockedError{err}
+		return lifecycle.Blocked{Reason: err}
 	}
 	return nil
 }

@@ -9,11 +9,6 @@ import (
 	"github.com/waltz-log/waltz/txcontext"
 )
 
-// blockedError says that the indexes can't become ready before somebody else acts.
-type blockedError struct{ error }
-
-func (e *blockedError) Unwrap() error { return e.error }
-
 // state is what the keeper tells others: it is working, blocked or ready. Ready is final.
 type state struct {
 	ready     chan struct{} // is closed when the indexes are ready

@@ -141,3 +141,10 @@ func (v *Version) read(ctx context.Context, service string) error {
 	v.Record, err = registry.Parse(text)
 	return err
 }
+
+// Close closes the pools of all versions.
+func Close(pools map[int]*sql.DB) {
+	for _, db := range pools {
+		_ = db.Close() // nothing was written
+	}
+}

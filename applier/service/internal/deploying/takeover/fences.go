@@ -22,12 +22,10 @@ import (
 // one of the horizon. It learns them from the transactions that the instance reads anyway, and asks
 // the tables only about those that it has not seen. All methods may be called concurrently.
 type Fences struct {
-	// Lost returns an error once the log may have lost known records. Set it before f is shared.
-	Lost func() error
-
 	program    fence.Terms
 	log        Records
 	tables     Snapshots
+	lost       func() error
 	partitions []partition
 	set        partset.Set   // never nil
 	changed    chan struct{} // has a token after a new record of the fence
@@ -52,14 +50,26 @@ type partition struct {
 	loading chan struct{} // has a token while somebody asks the tables
 }
 
-// NewFences returns the fences of a service as one of its programs sees them. Call [Fences.ReadFrom]
-// before any other method.
-func NewFences(service string, program fence.Terms, log Records, partitions int) *Fences {
-	f := &Fences{program: program, log: log, partitions: make([]partition, partitions), changed: make(chan struct{}, 1)}
-	f.Limit(nil)
-	f.Lost = func() error { return nil }
-	f.moved = make(chan struct{}, 1)
-	none := &fence.History{Service: service}
+// Options of [Fences].
+type Options struct {
+	Service    string
+	Program    fence.Terms
+	Partitions int
+	Set        partset.Set // other partitions are ignored, because their own instances raise the fence there
+	Records    Records
+	Tables     Snapshots
+	Lost       func() error // returns an error once the log may have lost known records
+}
+
+// NewFences returns the fences of a service as one of its programs sees them.
+func NewFences(o Options) *Fences {
+	f := &Fences{
+		program: o.Program, log: o.Records, tables: o.Tables, lost: o.Lost,
+		partitions: make([]partition, o.Partitions), set: o.Set.In(o.Partitions),
+		changed: make(chan struct{}, 1), moved: make(chan struct{}, 1),
+	}
+
+	none := &fence.History{Service: o.Service}
 	for i := range f.partitions {
 		p := &f.partitions[i]
 		p.history.Store(none)
@@ -69,12 +79,8 @@ func NewFences(service string, program fence.Terms, log Records, partitions int)
 	return f
 }
 
-// Limit makes f ignore the partitions outside of a set. Their own instances raise the fence there.
-// Call it before f is shared.
-func (f *Fences) Limit(set partset.Set) { f.set = set.In(len(f.partitions)) }
-
-// ReadFrom names the tables, which are opened after the decoder that uses f.
-func (f *Fences) ReadFrom(tables Snapshots) { f.tables = tables }
+// Changed has a token after a record of the fence has become known. It is for one receiver.
+func (f *Fences) Changed() <-chan struct{} { return f.changed }
 
 // Knows reports whether all records up to a transaction are known.
 func (f *Fences) Knows(p waltz.Partition, id waltz.ID) bool {
@@ -128,7 +134,7 @@ func (f *Fences) Reach(ctx context.Context, p waltz.Partition, id waltz.ID) erro
 			return err
 		}
 	}
-	return f.Lost()
+	return f.lost()
 }
 
 // loadOnce reads one snapshot, unless another caller has just learned enough. It does not wait for the
@@ -178,10 +184,6 @@ func (f *Fences) extend(p *partition, h *fence.History) {
 	defer p.mu.Unlock()
 	if len(h.Entries) > len(p.history.Load().Entries) {
 		p.history.Store(h)
-		f.notify()
+		parallel.Wake(f.changed)
 	}
-}
-
-func (f *Fences) notify() {
-	parallel.Wake(f.changed)
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// raise appends the program's record to each partition that lacks it.
-func (c *Controller) raise(ctx context.Context) error {
+// Raise appends the program's record to each partition that lacks it.
+func (s *Steps) Raise(ctx context.Context) error {
 	for {
-		standing, p := c.Fences.standing()
+		standing, p := s.Fences.standing()
 		if standing != fence.Raising {
 			return nil
 		}
-		needed := func(h *fence.History, _ waltz.ID) bool { return h.Standing(&c.Fences.program) == fence.Raising }
-		if err := c.Fences.record(ctx, c.Log, p, c.Fences.program, needed); err != nil {
+		needed := func(h *fence.History, _ waltz.ID) bool { return h.Standing(&s.Fences.program) == fence.Raising }
+		if err := s.Fences.record(ctx, s.Log, p, s.Fences.program, needed); err != nil {
 			return fmt.Errorf("raise the fence in partition %d: %w", p, err)
 		}
 	}

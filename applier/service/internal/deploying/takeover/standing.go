@@ -34,6 +34,30 @@ func (f *Fences) Refresh(ctx context.Context) error {
 	return nil
 }
 
+// Standing returns the worst standing of the program, and the number of records in the first partition.
+func (f *Fences) Standing() (_ fence.Standing, records int) {
+	records = len(f.History(f.set.First()).Entries)
+	standing, _ := f.standing()
+	return standing, records
+}
+
+// Admit returns an error unless the instance may append to a partition. The records up to the
+// position of the decision must be known. The fence lock covers all later ones.
+func (f *Fences) Admit(p waltz.Partition) error {
+	h := f.History(p)
+	if h.Standing(&f.program) == fence.Admitted {
+		return nil
+	}
+	return f.refusal(h)
+}
+
+// Restored reports whether the fence has admitted a higher version, and has come back from there.
+func (f *Fences) Restored() bool {
+	h := f.History(f.set.First())
+	higher := func(e fence.Entry) bool { return e.Version > f.program.Version }
+	return h.Current().Version <= f.program.Version && slices.ContainsFunc(h.Entries, higher)
+}
+
 // Admitted reports whether all partitions admit the program, as far as their records are known.
 func (f *Fences) Admitted() bool {
 	standing, _ := f.standing()
@@ -119,7 +143,7 @@ func describe(names []string, index, option string) string {
 	return strings.Join(parts, " and ")
 }
 
-// AdmitAtEnd is like [Controller.Admit], but asks the log for records that the instance has not seen. It does
+// AdmitAtEnd is like [Fences.Admit], but asks the log for records that the instance has not seen. It does
 // not use the tables, so the caller may hold their locks.
 func (f *Fences) AdmitAtEnd(ctx context.Context, log *waltz.Client, p waltz.Partition) error {
 	h, err := f.historyAtEnd(ctx, log, p)

@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -17,6 +18,8 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/modeltest"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
+	"github.com/waltz-log/waltz/applier/service/internal/running/owner"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
@@ -103,8 +106,6 @@ func (s *site) MarkServed(context.Context) error {
 	return nil
 }
 
-func (s *site) AwaitIndexes(context.Context) error { return nil }
-
 func (s *site) Served(context.Context) (bool, error) { return s.served, nil }
 func (*site) Transient(error) bool                   { return false }
 
@@ -118,17 +119,66 @@ func (s *site) WaitFor(context.Context, waltz.Partition, waltz.ID) error {
 	return nil
 }
 
-// instance returns a controller that may take over without a call of Run.
-func (s *site) instance(number int, building bool) *Controller {
-	c := s.opened(number, building)
-	close(c.running)
-	return c
+// instance has an owner that takes the steps of this package.
+type instance struct {
+	*owner.Owner
+	*Fences
+	owner.Instance
+	check func(takesOver bool) error
+	ended chan error
 }
 
-func (s *site) opened(number int, building bool) *Controller {
-	f := NewFences("shop", fence.Terms{Number: number, Version: number}, func(viewstate.Store) fence.Fetcher { return s }, len(s.log))
-	f.ReadFrom(s)
-	return New(Options{Fences: f, Log: s, Tables: s, Logger: slog.New(slog.DiscardHandler), Life: s.t.Context(), Building: building})
+func (s *site) instance(number int, building bool) *instance {
+	return s.opened(number, building).run()
+}
+
+func (s *site) opened(number int, building bool) *instance {
+	terms := fence.Terms{Number: number, Version: number}
+	f := NewFences(Options{
+		Service: "shop", Program: terms, Partitions: len(s.log), Tables: s,
+		Records: func(viewstate.Store) fence.Fetcher { return s }, Lost: func() error { return nil },
+	})
+	steps := &Steps{Fences: f, Log: s, Tables: s, Logger: slog.New(slog.DiscardHandler)}
+
+	in := &instance{Owner: owner.New(s.t.Context()), Fences: f, check: func(bool) error { return nil }, ended: make(chan error, 1)}
+	in.Instance = owner.Instance{
+		Start:      lifecycle.Start{Terms: terms, Building: building, CatchUpFirst: true},
+		FenceMoved: f.Changed(), Draining: make(chan struct{}), Logger: steps.Logger, Notify: func(_, _ lifecycle.Status) {},
+		Facts: func() lifecycle.Facts {
+			standing, records := f.Standing()
+			return lifecycle.Facts{Standing: standing, Records: records, IndexesReady: true}
+		},
+		Do: func(ctx context.Context, step lifecycle.Step, takesOver bool) error {
+			switch step {
+			case lifecycle.CatchUp:
+				return steps.CatchUp(ctx, building)
+			case lifecycle.ReachAll:
+				return steps.ReachAll(ctx)
+			case lifecycle.Check:
+				return in.check(takesOver)
+			case lifecycle.Qualify:
+				return steps.Qualify(ctx)
+			case lifecycle.Raise:
+				return steps.Raise(ctx)
+			}
+			return nil
+		},
+	}
+	return in
+}
+
+func (in *instance) run() *instance {
+	go func() { in.ended <- in.Run(in.Life(), in.Instance) }()
+	return in
+}
+
+// current returns the status after all records of the fence.
+func (in *instance) current(t *testing.T) lifecycle.Status {
+	require.NoError(t, in.Refresh(t.Context()))
+	status, err := in.Current(t.Context())
+	require.NoError(t, err)
+	synctest.Wait()
+	return status
 }
 
 // moveTo moves the fence in all partitions, as an operator does.
@@ -144,51 +194,60 @@ func (s *site) moveTo(number int) {
 }
 
 func TestInstancesRaiseTheFenceOnce(t *testing.T) {
-	s := newSite(t)
-	old := s.instance(0, false)
-	failed := make(chan error)
-	for range 4 {
-		go func() { failed <- s.instance(1, false).Await(t.Context()) }()
-	}
-	for range 4 {
-		require.NoError(t, <-failed)
-	}
-	require.NoError(t, old.Admit(1), "it has not seen the record")
-	require.ErrorIs(t, old.Check(t.Context(), []waltz.ID{0, 0}), ErrFenced)
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		old := s.instance(0, false)
+		require.NoError(t, old.Await(t.Context()))
 
-	s.moveTo(0)
-	require.True(t, old.Readmitted(t.Context(), 1))
-	restarted := s.instance(1, false)
-	require.NoError(t, restarted.Await(t.Context()))
-	require.ErrorContains(t, restarted.Admit(0), "--to 1; to take over with it, set Options.Fence to 2")
-	require.Len(t, s.all(0), 2)
-	require.Len(t, s.all(1), 2)
+		failed := make(chan error)
+		for range 4 {
+			go func() { failed <- s.instance(1, false).Await(t.Context()) }()
+		}
+		for range 4 {
+			require.NoError(t, <-failed)
+		}
+		require.NoError(t, old.Admit(1), "it has not seen the record")
+		require.Equal(t, lifecycle.Fenced, old.current(t).State)
+
+		s.moveTo(0)
+		require.Equal(t, lifecycle.Active, old.current(t).State)
+
+		restarted := s.instance(1, false)
+		require.NoError(t, restarted.Await(t.Context()))
+		require.ErrorContains(t, restarted.Admit(0), "--to 1; to take over with it, set Options.Fence to 2")
+		require.Len(t, s.all(0), 2)
+		require.Len(t, s.all(1), 2)
+	})
 }
 
 func TestANewVersionWithDeadLettersFencesNobody(t *testing.T) {
-	s := newSite(t)
-	s.moveTo(0)
-	s.open = 1
-	require.NoError(t, s.instance(0, true).Await(t.Context()), "without a fence, it may decide")
-	next := s.instance(1, true)
-	require.ErrorContains(t, next.Await(t.Context()), "has not served yet")
-	require.Equal(t, []waltz.ID{0, 0}, s.counted)
-	require.Len(t, s.all(0), 1)
-	require.False(t, s.served)
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.moveTo(0)
+		s.open = 1
+		require.NoError(t, s.instance(0, true).Await(t.Context()), "without a fence, it may decide")
+		synctest.Wait()
 
-	s.unnamed = true
-	require.ErrorContains(t, next.Await(t.Context()), "is applying its last dead letters")
+		next := s.instance(1, true)
+		require.ErrorContains(t, next.Await(t.Context()), "has not served yet")
+		require.Equal(t, []waltz.ID{0, 0}, s.counted)
+		require.Len(t, s.all(0), 1)
+		require.False(t, s.served)
 
-	s.open = 0
-	require.NoError(t, next.Check(t.Context(), []waltz.ID{0, 0}))
-	s.open = 1
-	require.NoError(t, s.instance(1, true).Check(t.Context(), []waltz.ID{1, 1}), "another instance has served")
+		s.unnamed = true
+		require.ErrorContains(t, next.Await(t.Context()), "is applying its last dead letters")
+
+		s.open = 0
+		require.NoError(t, next.current(t).Reason)
+		s.open = 1
+		require.NoError(t, s.instance(1, true).current(t).Reason, "another instance has served")
+	})
 }
 
 // The old version keeps committing while the new one catches up.
 func TestALongCatchUpIsRepeatedBeforeTheFence(t *testing.T) {
-	s := newSite(t)
 	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
 		commit := func(key string) {
 			_, err := s.Append(t.Context(), 0, waltz.Transaction{Key: key})
 			assert.NoError(t, err)
@@ -215,7 +274,7 @@ func TestObserveAsksTheTablesAboutWhatItHasMissed(t *testing.T) {
 		}
 		for _, order := range [][]int{{0, 1, 2, 3}, {2, 3, 0}} {
 			s.stale = 2
-			f := s.instance(0, false).Fences
+			f := s.opened(0, false).Fences
 			for _, id := range order {
 				terms, err := f.Observe(t.Context(), &s.log[0][id])
 				require.NoError(t, err)
@@ -230,61 +289,51 @@ func TestObserveAsksTheTablesAboutWhatItHasMissed(t *testing.T) {
 func TestRunFollowsTheFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
-		c := s.opened(0, false)
-		var paused, restored bool
+		in := s.opened(0, false)
+		var restored bool
 		var active context.Context
-		busy := make(chan struct{})
-		go c.Run(t.Context(), Hooks{
-			Pause: func(is bool) { paused = is },
-			Active: func(ctx context.Context, is bool) {
-				active = ctx
-				restored = is
-				<-busy
-			},
-		})
-		move := func(numbers ...int) {
+		in.Jobs = []owner.Job{{In: lifecycle.Active, Run: func(ctx context.Context) error {
+			active = ctx
+			restored = in.Restored()
+			return nil
+		}}}
+		in.run()
+
+		move := func(numbers ...int) (reacts bool) {
 			for _, n := range numbers {
 				s.moveTo(n)
 			}
-			end := waltz.ID(len(s.all(0)) - 1)
-			require.NoError(t, c.learn(t.Context(), []waltz.ID{end, end}))
-			synctest.Wait()
+			return in.current(t).Reacts
 		}
-		move()
-		require.False(t, paused || restored || active.Err() != nil)
-		move(1, 0) // Run is busy, and never sees the instance fenced
-		close(busy)
-		move()
-		require.True(t, restored && !paused && active.Err() == nil)
-		move(2)
-		require.True(t, paused && active.Err() != nil)
-		move(0)
-		require.True(t, restored && !paused && active.Err() == nil)
+
+		require.True(t, move() && !restored && active.Err() == nil)
+		require.True(t, move(1, 0) && restored && active.Err() == nil, "the owner never sees the instance fenced")
+		require.True(t, !move(2) && active.Err() != nil)
+		require.True(t, move(0) && restored && active.Err() == nil)
 	})
 }
 
 func TestTheFenceWaitsForRunAndForTheChecks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
-		c := s.opened(1, false)
+		in := s.opened(1, false)
 		var filled atomic.Bool
-		c.Checks = []Check{func(_ context.Context, raises bool) error {
-			assert.True(t, raises)
+		in.check = func(takesOver bool) error {
+			assert.True(t, takesOver)
 			if filled.Load() {
 				return nil
 			}
-			return NotReady("filling")
-		}}
+			return lifecycle.Waiting("filling")
+		}
+
 		filled.Store(true)
 		decided := make(chan error, 1)
-		go func() { decided <- c.Await(t.Context()) }()
+		go func() { decided <- in.Await(t.Context()) }()
 		synctest.Wait()
 		require.Empty(t, s.all(0))
 
 		filled.Store(false)
-		go c.Run(t.Context(), Hooks{Pause: func(bool) {}, Active: func(context.Context, bool) {}})
-		synctest.Wait()
-		require.EqualError(t, c.Check(t.Context(), []waltz.ID{waltz.None, waltz.None}), "filling")
+		require.EqualError(t, in.run().current(t).Reason, "filling")
 		require.Empty(t, s.all(0))
 
 		filled.Store(true)
@@ -293,19 +342,26 @@ func TestTheFenceWaitsForRunAndForTheChecks(t *testing.T) {
 	})
 }
 
+func refuseRelease(bool) error { return &model.Stop{Text: "wrong release"} }
+
 func TestAnInstanceThatCannotServeFencesNobody(t *testing.T) {
-	for want, prepare := range map[string]func(*site, *Controller){
-		"partition 1":   func(s *site, _ *Controller) { s.away = true },
-		"shutting down": func(_ *site, c *Controller) { c.Retire() },
-		"wrong release": func(_ *site, c *Controller) {
-			c.Stop = func(reason *model.Stop) error { return reason }
-			c.Checks = []Check{func(context.Context, bool) error { return &model.Stop{Text: "wrong release"} }}
-		},
+	closed := make(chan struct{})
+	close(closed)
+
+	for want, prepare := range map[string]func(*site, *instance){
+		"partition 1":   func(s *site, _ *instance) { s.away = true },
+		"shutting down": func(_ *site, in *instance) { in.Draining = closed },
+		"wrong release": func(_ *site, in *instance) { in.check = refuseRelease },
 	} {
 		s := newSite(t)
-		c := s.instance(1, true)
-		prepare(s, c)
-		require.ErrorContains(t, c.Await(t.Context()), want)
+		in := s.opened(1, true)
+		prepare(s, in)
+
+		refusal := in.run().Await(t.Context())
+		in.Stop()
+
+		require.Error(t, refusal, want)
+		require.ErrorContains(t, errors.Join(refusal, <-in.ended), want)
 		require.Empty(t, s.all(0), want)
 		require.False(t, s.served, want)
 	}
@@ -313,13 +369,13 @@ func TestAnInstanceThatCannotServeFencesNobody(t *testing.T) {
 
 func TestARefusalIsNotLoggedAsARetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
 		var logged strings.Builder
-		c := newSite(t).opened(1, false)
-		c.Logger = slog.New(slog.NewTextHandler(&logged, nil))
-		c.Stop = func(reason *model.Stop) error { return reason }
-		c.Checks = []Check{func(context.Context, bool) error { return &model.Stop{Text: "wrong release"} }}
-		go c.Run(t.Context(), Hooks{Pause: func(bool) {}})
-		synctest.Wait()
+		in := s.opened(1, false)
+		in.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+		in.check = refuseRelease
+
+		require.EqualError(t, <-in.run().ended, "wrong release")
 		require.Empty(t, logged.String())
 	})
 }

@@ -28,6 +28,9 @@ type Witness struct {
 // New returns the witness of a client's first instance.
 func New(log *waltz.Client) *Witness { return &Witness{log: log, noted: make(chan struct{})} }
 
+// Log returns the client that the witness watches.
+func (w *Witness) Log() *waltz.Client { return w.log }
+
 // Note adds a loss that the client may not know, because only the tables have had the transaction.
 func (w *Witness) Note() {
 	if w.notedAt.CompareAndSwap(0, time.Now().UnixMicro()) {

@@ -1,4 +1,4 @@
-package service
+package preflight
 
 import (
 	"cmp"
@@ -11,25 +11,26 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // reportCheck compares the reports of a release with those that SQL readers have.
 type reportCheck struct {
-	*preflight
+	*inspection
 	site        *report.Site
 	preview     *report.Preview   // nil if no database exists yet
 	was, wanted map[string]string // digests by report, in the serving version and in the program
 }
 
 // checkReports says what a release does to the reports, and refuses a report that can't work.
-func checkReports(ctx context.Context, f *preflight) (err error) {
-	c := &reportCheck{preflight: f}
-	c.site = &report.Site{Service: f.name, Program: f.program, Dialect: f.dialect, ReaderPrefix: f.options.ReaderPrefix}
-	c.site.Totals = f.rules.RollupTotals
+func checkReports(ctx context.Context, f *inspection) (err error) {
+	c := &reportCheck{inspection: f}
+	c.site = &report.Site{Service: f.Name, Program: f.Program, Dialect: f.Dialect, ReaderPrefix: f.ReaderPrefix}
+	c.site.Totals = f.Rules.RollupTotals
 	c.was, err = c.site.Published(ctx, cmp.Or(f.serving, f.own).DB)
-	if err != nil || len(c.was)+len(f.program.Reports) == 0 {
+	if err != nil || len(c.was)+len(f.Program.Reports) == 0 {
 		return err
 	}
 	schema := ""
@@ -60,10 +61,10 @@ func (c *reportCheck) previewIn(ctx context.Context, db *sql.DB) (*report.Previe
 
 // compile sets c.wanted, and reports whether that has succeeded.
 func (c *reportCheck) compile(schema string) bool {
-	if len(c.program.Reports) == 0 {
+	if len(c.Program.Reports) == 0 {
 		return true
 	}
-	compiler, is := c.program.Reports[0].Query.(report.Compiler)
+	compiler, is := c.Program.Reports[0].Query.(report.Compiler)
 	if !is { // the application has wrapped the query
 		return false
 	}
@@ -71,7 +72,7 @@ func (c *reportCheck) compile(schema string) bool {
 	switch {
 	case err == nil:
 		c.wanted = report.Digests(views)
-	case c.own.DB == nil && !c.thorough: // a SELECT may name the schema, which Open is about to create
+	case c.own.DB == nil && !c.planning: // a SELECT may name the schema, which Open is about to create
 	default:
 		c.found.Refuse(findings.Report, "", err)
 	}
@@ -83,7 +84,7 @@ func (c *reportCheck) describe() {
 		c.found.Will(action, findings.Report, name, fmt.Sprintf(text, name))
 		c.needsOwner = c.needsOwner || c.inPlace()
 	}
-	for _, r := range c.program.Reports {
+	for _, r := range c.Program.Reports {
 		switch digest, exists := c.was[r.Name]; {
 		case !exists:
 			will(findings.Create, r.Name, "the report %s is created, and filled from the tables")
@@ -96,7 +97,7 @@ func (c *reportCheck) describe() {
 			will(findings.Drop, name, "the report %s is removed, and SQL readers lose its view")
 		}
 	}
-	if c.thorough && c.serving == c.own && (len(c.was) == 0 || len(c.wanted) == 0) {
+	if c.planning && c.serving == c.own && (len(c.was) == 0 || len(c.wanted) == 0) {
 		c.found.Add(findings.Warning, findings.Report, "", "no report can be read while a release without any runs beside a release that has some: "+
 			"send readers to a first report after the deploy, and away from a last report before it")
 	}
@@ -104,7 +105,7 @@ func (c *reportCheck) describe() {
 
 // probe asks the database about the new and edited reports.
 func (c *reportCheck) probe(ctx context.Context) error {
-	for i, r := range c.program.Reports {
+	for i, r := range c.Program.Reports {
 		if c.inPlace() && c.was[r.Name] == c.wanted[r.Name] {
 			continue
 		}
@@ -118,7 +119,7 @@ func (c *reportCheck) probe(ctx context.Context) error {
 		case !certain:
 			c.found.Add(findings.Unchecked, findings.Report, r.Name, fmt.Sprintf("%v; that may only be because its tables are yet to be created or changed", err))
 		case err != nil:
-			c.found.Refuse(findings.Report, r.Name, withGrants(err, ""))
+			c.found.Refuse(findings.Report, r.Name, deploy.WithGrants(err, ""))
 		}
 		if c.own.DB == nil {
 			continue
@@ -149,7 +150,7 @@ func (c *reportCheck) checkReaders(ctx context.Context) (err error) {
 	switch {
 	case !errors.Is(err, sqlviews.ErrNeeded):
 		return err
-	case c.own.Record.Releases.Contains(c.metadata.Release(c.terms)): // a rollback must be able to start
+	case c.own.Record.Releases.Contains(c.Metadata.Release(c.Terms)): // a rollback must be able to start
 		c.found.Add(findings.Warning, findings.Report, "", readerBreaks(err).Error())
 	default:
 		c.found.Rule(findings.Report, "", readerBreaks(err))

@@ -1,10 +1,11 @@
-package service
+package preflight
 
 import (
 	"context"
 	"errors"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -35,3 +36,18 @@ func checkWholeLogSoon(ctx context.Context, log *waltz.Client) (checked bool, _ 
 	}
 	return true, err
 }
+
+// AwaitRetention returns an error if the log discards. It waits for a log that has not answered Open in time.
+func (c *Start) AwaitRetention(ctx context.Context) error {
+	if c.whole {
+		return nil
+	}
+
+	err := checkWholeLog(ctx, c.Log)
+	if errors.Is(err, errLogDiscards) {
+		return &model.Stop{Text: err.Error()}
+	}
+	return err
+}
+
+func checkRetention(ctx context.Context, c *openInstance) error { return c.AwaitRetention(ctx) }

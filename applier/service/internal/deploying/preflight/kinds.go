@@ -1,4 +1,4 @@
-package service
+package preflight
 
 import (
 	"context"
@@ -17,25 +17,25 @@ import (
 //
 // Only the first start in edition 2 searches and refuses. So later starts are quick, and no transaction of
 // another program can keep the serving release from starting again.
-func checkSkippedKinds(ctx context.Context, f *preflight) error {
+func checkSkippedKinds(ctx context.Context, f *inspection) error {
 	v := f.own
 	if !v.Applied() && f.serving != nil {
 		v = f.serving
 	}
-	strict := f.rules.RefuseRisks
-	if f.thorough || strict && !v.Record.KindsChecked {
-		search := skippedSearch{preflight: f, version: v, reported: map[waltz.Header]bool{}}
+	strict := f.Rules.RefuseRisks
+	if f.planning || strict && !v.Record.KindsChecked {
+		search := skippedSearch{inspection: f, version: v, reported: map[waltz.Header]bool{}}
 		if err := search.run(ctx); err != nil {
 			return fmt.Errorf("search the log for skipped kinds: %w", err)
 		}
 	}
-	f.metadata.Checked.KindsChecked = strict
+	f.Metadata.Checked.KindsChecked = strict
 	return nil
 }
 
 // skippedSearch reads the locks of the transactions that a version has passed.
 type skippedSearch struct {
-	*preflight
+	*inspection
 	version  *survey.Version
 	kinds    []waltz.Header // nil: any kind may have been skipped
 	reported map[waltz.Header]bool
@@ -43,7 +43,7 @@ type skippedSearch struct {
 
 func (s *skippedSearch) run(ctx context.Context) error {
 	if kinds, complete := s.version.Record.Skipped(); complete {
-		s.kinds = slices.DeleteFunc(kinds, func(h waltz.Header) bool { return s.program.Ignored[h] || s.program.ByHeader[h] != nil })
+		s.kinds = slices.DeleteFunc(kinds, func(h waltz.Header) bool { return s.Program.Ignored[h] || s.Program.ByHeader[h] != nil })
 		if len(s.kinds) == 0 {
 			return nil
 		}
@@ -53,7 +53,7 @@ func (s *skippedSearch) run(ctx context.Context) error {
 			continue
 		}
 		if err := s.searchPartition(ctx, waltz.Partition(p), mark); errors.Is(err, waltz.ErrTrimmed) {
-			s.found.Add(findings.Unchecked, findings.Service, s.name, fmt.Sprintf("the skipped kinds of partition %d: %v", p, err))
+			s.found.Add(findings.Unchecked, findings.Service, s.Name, fmt.Sprintf("the skipped kinds of partition %d: %v", p, err))
 		} else if err != nil {
 			return err
 		}
@@ -66,14 +66,14 @@ const searchProgressEvery = 5 * time.Second
 
 func (s *skippedSearch) searchPartition(ctx context.Context, p waltz.Partition, last waltz.ID) error {
 	err := s.soon(ctx, func(ctx context.Context) error {
-		end, err := s.log.HighWaterMark(ctx, p)
+		end, err := s.Log.HighWaterMark(ctx, p)
 		last = min(last, end) // the log may have lost its end, which the applier reports
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	feed, err := s.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, HeadersOnly: true})
+	feed, err := s.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, HeadersOnly: true})
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (s *skippedSearch) searchPartition(ctx context.Context, p waltz.Partition, 
 		at = batch.HighWaterMark
 		if time.Since(told) > searchProgressEvery {
 			told = time.Now()
-			s.logger.Info("searching the log for skipped kinds with locks", "partition", p, "at", at, "of", last)
+			s.Logger.Info("searching the log for skipped kinds with locks", "partition", p, "at", at, "of", last)
 		}
 	}
 	return nil
@@ -105,12 +105,12 @@ func (s *skippedSearch) judge(ctx context.Context, c *waltz.Committed) error {
 	if s.reported[c.Header] || s.kinds != nil && !slices.Contains(s.kinds, c.Header) || !s.decoder.Blocks(c) {
 		return nil
 	}
-	letter, err := s.version.State().NextLetter(ctx, viewstate.Service(s.name), c.Partition, c.ID)
+	letter, err := s.version.State().NextLetter(ctx, viewstate.Service(s.Name), c.Partition, c.ID)
 	if err != nil || letter == c.ID {
 		return err
 	}
 	s.reported[c.Header] = true
-	name := s.kindName(c.Header)
+	name := s.decoder.KindName(c.Header)
 	ignore := fmt.Sprintf("Ignore(%q)", name)
 	if name == "" {
 		name = fmt.Sprint(c.Header)

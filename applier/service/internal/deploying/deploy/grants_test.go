@@ -1,4 +1,4 @@
-package service
+package deploy
 
 import (
 	"errors"
@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -15,13 +14,13 @@ import (
 func TestOnlyAMissingPrivilegeOfTheDatabaseAsksForGrants(t *testing.T) {
 	denied := errors.New("ERROR: permission denied for table seats (SQLSTATE 42501)")
 	for _, err := range []error{denied, fmt.Errorf("migrations: %w", viewstate.ErrNoSchema)} {
-		require.ErrorContains(t, withGrants(err, ""), "waltz migrate grants --db")
+		require.ErrorContains(t, WithGrants(err, ""), "waltz migrate grants --db")
 	}
 	for _, err := range []error{
-		fmt.Errorf("%w; %w", denied, deploy.ErrNeedsOwner),
+		fmt.Errorf("%w; %w", denied, ErrNeedsOwner),
 		fmt.Errorf("read the log: %w", waltz.ErrDenied),
 		errors.New("Error 1045 (28000): Access denied for user 'a' (using password: YES)"),
 	} {
-		require.Equal(t, err, withGrants(err, ""))
+		require.Equal(t, err, WithGrants(err, ""))
 	}
 }

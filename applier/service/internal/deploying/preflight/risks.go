@@ -1,4 +1,4 @@
-package service
+package preflight
 
 import (
 	"cmp"
@@ -15,8 +15,8 @@ import (
 )
 
 // checkNullTypes reports the columns that store a type such as sql.NullTime as text, without a tag that says so.
-func checkNullTypes(_ context.Context, f *preflight) error {
-	for _, t := range f.program.Tables {
+func checkNullTypes(_ context.Context, f *inspection) error {
+	for _, t := range f.Program.Tables {
 		for _, text := range t.Rows.Warnings {
 			f.found.Rule(findings.Table, t.Name, fmt.Errorf("table %s: %s", t.Name, text))
 		}
@@ -26,36 +26,36 @@ func checkNullTypes(_ context.Context, f *preflight) error {
 
 // checkServerZone reports own SQL whose dates depend on a setting of the PostgreSQL server. A rebuild on
 // another server would give other rows. In edition 1, checkSessionZone warns at the start.
-func checkServerZone(ctx context.Context, f *preflight) error {
-	hasSQL := slices.ContainsFunc(f.program.Kinds, func(k *model.Kind) bool { return k.Apply != nil })
+func checkServerZone(ctx context.Context, f *inspection) error {
+	hasSQL := slices.ContainsFunc(f.Program.Kinds, func(k *model.Kind) bool { return k.Apply != nil })
 	db := cmp.Or(f.own.DB, f.pools[1])
-	if f.dialect != sqldialect.PostgreSQL || !hasSQL || db == nil || !f.rules.RefuseRisks && !f.thorough {
+	if f.Dialect != sqldialect.PostgreSQL || !hasSQL || db == nil || !f.Rules.RefuseRisks && !f.planning {
 		return nil
 	}
-	const query = `SELECT setting, source IN ('client', 'session') OR ` + sessionIsUTC + ` FROM pg_settings WHERE name = 'TimeZone'`
+	const query = `SELECT setting, source IN ('client', 'session') OR ` + SessionIsUTC + ` FROM pg_settings WHERE name = 'TimeZone'`
 	var zone string
 	var chosen bool
 	if err := db.QueryRowContext(ctx, query).Scan(&zone, &chosen); err != nil {
 		return fmt.Errorf("read the time zone of PostgreSQL: %w", err)
 	}
 	if !chosen {
-		f.found.Rule(findings.Service, f.name, fmt.Errorf("the service's own SQL takes dates in the PostgreSQL server's time zone %s, so another server would give other rows: "+
+		f.found.Rule(findings.Service, f.Name, fmt.Errorf("the service's own SQL takes dates in the PostgreSQL server's time zone %s, so another server would give other rows: "+
 			"add timezone=UTC to the address, or timezone=%[1]s if the tables rely on that zone", zone))
 	}
 	return nil
 }
 
 // checkObserved passes the patterns of routes on to a new version. For a plan, it lists what only requests show.
-func checkObserved(ctx context.Context, f *preflight) error {
-	if f.thorough && f.rules.RefuseSecrets {
+func checkObserved(ctx context.Context, f *inspection) error {
+	if f.planning && f.Rules.RefuseSecrets {
 		f.found.Add(findings.Unchecked, findings.Route, "", "a plan sees no routes: the start refuses a request with an untagged secret, before the takeover")
 	}
 	if f.serving == nil {
 		return nil
 	}
 	observed := &f.serving.Record.Observed
-	f.metadata.Checked.Patterns = observed.Patterns
-	if !f.thorough {
+	f.Metadata.Checked.Patterns = observed.Patterns
+	if !f.planning {
 		return nil
 	}
 	if !observed.KindsChecked { // edition 1 has started last
@@ -64,7 +64,7 @@ func checkObserved(ctx context.Context, f *preflight) error {
 			f.found.Add(findings.Warning, findings.Function, "", text)
 		}
 	}
-	samples, err := patterns.Keys{State: f.serving.State(), Service: f.name}.Samples(ctx)
+	samples, err := patterns.Keys{State: f.serving.State(), Service: f.Name}.Samples(ctx)
 	routes := slices.Clone(observed.Patterns)
 	for _, text := range samples {
 		route, _, _ := strings.Cut(text, ":")
@@ -78,3 +78,6 @@ func checkObserved(ctx context.Context, f *preflight) error {
 	}
 	return err
 }
+
+// SessionIsUTC is an SQL condition for PostgreSQL.
+const SessionIsUTC = `timestamptz '2025-01-01' = '2025-01-01 00:00Z' AND timestamptz '2025-07-01' = '2025-07-01 00:00Z'`

@@ -1,4 +1,4 @@
-package service
+package preflight
 
 import (
 	"context"
@@ -17,25 +17,25 @@ type wayBack struct {
 }
 
 // wayBack applies the rules of waltz service fence in advance. f.serving must not be nil.
-func (f *preflight) wayBack(ctx context.Context) (way wayBack, _ error) {
-	h, err := f.history(ctx, f.set.First())
+func (f *inspection) wayBack(ctx context.Context) (way wayBack, _ error) {
+	h, err := f.history(ctx, f.Set.First())
 	if err != nil {
 		return way, err
 	}
-	if h.Standing(&f.terms) == fence.Raising {
-		raised := &fence.History{Entries: slices.Concat(h.Entries, []fence.Entry{{Terms: f.terms}})}
-		way.command = fence.TargetFor(h.Current(), raised).Command(f.name)
+	if h.Standing(&f.Terms) == fence.Raising {
+		raised := &fence.History{Entries: slices.Concat(h.Entries, []fence.Entry{{Terms: f.Terms}})}
+		way.command = fence.TargetFor(h.Current(), raised).Command(f.Name)
 	}
 	usage, err := release.ReadUsage(f.serving.Record.String())
 	if err != nil {
 		return way, err
 	}
-	next := f.metadata.Release(f.terms)
+	next := f.Metadata.Release(f.Terms)
 	// The last release may have been an abandoned canary, so each release that can still run may be the serving one.
 	for _, r := range usage.Releases.Admitted(h.Current()) {
 		if len(r.Obstacles(usage)) == 0 {
 			way.known = true
-			way.until = append(way.until, r.Until(next, f.metadata.Parts(), usage)...)
+			way.until = append(way.until, r.Until(next, f.Metadata.Parts(), usage)...)
 		}
 	}
 	slices.Sort(way.until)
@@ -44,26 +44,23 @@ func (f *preflight) wayBack(ctx context.Context) (way wayBack, _ error) {
 }
 
 // checkReturn tells the plan of an earlier build what later releases mean for that build.
-func checkReturn(ctx context.Context, f *preflight) error {
-	if !f.thorough {
-		return nil
-	}
+func checkReturn(ctx context.Context, f *inspection) error {
 	usage, err := release.ReadUsage(f.own.Record.String())
 	if err != nil {
 		return err
 	}
-	own := f.metadata.Release(f.terms)
+	own := f.Metadata.Release(f.Terms)
 	if f.found.Err() != nil && usage.Releases.Contains(own) && len(own.Obstacles(usage)) > 0 {
-		f.found.Add(findings.Warning, findings.Service, f.name, "this build has served before, and a later release has used parts that it lacks: "+
+		f.found.Add(findings.Warning, findings.Service, f.Name, "this build has served before, and a later release has used parts that it lacks: "+
 			"to keep their data, roll forward: deploy this logic with the current kinds, fields and tables")
 	}
-	h, err := f.history(ctx, f.set.First())
-	if err != nil || h.Standing(&f.terms) != fence.Admitted {
+	h, err := f.history(ctx, f.Set.First())
+	if err != nil || h.Standing(&f.Terms) != fence.Admitted {
 		return err
 	}
 	for _, e := range slices.Backward(h.Entries) {
-		if text := release.RebuildWarning(&f.terms, &e.Terms, h.Highest()+1); text != "" {
-			f.found.Add(findings.Warning, findings.Fence, f.name, text)
+		if text := release.RebuildWarning(&f.Terms, &e.Terms, h.Highest()+1); text != "" {
+			f.found.Add(findings.Warning, findings.Fence, f.Name, text)
 			break
 		}
 	}

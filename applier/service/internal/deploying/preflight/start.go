@@ -1,10 +1,9 @@
-package service
+package preflight
 
 import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
@@ -14,36 +13,40 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// startChecks runs the checks of a plan for an instance.
-type startChecks struct {
-	candidate
-	ran bool
-
-	mu         sync.Mutex       // is held by finish
-	unfinished []preflightCheck // the log has not answered them in time
+// Start runs the checks for one instance. Only [Start.AwaitRetention] may be called beside other methods.
+type Start struct {
+	*Candidate
+	whole      bool    // Open has learnt that the log discards nothing
+	ran        bool    // Open has run its checks
+	unfinished []check // the log has not answered them in time
 }
 
-// beforeWrites runs the checks before Open writes anything. It leaves them to [startChecks.beforeDeploy] if the
+// BeforeWrites runs the checks before Open writes anything. It leaves them to [Start.BeforeDeploy] if the
 // database can't be read, or has another log or set. The applier then says what is wrong, or adopts a restored log.
-func (c *startChecks) beforeWrites(ctx context.Context) error {
-	f, err := newPreflight(ctx, c.candidate)
+func (c *Start) BeforeWrites(ctx context.Context) (err error) {
+	if c.whole, err = checkWholeLogSoon(ctx, c.Log); err != nil {
+		return err
+	}
+
+	f, err := inspect(ctx, c.Candidate, atOpen)
 	if err != nil {
 		return context.Cause(ctx)
 	}
 	defer f.close()
-	same := func(m viewstate.Mark, p waltz.Partition) bool { return m.Partition == p && m.LogID == c.log.LogID() }
+
+	same := func(m viewstate.Mark, p waltz.Partition) bool { return m.Partition == p && m.LogID == c.Log.LogID() }
 	if f.own.Opened() && !slices.EqualFunc(f.own.Rows, c.partitions(), same) {
 		return nil
 	}
 	return c.runAll(ctx, f)
 }
 
-// beforeDeploy runs the checks unless they have run.
-func (c *startChecks) beforeDeploy(ctx context.Context) error {
+// BeforeDeploy runs the checks unless they have run.
+func (c *Start) BeforeDeploy(ctx context.Context) error {
 	if c.ran {
 		return nil
 	}
-	f, err := newPreflight(ctx, c.candidate)
+	f, err := inspect(ctx, c.Candidate, atOpen)
 	if err != nil {
 		return err
 	}
@@ -51,77 +54,74 @@ func (c *startChecks) beforeDeploy(ctx context.Context) error {
 	return c.runAll(ctx, f)
 }
 
-func (c *startChecks) runAll(ctx context.Context, f *preflight) (err error) {
+func (c *Start) runAll(ctx context.Context, f *inspection) (err error) {
 	c.ran = true
-	if c.unfinished, err = f.run(ctx, preflightChecks()); err != nil {
+	if c.unfinished, err = f.run(ctx, checksFor(atOpen)); err != nil {
 		return err
 	}
 	if err := f.found.Err(); err != nil {
 		return err
 	}
+
 	c.warn(f.found)
 	c.adviseEdition(f.found)
 	return nil
 }
 
-// finish repeats the checks that Open could not finish, and waits for the log. It returns a *model.Stop if they
-// refuse the release. After another error, call it again.
-func (c *startChecks) finish(ctx context.Context) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.unfinished) == 0 {
-		return nil
-	}
-	f, err := newPreflight(ctx, c.candidate)
+// repeat runs checks of Open again, and waits for the log. It returns a *model.Stop if they refuse the release.
+func (c *Start) repeat(ctx context.Context, checks ...check) error {
+	f, err := inspect(ctx, c.Candidate, beforeServing)
 	if err != nil {
 		return err
 	}
 	defer f.close()
-	f.patient = true
-	if _, err := f.run(ctx, c.unfinished); err != nil {
+
+	if _, err := f.run(ctx, checks); err != nil {
 		return err
 	}
 	if refusal := f.found.Err(); refusal != nil {
 		return &model.Stop{Text: refusal.Error()}
 	}
+
 	c.warn(f.found)
-	c.unfinished = nil
 	return nil
 }
 
-func (c *startChecks) warn(found *findings.List) {
+func (c *Start) warn(found *findings.List) {
 	for _, one := range found.All {
 		if one.Level == findings.Warning {
-			c.logger.Once("preflight", one.Text, one.Text)
-			c.logger.Risk(one.Text)
+			c.Logger.Once("preflight", one.Text, one.Text)
+			c.Logger.Risk(one.Text)
 		}
 	}
 }
 
 // adviseEdition logs, in one line, what edition 2 would change for a program of edition 1.
-func (c *startChecks) adviseEdition(found *findings.List) {
-	if c.rules.Latest() || c.options.migrating {
+func (c *Start) adviseEdition(found *findings.List) {
+	if c.Rules.Latest() || c.Migrating {
 		return
 	}
+
 	changes := []string{"a decision fails if it appends after a read without a lock"}
-	if len(c.program.Tables) > 0 {
+	if len(c.Program.Tables) > 0 {
 		changes = append(changes, "an edited function is refused")
 	}
-	if !c.options.BlockUnknownKinds {
+	if !c.Decoding.BlockUnknownKinds {
 		changes = append(changes, "unknown kinds block the rows that they lock")
 	}
-	if !c.options.StableEffectKeys && slices.ContainsFunc(c.reactions, func(r *reaction) bool { return r.call != nil }) {
+	if !c.StableEffectKeys && slices.ContainsFunc(c.Reactions, func(r Reaction) bool { return r.Effect }) {
 		changes = append(changes, "effects keep their idempotency keys after a restore")
 	}
-	if len(c.reactions) > 0 {
+	if len(c.Reactions) > 0 {
 		changes = append(changes, "new reactions begin at the takeover", "reactions wait after a restore")
 	}
-	if len(c.program.Reports) > 0 {
+	if len(c.Program.Reports) > 0 {
 		changes = append(changes, "reports over HTTP have the types of the tables' columns")
 	}
-	if slices.ContainsFunc(c.program.Reports, func(r *model.Report) bool { return plain.WithRollup(r.Query.SQL()) }) {
+	if slices.ContainsFunc(c.Program.Reports, func(r *model.Report) bool { return plain.WithRollup(r.Query.SQL()) }) {
 		changes = append(changes, "on MySQL 9, WITH ROLLUP has its grand total over no rows")
 	}
+
 	details := []any{"would_change", strings.Join(changes, "; ")}
 	var refused []string
 	for _, one := range found.All {
@@ -132,5 +132,6 @@ func (c *startChecks) adviseEdition(found *findings.List) {
 	if len(refused) > 0 {
 		details = append(details, "would_refuse", strings.Join(refused, ", "))
 	}
-	c.logger.Info("the service has edition 1: for the safe defaults, set Edition: 2 in its options, and run its plan", details...)
+
+	c.Logger.Info("the service has edition 1: for the safe defaults, set Edition: 2 in its options, and run its plan", details...)
 }

@@ -1,4 +1,4 @@
-package service
+package preflight
 
 import (
 	"context"
@@ -17,29 +17,29 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func (f *preflight) preview() deploy.Preview {
-	return deploy.Preview{Site: f.deploySite(f.decoder), Versions: f.versions, NextVersion: f.nextVersion(), Found: f.found, Thorough: f.thorough}
+func (f *inspection) preview() deploy.Preview {
+	return deploy.Preview{Site: f.Site(f.decoder), Versions: f.versions, NextVersion: f.nextVersion(), Found: f.found, Thorough: f.planning}
 }
 
 // isNewVersion reports whether the release has a higher Version than the release that serves.
-func (f *preflight) isNewVersion() bool { return f.serving != nil && f.serving.Number < f.own.Number }
+func (f *inspection) isNewVersion() bool { return f.serving != nil && f.serving.Number < f.own.Number }
 
 // checkDeclarations compares the program with the deploy metadata and the tables of its version.
-func checkDeclarations(ctx context.Context, f *preflight) error {
-	changes, err := f.metadata.Preview(ctx, f.preview())
+func checkDeclarations(ctx context.Context, f *inspection) error {
+	changes, err := f.Metadata.Preview(ctx, f.preview())
 	f.needsOwner = f.needsOwner || changes
 	return err
 }
 
 // checkUnusedKinds warns, in a plan, of a kind that the program lacks, and that the log may get at any moment.
-func checkUnusedKinds(_ context.Context, f *preflight) error {
-	if !f.thorough || f.serving == nil {
+func checkUnusedKinds(_ context.Context, f *inspection) error {
+	if f.serving == nil {
 		return nil
 	}
 	record := f.serving.Record
 	for _, header := range slices.Sorted(maps.Keys(record.Kinds)) {
 		name, used := record.Has(header, "")
-		if !used && record.Kinds[header].Declares("") && f.program.ByHeader[header] == nil && !f.program.Ignored[header] {
+		if !used && record.Kinds[header].Declares("") && f.Program.ByHeader[header] == nil && !f.Program.Ignored[header] {
 			const text = "the kind %q is missing, and this build stops if a running release appends that kind: if the kind was renamed, keep its old name"
 			f.found.Add(findings.Warning, findings.Kind, name, fmt.Sprintf(text, name))
 		}
@@ -49,13 +49,13 @@ func checkUnusedKinds(_ context.Context, f *preflight) error {
 
 // checkSuccession compares a new version with the version that serves. A plan also compares an old version with the
 // later versions, whose transactions it would have to apply.
-func checkSuccession(ctx context.Context, f *preflight) error {
+func checkSuccession(ctx context.Context, f *inspection) error {
 	for _, other := range f.versions.All {
-		later := f.thorough && other.Number > f.own.Number && other.Follows(f.log.LogID())
+		later := f.planning && other.Number > f.own.Number && other.Follows(f.Log.LogID())
 		if !later && (other != f.serving || !f.isNewVersion()) {
 			continue
 		}
-		err := f.soon(ctx, func(ctx context.Context) error { return f.metadata.CompareWith(ctx, other, f.preview()) })
+		err := f.soon(ctx, func(ctx context.Context) error { return f.Metadata.CompareWith(ctx, other, f.preview()) })
 		if err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func checkSuccession(ctx context.Context, f *preflight) error {
 
 // checkPlacement reads the transactions that the deploy metadata names as samples. These show whether the
 // program decodes and places transactions as its predecessors did.
-func checkPlacement(ctx context.Context, f *preflight) error {
+func checkPlacement(ctx context.Context, f *inspection) error {
 	if f.found.Err() != nil { // a refusal of the declarations names the cause better
 		return nil //nolint:nilerr // the findings have the refusal
 	}
@@ -81,12 +81,12 @@ func checkPlacement(ctx context.Context, f *preflight) error {
 				return errors.Join(err, ctx.Err())
 			}
 			if err != nil { // the log has lost them
-				f.found.Add(findings.Unchecked, findings.Service, f.name, fmt.Sprintf("the placement of rows in partition %d: %v", p, err))
+				f.found.Add(findings.Unchecked, findings.Service, f.Name, fmt.Sprintf("the placement of rows in partition %d: %v", p, err))
 			}
 			for _, c := range all {
 				_, err := f.decoder.Understand(c)
 				if reason, stops := errors.AsType[*model.Stop](err); stops {
-					f.found.Refuse(findings.Kind, from.Record.Kinds[c.Header].Name, f.named(reason))
+					f.found.Refuse(findings.Kind, from.Record.Kinds[c.Header].Name, f.decoder.Named(reason))
 					return nil
 				}
 				if err != nil {
@@ -99,40 +99,40 @@ func checkPlacement(ctx context.Context, f *preflight) error {
 }
 
 // fetchSamples reads transactions, and gives up on an archive that does not answer. Only a plan waits for it.
-func (f *preflight) fetchSamples(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error) {
-	bounds, err := f.log.Bounds(ctx, p)
+func (f *inspection) fetchSamples(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error) {
+	bounds, err := f.Log.Bounds(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	local, _ := slices.BinarySearch(ids, bounds.LocalStart)
-	if local == 0 || f.thorough {
-		return f.log.Fetch(ctx, p, ids)
+	if local == 0 || f.planning {
+		return f.Log.Fetch(ctx, p, ids)
 	}
 	if !f.archiveAway {
-		limited, cancel := context.WithTimeout(ctx, 2*preflightWait)
+		limited, cancel := context.WithTimeout(ctx, 2*logWait)
 		defer cancel()
-		all, err := f.log.Fetch(limited, p, ids)
+		all, err := f.Log.Fetch(limited, p, ids)
 		if err == nil || ctx.Err() != nil {
 			return all, err
 		}
 		f.archiveAway = limited.Err() != nil
-		f.logger.Warn("the placement of rows is not compared with the transactions in the log's archive", "error", err)
+		f.Logger.Warn("the placement of rows is not compared with the transactions in the log's archive", "error", err)
 	}
-	return f.log.Fetch(ctx, p, ids[local:])
+	return f.Log.Fetch(ctx, p, ids[local:])
 }
 
-func (f *preflight) firstTransactions(v *survey.Version) map[waltz.Partition][]waltz.ID {
+func (f *inspection) firstTransactions(v *survey.Version) map[waltz.Partition][]waltz.ID {
 	ids := map[waltz.Partition][]waltz.ID{}
 	for header, k := range v.Record.Kinds {
-		if f.program.Ignored[header] {
+		if f.Program.Ignored[header] {
 			continue
 		}
 		for p, id := range k.Samples {
-			if !f.set.Has(p) || int(p) >= len(f.own.Marks) {
+			if !f.Set.Has(p) || int(p) >= len(f.own.Marks) {
 				continue
 			}
 			// Tables stop at a kind that the program lacks, unless they have passed the transaction.
-			if passed := v == f.own || id <= f.own.Marks[p]; !passed || f.program.ByHeader[header] != nil {
+			if passed := v == f.own || id <= f.own.Marks[p]; !passed || f.Program.ByHeader[header] != nil {
 				ids[p] = append(ids[p], id)
 			}
 		}
@@ -141,13 +141,13 @@ func (f *preflight) firstTransactions(v *survey.Version) map[waltz.Partition][]w
 }
 
 // checkIndexes compares the indexes that decisions read with their entries.
-func checkIndexes(ctx context.Context, f *preflight) error {
-	if f.own.Record.Format == 0 || len(f.program.Indexes())+len(f.own.Record.Guarded()) == 0 {
+func checkIndexes(ctx context.Context, f *inspection) error {
+	if f.own.Record.Format == 0 || len(f.Program.Indexes())+len(f.own.Record.Guarded()) == 0 {
 		return nil
 	}
-	preview := backfill.Preview{Program: f.program, NextVersion: f.nextVersion(), Thorough: f.thorough, Found: f.found, Logger: f.logger.Logger}
+	preview := backfill.Preview{Program: f.Program, NextVersion: f.nextVersion(), Thorough: f.planning, Found: f.found, Logger: f.Logger.Logger}
 	return f.snapshot(ctx, f.own, func(ctx context.Context, v model.View) error {
-		record, err := f.metadata.Read(ctx, v)
+		record, err := f.Metadata.Read(ctx, v)
 		if err != nil {
 			return err
 		}
@@ -157,10 +157,10 @@ func checkIndexes(ctx context.Context, f *preflight) error {
 
 // checkStanding refuses a release that the fence would not admit. Open lets an old release start and wait, because
 // an operator may be about to roll back.
-func checkStanding(ctx context.Context, f *preflight) error {
-	removed := backfill.Removed(f.program, f.own.Record)
+func checkStanding(ctx context.Context, f *inspection) error {
+	removed := backfill.Removed(f.Program, f.own.Record)
 	building := f.isNewVersion() && (f.own.Record.Building || !f.own.Opened())
-	if !f.thorough && len(removed) == 0 && !building {
+	if !f.planning && len(removed) == 0 && !building {
 		return nil
 	}
 	standing, h, err := f.worstStanding(ctx)
@@ -168,26 +168,26 @@ func checkStanding(ctx context.Context, f *preflight) error {
 		return err
 	}
 	edit := findings.Edit{Fence: h.Highest() + 1}
-	refusal := findings.WithEdit(takeover.Refusal(f.terms, h), edit)
+	refusal := findings.WithEdit(takeover.Refusal(f.Terms, h), edit)
 	for _, had := range removed {
-		f.found.Refuse(findings.Index, had.Name, findings.WithEdit(backfill.Lacks(f.program, had), edit))
+		f.found.Refuse(findings.Index, had.Name, findings.WithEdit(backfill.Lacks(f.Program, had), edit))
 	}
-	if f.thorough || len(removed) > 0 {
-		f.found.Refuse(findings.Fence, f.name, refusal)
+	if f.planning || len(removed) > 0 {
+		f.found.Refuse(findings.Fence, f.Name, refusal)
 	} else {
-		f.found.Rule(findings.Fence, f.name, refusal)
+		f.found.Rule(findings.Fence, f.Name, refusal)
 	}
 	return nil
 }
 
 // worstStanding returns the worst standing of the program in any partition, and that partition's history.
-func (f *preflight) worstStanding(ctx context.Context) (worst fence.Standing, in *fence.History, _ error) {
+func (f *inspection) worstStanding(ctx context.Context) (worst fence.Standing, in *fence.History, _ error) {
 	for _, p := range f.partitions() {
 		h, err := f.history(ctx, p)
 		if err != nil {
 			return worst, nil, err
 		}
-		if standing := h.Standing(&f.terms); in == nil || standing > worst || standing == worst && h.Highest() > in.Highest() {
+		if standing := h.Standing(&f.Terms); in == nil || standing > worst || standing == worst && h.Highest() > in.Highest() {
 			worst = standing
 			in = h
 		}

@@ -1,10 +1,9 @@
-package service
+package preflight
 
 import (
 	"context"
 	"errors"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/internal/base/partset"
@@ -16,9 +15,9 @@ import (
 )
 
 // checkSite asks whether the log and the database can be used together. In Open, the applier asks that.
-func checkSite(ctx context.Context, f *preflight) error {
-	if err := checkWholeLog(ctx, f.log); errors.Is(err, errLogDiscards) {
-		f.found.Refuse(findings.Service, f.name, err)
+func checkSite(ctx context.Context, f *inspection) error {
+	if err := checkWholeLog(ctx, f.Log); errors.Is(err, errLogDiscards) {
+		f.found.Refuse(findings.Service, f.Name, err)
 	} else if err != nil {
 		return err
 	}
@@ -28,32 +27,32 @@ func checkSite(ctx context.Context, f *preflight) error {
 	}
 	rebuild := findings.Edit{Version: f.nextVersion()}
 	stored := xslices.Map(f.own.Rows, func(m viewstate.Mark) waltz.Partition { return m.Partition })
-	if text, _ := partset.Mismatch(f.name, stored, f.set, f.partitioner.Count); text != "" {
-		f.found.Refuse(findings.Service, f.name, findings.WithEdit(errors.New(text), rebuild))
+	if text, _ := partset.Mismatch(f.Name, stored, f.Set, f.Log.Partitions()); text != "" {
+		f.found.Refuse(findings.Service, f.Name, findings.WithEdit(errors.New(text), rebuild))
 		return nil
 	}
 	rows := xslices.Map(f.own.Rows, func(m viewstate.Mark) driver.Row {
-		m.View = viewstate.Service(f.name)
+		m.View = viewstate.Service(f.Name)
 		return viewfit.Row(&viewstate.StampedMark{Mark: m})
 	})
 	if current { // earlier migrations lack the stamps
-		if rows, err = viewfit.Rows(ctx, f.own.State(), viewstate.Service(f.name)); err != nil {
+		if rows, err = viewfit.Rows(ctx, f.own.State(), viewstate.Service(f.Name)); err != nil {
 			return err
 		}
 	}
-	worst := viewfit.Worst(viewfit.Check(ctx, f.log, rows))
+	worst := viewfit.Worst(viewfit.Check(ctx, f.Log, rows))
 	if !worst.Verdict.Unfit() {
 		return worst.Err
 	}
 	if worst.Verdict != viewfit.OtherLog && worst.Verdict != viewfit.Trimmed { // another log is usually a wrong address
 		worst.Err = findings.WithEdit(worst.Err, rebuild)
 	}
-	f.found.Refuse(findings.Service, f.name, worst.Err)
+	f.found.Refuse(findings.Service, f.Name, worst.Err)
 	return nil
 }
 
 // checkMigrations reports whether the applier's tables are those of this release of Waltz.
-func (f *preflight) checkMigrations(ctx context.Context) (current bool, _ error) {
+func (f *inspection) checkMigrations(ctx context.Context) (current bool, _ error) {
 	if f.own.DB == nil {
 		return false, nil
 	}
@@ -67,7 +66,7 @@ func (f *preflight) checkMigrations(ctx context.Context) (current bool, _ error)
 	}
 	current = true
 	for _, set := range sets {
-		migrator, err := migrations.New(f.own.DB, migrations.Dialect(f.dialect.ID()), set)
+		migrator, err := migrations.New(f.own.DB, migrations.Dialect(f.Dialect.ID()), set)
 		if err != nil {
 			return false, err
 		}
@@ -78,10 +77,10 @@ func (f *preflight) checkMigrations(ctx context.Context) (current bool, _ error)
 			continue
 		case !is:
 			return false, err
-		case differs.Database > differs.Known, !set.Services && f.options.applier().Migrate == applier.MigrateCheck:
-			f.found.Refuse(findings.Service, f.name, err)
+		case differs.Database > differs.Known, !set.Services && !f.MayMigrate():
+			f.found.Refuse(findings.Service, f.Name, err)
 		case f.own.Opened():
-			f.found.Will(findings.Alter, findings.Service, f.name, "Waltz's own tables are migrated")
+			f.found.Will(findings.Alter, findings.Service, f.Name, "Waltz's own tables are migrated")
 		}
 		current = false
 		f.needsOwner = true

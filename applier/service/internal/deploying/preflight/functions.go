@@ -1,4 +1,4 @@
-package service
+package preflight
 
 import (
 	"context"
@@ -19,14 +19,14 @@ import (
 )
 
 // checkFunctions looks for edited functions: in the samples, and for a plan also in a replay.
-func checkFunctions(ctx context.Context, f *preflight) error {
-	if f.thorough {
+func checkFunctions(ctx context.Context, f *inspection) error {
+	if f.planning {
 		noteUncheckedFunctions(f)
 	}
-	if len(f.program.Tables) == 0 && !f.thorough {
+	if len(f.Program.Tables) == 0 && !f.planning {
 		return nil
 	}
-	if f.own.Opened() && f.own.Record.Version == f.options.Version {
+	if f.own.Opened() && f.own.Record.Version == f.Version {
 		if err := f.compareFunctions(ctx, f.own); err != nil {
 			return err
 		}
@@ -39,26 +39,23 @@ func checkFunctions(ctx context.Context, f *preflight) error {
 
 // checkWithdrawn tells a plan that the instance would stop at a transaction of a release that was rolled back. The
 // tables lack such a transaction after a restore, or in a new database.
-func checkWithdrawn(ctx context.Context, f *preflight) error {
-	if !f.thorough {
-		return nil
-	}
+func checkWithdrawn(ctx context.Context, f *inspection) error {
 	for _, p := range f.partitions() {
 		h, err := f.history(ctx, p)
 		if err != nil {
 			return err
 		}
-		for i := 0; i+1 < len(h.Entries) && h.Current().Number <= f.terms.Number; i++ {
+		for i := 0; i+1 < len(h.Entries) && h.Current().Number <= f.Terms.Number; i++ {
 			entry := &h.Entries[i]
-			if entry.Number <= f.terms.Number || entry.Version != f.terms.Version {
+			if entry.Number <= f.Terms.Number || entry.Version != f.Terms.Version {
 				continue
 			}
-			for c, err := range f.log.Read(ctx, p, max(entry.ID, f.own.Marks[p])+1, h.Entries[i+1].ID) {
+			for c, err := range f.Log.Read(ctx, p, max(entry.ID, f.own.Marks[p])+1, h.Entries[i+1].ID) {
 				if err != nil {
 					return err
 				}
-				if f.program.ByHeader[c.Header] != nil {
-					f.found.Refuse(findings.Fence, f.name, project.Superseded(&c, entry.Number))
+				if f.Program.ByHeader[c.Header] != nil {
+					f.found.Refuse(findings.Fence, f.Name, project.Superseded(&c, entry.Number))
 					return nil
 				}
 			}
@@ -67,47 +64,43 @@ func checkWithdrawn(ctx context.Context, f *preflight) error {
 	return nil
 }
 
-func noteUncheckedFunctions(f *preflight) {
-	for _, k := range f.program.Kinds {
+func noteUncheckedFunctions(f *inspection) {
+	for _, k := range f.Program.Kinds {
 		if k.Apply != nil {
-			f.found.Add(findings.Unchecked, findings.Function, k.Name, ownSQLUnchecked(k))
+			f.found.Add(findings.Unchecked, findings.Function, k.Name, OwnSQLUnchecked(k))
 		}
 	}
 	if f.serving != nil {
-		f.found.Add(findings.Unchecked, findings.Function, f.name,
+		f.found.Add(findings.Unchecked, findings.Function, f.Name,
 			"decisions, and edits of a function or codec that change only future transactions: after such an edit, raise Options.Fence")
 	}
 }
 
-func (e *environment) release(o *Options) samples.Release {
-	return samples.Release{Program: e.program, Fence: o.Fence, Build: samples.ThisBuild(), Log: e.log}
-}
-
 // compareFunctions compares the program with the functions that have written a version.
-func (f *preflight) compareFunctions(ctx context.Context, v *survey.Version) error {
-	e := &edits.Evidence{Program: f.program, Fence: f.options.Fence, OwnVersion: f.options.Version, Version: v.Number, NextVersion: f.nextVersion(), Rebuild: v != f.own}
+func (f *inspection) compareFunctions(ctx context.Context, v *survey.Version) error {
+	e := &edits.Evidence{Program: f.Program, Fence: f.Terms.Number, OwnVersion: f.Version, Version: v.Number, NextVersion: f.nextVersion(), Rebuild: v != f.own}
 	err := f.soon(ctx, func(ctx context.Context) (err error) {
 		if e.Rebuild {
-			e.Samples, err = samples.CheckKeys(ctx, f.release(f.options), &v.Record.Functions)
+			e.Samples, err = samples.CheckKeys(ctx, f.Functions(), &v.Record.Functions)
 			return err
 		}
-		if e.Samples, err = samples.Check(ctx, f.release(f.options), &v.Record.Functions); err != nil || len(e.Samples.Edited) > 0 {
+		if e.Samples, err = samples.Check(ctx, f.Functions(), &v.Record.Functions); err != nil || len(e.Samples.Edited) > 0 {
 			return err
 		}
 		return f.checkUnapplied(ctx, e.Samples)
 	})
-	if err != nil && !f.thorough && !f.rules.RefuseRisks { // a warning is no reason to fail or to wait
+	if err != nil && !f.planning && !f.Rules.RefuseRisks { // a warning is no reason to fail or to wait
 		return context.Cause(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	if f.thorough {
+	if f.planning {
 		if e.Replay, err = f.replayForPlan(ctx, v, e.Samples); err != nil {
 			return err
 		}
 	}
-	if f.thorough || len(e.Samples.Edited)+len(e.Samples.Corrected) > 0 {
+	if f.planning || len(e.Samples.Edited)+len(e.Samples.Corrected) > 0 {
 		e.History = f.highestHistory(ctx, v)
 	}
 	e.Report(f.found)
@@ -116,7 +109,7 @@ func (f *preflight) compareFunctions(ctx context.Context, v *survey.Version) err
 
 // highestHistory returns the history of the partition whose fence has been highest. Partitions differ after an
 // interrupted takeover. Only remedies need the result, so the search ends at a partition that is away.
-func (f *preflight) highestHistory(ctx context.Context, v *survey.Version) *fence.History {
+func (f *inspection) highestHistory(ctx context.Context, v *survey.Version) *fence.History {
 	highest := &fence.History{Entries: []fence.Entry{{Terms: fence.Terms{Number: v.Record.Fence}}}}
 	for i, p := range f.partitions() {
 		h, err := f.history(ctx, p)
@@ -131,7 +124,7 @@ func (f *preflight) highestHistory(ctx context.Context, v *survey.Version) *fenc
 }
 
 // replayForPlan returns nil if a replay would say nothing about the functions.
-func (f *preflight) replayForPlan(ctx context.Context, v *survey.Version, sampled *samples.Report) (result *replay.Result, err error) {
+func (f *inspection) replayForPlan(ctx context.Context, v *survey.Version, sampled *samples.Report) (result *replay.Result, err error) {
 	reason := f.replayable(v)
 	if reason == nil && slices.ContainsFunc(f.found.All, refusesDeclaration) {
 		reason = fmt.Errorf("the declarations don't fit version %d: run the plan again after the edits", v.Number)
@@ -141,14 +134,14 @@ func (f *preflight) replayForPlan(ctx context.Context, v *survey.Version, sample
 		o.Sampled = sampled.Matching
 		result, err = replay.Run(ctx, o)
 	} else {
-		f.found.Add(findings.Unchecked, findings.Function, f.name, fmt.Sprint("the log was not replayed, because ", reason))
+		f.found.Add(findings.Unchecked, findings.Function, f.Name, fmt.Sprint("the log was not replayed, because ", reason))
 	}
 	if result == nil {
 		return nil, err
 	}
 	for _, t := range result.Tables {
 		for _, excuse := range slices.Sorted(maps.Keys(t.Excused)) {
-			f.found.Add(findings.Unchecked, findings.Table, t.Name, excusedRows(t, excuse))
+			f.found.Add(findings.Unchecked, findings.Table, t.Name, ExcusedRows(t, excuse))
 		}
 		if err := f.checkConstraints(ctx, t.Name); err != nil {
 			return nil, err
@@ -162,7 +155,7 @@ func refusesDeclaration(one findings.Finding) bool {
 }
 
 // checkConstraints warns of constraints that somebody has added to a table of Waltz.
-func (f *preflight) checkConstraints(ctx context.Context, table string) error {
+func (f *inspection) checkConstraints(ctx context.Context, table string) error {
 	const danger = "decisions don't check it, so a committed transaction can fail"
 	keys, err := f.own.Catalog().UniqueKeys(ctx, table)
 	if err != nil {
@@ -183,15 +176,15 @@ const unappliedMax = 64
 
 // checkUnapplied covers an instance that was killed before it applied the first transaction of a kind. Such a kind
 // has no sample, but the transaction's locks show which rows the function has named.
-func (f *preflight) checkUnapplied(ctx context.Context, report *samples.Report) error {
+func (f *inspection) checkUnapplied(ctx context.Context, report *samples.Report) error {
 	unused := func(k *model.Kind) bool {
 		name, used := f.own.Record.Has(k.Header, "")
 		return name != "" && !used && k.Write != nil
 	}
-	if f.own.Record.Building || !slices.ContainsFunc(f.program.Kinds, unused) {
+	if f.own.Record.Building || !slices.ContainsFunc(f.Program.Kinds, unused) {
 		return nil
 	}
-	partitions := f.partitions()[:f.usedPartitions()]
+	partitions := f.partitions()[:f.UsedPartitions]
 	const readersMax = 16
 	found, err := parallel.Collect(ctx, len(partitions), readersMax, func(ctx context.Context, i int) ([]samples.Edit, error) {
 		return f.unappliedEdit(ctx, partitions[i], unused)
@@ -200,18 +193,18 @@ func (f *preflight) checkUnapplied(ctx context.Context, report *samples.Report) 
 	return err
 }
 
-func (f *preflight) unappliedEdit(ctx context.Context, p waltz.Partition, wanted func(*model.Kind) bool) ([]samples.Edit, error) {
+func (f *inspection) unappliedEdit(ctx context.Context, p waltz.Partition, wanted func(*model.Kind) bool) ([]samples.Edit, error) {
 	mark := f.own.Marks[p]
-	bounds, err := f.log.Bounds(ctx, p)
+	bounds, err := f.Log.Bounds(ctx, p)
 	if err != nil || mark >= bounds.HighWaterMark || mark+1 < bounds.LocalStart {
 		return nil, err
 	}
-	for c, err := range f.log.Read(ctx, p, mark+1, mark+unappliedMax) {
+	for c, err := range f.Log.Read(ctx, p, mark+1, mark+unappliedMax) {
 		if err != nil {
 			return nil, err
 		}
-		k := f.program.ByHeader[c.Header]
-		if k == nil || !wanted(k) || !f.signature.Exact(&c) {
+		k := f.Program.ByHeader[c.Header]
+		if k == nil || !wanted(k) || !f.Signature.Exact(&c) {
 			continue
 		}
 		terms, err := f.termsOf(ctx, &c)
@@ -220,7 +213,7 @@ func (f *preflight) unappliedEdit(ctx context.Context, p waltz.Partition, wanted
 		}
 		function := replay.Function{Kind: k, Fence: terms.Number}
 		parsed, err := replay.Parse(function, &c)
-		if err == nil && terms.Number <= f.options.Fence && len(parsed.Found.Unknown) == 0 && replay.OtherKeys(&c, parsed) {
+		if err == nil && terms.Number <= f.Terms.Number && len(parsed.Found.Unknown) == 0 && replay.OtherKeys(&c, parsed) {
 			return []samples.Edit{{Function: function, At: replay.Position{Partition: p, ID: c.ID}}}, nil
 		}
 	}

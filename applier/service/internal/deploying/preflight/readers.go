@@ -1,4 +1,4 @@
-package service
+package preflight
 
 import (
 	"context"
@@ -14,36 +14,36 @@ import (
 )
 
 // checkReaders says what a new version means for SQL readers.
-func checkReaders(ctx context.Context, f *preflight) error {
-	prefix := f.options.ReaderPrefix
+func checkReaders(ctx context.Context, f *inspection) error {
+	prefix := f.ReaderPrefix
 	if !f.isNewVersion() || f.pools[1] == nil {
 		return nil
 	}
 	if prefix == "" {
-		if f.thorough && f.serving.Number == 1 {
+		if f.planning && f.serving.Number == 1 {
 			const text = `SQL readers stay on the tables of version 1, which fall behind once it stops: if there are such readers, set ReaderPrefix: "current_", and let them read the views with that prefix`
-			f.found.Add(findings.Warning, findings.Service, f.name, text)
+			f.found.Add(findings.Warning, findings.Service, f.Name, text)
 		}
 		return nil
 	}
 	// The columns of own tables and of reports are known only when they exist. The switch checks those.
 	views := map[string][]string{}
-	for _, word := range slices.Concat(xslices.Map(f.options.Tables, sqllex.Words)...) {
+	for _, word := range slices.Concat(xslices.Map(f.Statements, sqllex.Words)...) {
 		views[prefix+word] = nil
 	}
-	for _, r := range f.program.Reports {
+	for _, r := range f.Program.Reports {
 		views[prefix+r.Name] = nil
 	}
-	for _, t := range f.program.Tables {
+	for _, t := range f.Program.Tables {
 		views[prefix+t.Name] = xslices.Map(t.Rows.Columns, func(c sqltable.Column) string { return c.Name })
 	}
-	broken, err := fixednames.Names{DB: f.pools[1], Dialect: f.dialect, Service: f.name}.WouldBreak(ctx, views)
+	broken, err := fixednames.Names{DB: f.pools[1], Dialect: f.Dialect, Service: f.Name}.WouldBreak(ctx, views)
 	if err != nil {
-		f.found.Add(findings.Unchecked, findings.Service, f.name, "the views of SQL readers: "+err.Error())
+		f.found.Add(findings.Unchecked, findings.Service, f.Name, "the views of SQL readers: "+err.Error())
 	}
 	for _, name := range slices.Sorted(maps.Keys(broken)) {
 		f.found.Rule(findings.Table, name, fmt.Errorf("version %d changes the fixed name %s: %w", f.own.Number, name, broken[name]))
 	}
-	f.found.Will(findings.Alter, findings.Service, f.name, fmt.Sprintf("the fixed names with the prefix %s show version %d from its takeover on", prefix, f.own.Number))
+	f.found.Will(findings.Alter, findings.Service, f.Name, fmt.Sprintf("the fixed names with the prefix %s show version %d from its takeover on", prefix, f.own.Number))
 	return context.Cause(ctx)
 }

@@ -1,0 +1,121 @@
+// Package preflight checks a release before it has any effect. One table lists all checks. [Plan] and the
+// [Start] of an instance both run it, so they give the same verdict. No check changes the log or the tables.
+package preflight
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+)
+
+// occasion is a set of moments at which checks run.
+type occasion int
+
+const (
+	inPlan         occasion = 1 << iota // a check may read the whole log
+	atOpen                              // before the first write; a check waits only briefly for the log
+	beforeServing                       // before the first decision of an instance that stops no other release
+	beforeTakeover                      // before the first step that stops the serving release
+)
+
+// check is a row of the table. It has either the function stored or the function running.
+type check struct {
+	name string
+	when occasion
+
+	// stored reads the databases and the log, and adds its results to f.found. It also runs after another check
+	// has refused the release. An error means that it could not check.
+	stored func(ctx context.Context, f *inspection) error
+	// decisive means that the later checks would mislead after a refusal.
+	decisive bool
+
+	// running examines an open instance. It refuses the release with a *model.Stop. After any other error, it is
+	// called again. Before a takeover it must not wait for the applier, which may not run yet.
+	running func(ctx context.Context, c *openInstance) error
+	// needsLog means that running may have to wait for the log's metadata or archive.
+	needsLog bool
+}
+
+// checksFor returns the checks of an occasion. Their order matters, because a check may read earlier findings.
+func checksFor(now occasion) []check {
+	all := []check{
+		{name: "log and database", when: inPlan, stored: checkSite, decisive: true},
+		{name: "other versions", when: inPlan, stored: checkOtherVersions},
+		{name: "declarations", when: inPlan | atOpen, stored: checkDeclarations},
+		{name: "succession", when: inPlan | atOpen, stored: checkSuccession},
+		{name: "placement", when: inPlan | atOpen, stored: checkPlacement},
+		{name: "indexes", when: inPlan | atOpen, stored: checkIndexes},
+		{name: "fence", when: inPlan | atOpen, stored: checkStanding},
+		{name: "SQL readers", when: inPlan | atOpen, stored: checkReaders},
+		{name: "lockout", when: inPlan | atOpen, stored: checkLockout},
+		{name: "rollback", when: inPlan, stored: checkReturn},
+		{name: "empty database", when: inPlan, stored: checkEmptyDatabase},
+		{name: "unused kinds", when: inPlan, stored: checkUnusedKinds},
+		{name: "schedules", when: inPlan | atOpen, stored: checkSchedules},
+		{name: "reactions", when: inPlan | atOpen, stored: checkRecordedReactions},
+		{name: "null types", when: inPlan | atOpen, stored: checkNullTypes},
+		{name: "time zone", when: inPlan | atOpen, stored: checkServerZone},
+		{name: "skipped kinds", when: inPlan | atOpen, stored: checkSkippedKinds},
+		{name: "routes", when: inPlan | atOpen, stored: checkObserved},
+		{name: "reports", when: inPlan | atOpen, stored: checkReports},
+		{name: "functions", when: inPlan | atOpen, stored: checkFunctions},
+		{name: "withdrawn releases", when: inPlan, stored: checkWithdrawn},
+		{name: "restore", when: inPlan, stored: checkRestore},
+		{name: "subjects", when: inPlan | atOpen, stored: checkSubjects},
+		{name: "other sets", when: inPlan, stored: checkOtherSets},
+		{name: "limits", when: inPlan, stored: nameLimits},
+
+		{name: "retention", when: beforeTakeover, running: checkRetention, needsLog: true},
+		{name: "unfinished checks", when: beforeServing | beforeTakeover, running: finishChecks, needsLog: true},
+		{name: "readable reports", when: beforeServing | beforeTakeover, running: checkReadable},
+		{name: "snapshots", when: beforeTakeover, running: checkSnapshots},
+		{name: "privileges", when: beforeServing | beforeTakeover, running: checkWritable},
+		{name: "reactions since Open", when: beforeServing | beforeTakeover, running: recheckReactions, needsLog: true},
+	}
+	return slices.DeleteFunc(all, func(c check) bool { return c.when&now == 0 })
+}
+
+const uncheckedRelease = "a check of the release could not be finished, and edition 1 continues without it"
+
+// run runs checks of stored data, and returns those that could not be finished.
+func (f *inspection) run(ctx context.Context, checks []check) (unfinished []check, _ error) {
+	for _, one := range checks {
+		switch err := one.stored(ctx, f); {
+		case err == nil:
+		case errors.Is(err, errUnfinished):
+			unfinished = append(unfinished, one)
+		case f.found.Err() != nil && ctx.Err() == nil: // the verdict is known, and may be the cause
+			f.found.Add(findings.Unchecked, findings.Service, f.Name, "a check has failed, so run the plan again after the edits: "+err.Error())
+		case !f.Rules.CompleteChecks && !f.patient && ctx.Err() == nil: // the start itself fails for what it needs
+			unfinished = append(unfinished, one)
+			f.Logger.Warn(uncheckedRelease, "error", err, "check", one.name)
+		default:
+			return nil, err
+		}
+
+		if refused := f.found.Err() != nil; refused && one.decisive {
+			break
+		}
+	}
+	return unfinished, nil
+}
+
+// run runs one check of an open instance. Edition 1 continues without the result if the log is unreachable.
+func (c *openInstance) run(ctx context.Context, one check) error {
+	if !one.needsLog || c.Rules.CompleteChecks {
+		return one.running(ctx, c)
+	}
+
+	limited, cancel := context.WithTimeout(ctx, logWait)
+	defer cancel()
+	err := one.running(limited, c)
+	if _, stops := errors.AsType[*model.Stop](err); err == nil || stops || ctx.Err() != nil {
+		return err
+	}
+
+	c.Logger.Warn(uncheckedRelease, "error", err, "check", one.name)
+	return nil
+}

@@ -1,0 +1,53 @@
+package preflight
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+)
+
+// Result is what a plan has found. After a refusal, it has only Found and ServingVersion.
+type Result struct {
+	Found          *findings.List
+	ServingVersion int
+	NeedsOwner     bool // the start creates or changes tables
+	OldInstances   OldInstances
+	Rollback       Rollback
+}
+
+// OldInstances has the fields of service.OldInstances.
+type OldInstances struct {
+	Fate     string
+	FirstUse []string
+}
+
+// Rollback has the fields of service.Rollback.
+type Rollback struct {
+	Way            string
+	Command, Until []string
+	Reason         string
+}
+
+// Plan says what a candidate would do if it were started now. An error means that it could not check.
+func Plan(ctx context.Context, c *Candidate) (*Result, error) {
+	f, err := inspect(ctx, c, inPlan)
+	if err != nil {
+		return nil, fmt.Errorf("read the database: %w", err)
+	}
+	defer f.close()
+
+	if _, err := f.run(ctx, checksFor(inPlan)); err != nil {
+		return nil, err
+	}
+
+	result := &Result{Found: f.found}
+	if f.serving != nil {
+		result.ServingVersion = f.serving.Number
+	}
+	if f.found.Err() == nil {
+		result.NeedsOwner = f.needsOwner
+		result.OldInstances, result.Rollback, err = f.outlook(ctx)
+	}
+	return result, err
+}

@@ -1,0 +1,62 @@
+package preflight
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
+	"github.com/waltz-log/waltz/internal/text/plural"
+)
+
+// Replay compares the tables of a candidate's version with a replay of the log. It also returns their deploy metadata.
+func Replay(ctx context.Context, c *Candidate) (*replay.Result, *registry.Record, error) {
+	f, err := inspect(ctx, c, inPlan)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read the database: %w", err)
+	}
+	defer f.close()
+
+	if err := f.replayable(f.own); err != nil {
+		return nil, nil, err
+	}
+	result, err := replay.Run(ctx, f.replayOf(f.own))
+	return result, f.own.Record, err
+}
+
+// replayable returns why the transactions of a version can't be replayed, or nil.
+func (f *inspection) replayable(v *survey.Version) error {
+	switch {
+	case !v.Opened():
+		return errors.New("the database has no tables of this version: check the address and Options.Version, or start the service first")
+	case v.Record.Format == 0:
+		return errors.New("the database has no deploy metadata that this user may read: start the service once, and see waltz migrate grants")
+	case !v.Follows(f.Log.LogID()):
+		return errors.New("the tables were built from another log: check the addresses; after a restore, start the service first")
+	}
+	return nil
+}
+
+// replayOf describes a replay of the transactions that a version has applied.
+func (f *inspection) replayOf(v *survey.Version) replay.Options {
+	return replay.Options{
+		Service: f.Name, Program: f.Program, Fence: f.Terms.Number, Version: v.Number, Rebuild: v != f.own,
+		Log: f.Log, BytesMax: f.ReplayBytesMax, Logger: f.Logger.Logger,
+		Snapshot: func(ctx context.Context, read func(context.Context, model.View) error) error {
+			return f.snapshot(ctx, v, read)
+		},
+	}
+}
+
+// OwnSQLUnchecked says that a replay can't judge a kind with its own SQL.
+func OwnSQLUnchecked(k *model.Kind) string {
+	return fmt.Sprintf("the own SQL of the kind %q and its tables: a replay runs no SQL", k.Name)
+}
+
+// ExcusedRows says why some rows that differ from a replay are not judged.
+func ExcusedRows(t *replay.Table, excuse replay.Excuse) string {
+	return fmt.Sprintf("a rebuild would change %s of the table %s; such rows are not judged, because %s", plural.Count(t.Excused[excuse], "row"), t.Name, excuse)
+}

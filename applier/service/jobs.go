@@ -1,0 +1,104 @@
+package service
+
+import (
+	"context"
+	"errors"
+
+	"github.com/waltz-log/waltz/applier/internal/history"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
+	"github.com/waltz-log/waltz/applier/service/internal/running/owner"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// jobs lists the background work of a running instance. Only the heartbeat is not here, because it also reports the
+// opening and the end.
+func (s *instance) jobs() []owner.Job {
+	t := s.tables
+	d := s.decider
+
+	return []owner.Job{
+		{Name: "applier", In: lifecycle.Applying, Run: s.runApplier},
+		{Name: "memory", In: lifecycle.Applying, Run: s.runMemory},
+		{Name: "index cleanup", In: lifecycle.Applying, Run: t.indexes.Tidy},
+
+		// A draining instance hands its reactions over while it still answers requests.
+		{Name: "reactions", In: lifecycle.Running &^ lifecycle.Draining, Run: d.reactions.run},
+
+		{Name: "activation", In: lifecycle.Active, Run: infallible(s.announceActive)},
+		{Name: "removed routes", In: lifecycle.Active, Run: infallible(func(ctx context.Context) { s.handlers.warnOfGoneRoutes(ctx, d) })},
+
+		{Name: "reports", In: lifecycle.Running, Run: infallible(t.reports.run)},
+		{Name: "key expiry", In: lifecycle.Running, Run: infallible(d.expiry.Run)},
+		{Name: "archive watch", In: lifecycle.Running, Run: infallible(func(ctx context.Context) { s.archived.Watch(ctx, t.Status) })},
+		{Name: "record copies", In: lifecycle.Running, Run: infallible(func(ctx context.Context) { s.copier.Run(ctx, t.Store) })},
+		{Name: "kind names", In: lifecycle.Running, Run: infallible(s.declareLate)},
+		{Name: "retention check", In: lifecycle.Running, Run: s.awaitRetention},
+		{Name: "refusal watch", In: lifecycle.Running, Run: s.awaitRefusal},
+		{Name: "loss watch", In: lifecycle.Running, Run: s.awaitLoss},
+	}
+}
+
+// infallible makes a job of work that never ends the instance.
+func infallible(run func(context.Context)) func(context.Context) error {
+	return func(ctx context.Context) error {
+		run(ctx)
+		return nil
+	}
+}
+
+func (s *instance) runApplier(ctx context.Context) error {
+	defer s.owner.Stop() // also if the applier ends without an error
+
+	stopSampling := s.tables.samples.Start(ctx) // it must read the stored samples before the first batch
+	defer stopSampling()
+
+	err := s.tables.Run(ctx)
+	s.tracer.stopped(err)
+	return err
+}
+
+func (s *instance) runMemory(ctx context.Context) error {
+	if s.decider.memory == nil {
+		return nil
+	}
+	defer s.owner.Stop()
+
+	err := s.decider.memory.Run(ctx)
+	if errors.Is(err, history.ErrLost) {
+		s.witness.Note()
+	}
+	if errors.Is(err, waltz.ErrClosed) { // Close closes the log, too
+		return nil
+	}
+	return err
+}
+
+func (s *instance) declareLate(ctx context.Context) {
+	if !s.declared {
+		s.declare(ctx)
+	}
+}
+
+func (s *instance) awaitRetention(ctx context.Context) error {
+	if err := s.checks.AwaitRetention(ctx); ctx.Err() == nil && !errors.Is(err, waltz.ErrClosed) {
+		return err
+	}
+	return nil
+}
+
+// awaitRefusal ends the instance when any part finds that the program does not fit the log or the tables.
+func (s *instance) awaitRefusal(ctx context.Context) error {
+	select {
+	case reason := <-s.tables.decoder.Stopped():
+		return reason
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+func (s *instance) awaitLoss(ctx context.Context) error {
+	if s.witness.Wait(ctx) {
+		return owner.ErrLost
+	}
+	return nil
+}

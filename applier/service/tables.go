@@ -1,0 +1,195 @@
+package service
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/ownsql"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/portable"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/backfill"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
+	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// tables are the parts of a service that have to do with its database.
+type tables struct {
+	*store.Store
+	env      *environment
+	database Database
+	place    string // of a version that is beside the service's database; otherwise ""
+	instance string // the applier's name for this process
+	migrates bool   // the start may create Waltz's own tables
+
+	fences   *takeover.Fences
+	decoder  *project.Decoder
+	metadata *deploy.Metadata
+	indexes  *backfill.Keeper
+	release  *release.Release // the program, as the metadata remembers it
+	samples  *samples.Keeper
+	checker  *ownsql.Checker
+	names    *fixednames.Publisher
+	queries  *portable.Translator
+	cache    project.Cache
+
+	// deploy sets these.
+	deployed  bool
+	empty     bool // they had no transaction when they were opened
+	reports   reporting
+	projector *project.Projector
+}
+
+// openTables opens the database of a version. Call [tables.deploy] next.
+func openTables(ctx context.Context, c candidate, checked *preflight.Candidate) (_ *tables, err error) {
+	o := c.options
+	t := &tables{env: c.environment, database: o.Database, metadata: checked.Metadata}
+	t.decoder = checked.NewDecoder(t.observe)
+	t.release = t.metadata.Release(checked.Terms)
+
+	if o.Version > 1 && !o.OwnDatabase {
+		t.database, t.place, err = o.Database.beside(ctx, viewstate.VersionSuffix(o.Version))
+		if err != nil {
+			err = fmt.Errorf("make room for version %d beside the database: %w; or give the version a Database of its own, and set OwnDatabase", o.Version, err)
+			return nil, deploy.WithGrants(err, fmt.Sprint(" --version ", o.Version))
+		}
+		c.logger.Info("the tables of this version are beside the database", "version", o.Version, "in", t.place)
+	}
+
+	// The store calls the parts below, but only once it runs.
+	if err := t.openStore(ctx, o); err != nil {
+		return nil, t.explain(err)
+	}
+
+	t.fences = takeover.NewFences(takeover.Options{
+		Service: o.Name, Program: checked.Terms, Partitions: c.partitioner.Count, Set: c.set,
+		Records: t.fenceRecords, Tables: t.Store, Lost: c.witness.Err,
+	})
+	t.indexes = backfill.New(backfill.Options{
+		Service: o.Name, Version: o.Version, Partitions: c.partitioner.Count, Program: c.program,
+		Tables: t.Store, Metadata: t.metadata, Fence: noticing{t.fences, c.log}, Log: c.log,
+		Understand: t.decoder.Understand, Logger: c.logger.Logger, Life: c.owner.Life(),
+	})
+	t.samples = samples.NewKeeper(samples.Options{
+		Release: checked.Functions(), Service: o.Name, Signature: c.signature,
+		Tables: t.Store, Metadata: t.metadata, Fences: t.fences, Logger: c.logger.Logger,
+	})
+
+	t.queries = newTranslator(c.program, t.Dialect)
+	t.checker = ownsql.New(ownsql.Options{
+		Program: c.program, OwnTables: t.metadata.OwnTables(), Dialect: t.Dialect, Tables: t.Store, Log: c.log, Logger: c.logger,
+		Rules: o.rules, Apply: project.DryRun, NoDryRuns: o.NoRehearsals, NoMemory: o.MemoryMax < 0,
+	})
+	t.names = &fixednames.Publisher{
+		Service: o.Name, Version: o.Version, Prefix: o.ReaderPrefix, Dialect: t.Dialect, KeepReaders: o.rules.KeepReaders,
+		OpenFirst: o.Database.openDB, OpenOwn: t.database.openDB, Logger: c.logger.Logger,
+	}
+	return t, nil
+}
+
+func (t *tables) openStore(ctx context.Context, o *Options) (err error) {
+	e := t.env
+	if _, bytes := o.memoryShares(e.program); bytes > 0 {
+		t.cache = project.NewCache(e.partitioner.Count, bytes/e.usedPartitions())
+	}
+
+	applying := o.applier()
+	t.instance = applying.Instance
+	t.migrates = applying.Migrate == applier.MigrateAuto || o.migrating
+
+	own := applying.Hooks.TailLost
+	applying.Hooks.TailLost = func(p waltz.Partition) {
+		e.witness.Note()
+		if own != nil {
+			own(p)
+		}
+	}
+
+	t.Store, err = t.database.open(ctx, e.log, e.tracer.watching(applying), handler{
+		kinds: e.program.Names(), decode: t.decoder.Decode, keys: t.decoder.QuarantineKeys, apply: t.apply,
+		hooks: store.Hooks{Check: t.checkSnapshot, ForeseeCheck: t.foreseeCheck, Loaded: t.cache.Offer},
+	})
+	if errors.Is(err, applier.ErrImplicitCommit) {
+		return fmt.Errorf("%w; or waltz service drop was interrupted: then run it again", err)
+	}
+	return err
+}
+
+// explain adds the place of the tables to an error of their start, and the remedy for a missing privilege.
+func (t *tables) explain(err error) error {
+	if t.place == "" {
+		return deploy.WithGrants(err, "")
+	}
+
+	version := t.metadata.Version
+	return deploy.WithGrants(fmt.Errorf("version %d in %s: %w", version, t.place, err), fmt.Sprint(" --version ", version))
+}
+
+// deploy checks that the program fits the tables, and creates what is missing.
+func (t *tables) deploy(ctx context.Context, o *Options, site deploy.Site) error {
+	e := t.env
+	err := withDB(t.database, func(db *sql.DB) error {
+		if err := t.names.Around(ctx, func() error { return t.extend(ctx, db, site) }); err != nil {
+			return err
+		}
+		return t.openReports(ctx, o, db)
+	})
+	if err != nil {
+		return err
+	}
+
+	open := func(p waltz.Partition) int { return statusOf(t.Status(), p).Open }
+	t.projector = &project.Projector{
+		Signature: e.signature, Partitions: e.partitioner.Count, Gate: t.metadata, Context: e.tracer.within, Cache: t.cache,
+		Steps:  []project.Step{t.decoder.Guard(open), t.checkBatch, t.decoder.TakeTurn(o.Name), t.decoder.SampleFields(), t.checker.ClaimKeys},
+		Around: t.reports.around,
+	}
+	return nil
+}
+
+// extend records the declarations, and adds tables and columns.
+func (t *tables) extend(ctx context.Context, db *sql.DB, site deploy.Site) error {
+	site.DB = db
+	site.Tables = t.Store
+	site.CheckIndexes = t.indexes.Check
+	applied, err := t.metadata.Start(ctx, site)
+	if err != nil {
+		return err
+	}
+
+	if err := t.indexes.Compare(ctx); err != nil {
+		return err
+	}
+	t.empty = !applied
+	t.deployed = true
+
+	if err := t.checkSessionZone(ctx, t.env, db); err != nil || !t.checker.NeedsInspection() {
+		return err
+	}
+	return t.checker.Inspect(ctx, sqltable.Standard(db))
+}
+
+func withDB(database Database, use func(*sql.DB) error) error {
+	db, err := database.openDB()
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	return use(db)
+}
+
+// Close closes the database.
+func (t *tables) Close() error {
+	t.names.Close()
+	return errors.Join(t.reports.close(), t.Store.Close())
+}

@@ -1,0 +1,77 @@
+package service_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+)
+
+func TestReadinessNamesTheState(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	opened, err := service.Open(t.Context(), s.Options, bank...)
+	require.NoError(t, err)
+	require.ErrorContains(t, opened.Check(t.Context()), "has not called Run or Serve yet")
+	require.NoError(t, opened.Close())
+
+	r := s.start(bank...)
+	r.put(funded{"a", 1})
+	r.Drain()
+	require.EqualError(t, r.Check(t.Context()), "the instance is shutting down")
+	r.put(funded{"a", 1})
+
+	require.NoError(t, r.stop())
+	require.EqualError(t, r.Check(t.Context()), "the instance is stopped")
+}
+
+// The checks have passed, and a late duplicate has kept the index from being sealed.
+func TestADrainingInstanceDoesNotResumeItsTakeover(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1)
+		old := s.start(newRoster().kind())
+		old.put(enrol(1, "ann", "t0"))
+		next := s.start(fullRoster().kind())
+		s.eventually(func() bool { return len(s.logged(fence.Kind)) > 0 })
+		old.put(enrol(2, "Ann", "t0"))
+		settle()
+
+		next.Drain()
+		old.put(enrol(2, "bob", "t0"))
+		settle()
+
+		require.ErrorContains(t, next.tryPut(enrol(3, "cid", "t0")), "shutting down")
+		old.put(enrol(3, "cid", "t0"))
+	})
+}
+
+func TestTheLimitOfAStopCountsFromDrainForDecisions(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1)
+		s.StopMax = 7 * time.Second
+		r := s.start(bank...)
+		decided := make(chan error, 1)
+		go func() {
+			decided <- r.do(func(d *service.Decision) error {
+				<-d.Context().Done()
+				return context.Cause(d.Context())
+			})
+		}()
+		settle()
+
+		began := time.Now()
+		r.Drain()
+		settle()
+		require.NoError(t, r.stop())
+
+		require.Equal(t, s.StopMax, time.Since(began))
+		require.Error(t, <-decided)
+	})
+}

@@ -200,9 +200,12 @@ func TestAWithdrawnChangeOfAnIndexCausesNoEndlessSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		s.after([]service.Event{teamRoster().kind()}, enrol(1, "ann", "t0"), enrol(2, "ann", "t0"))
-		withdrawn := s.fenced(1).start(newRoster().withNicks("team", strings.Clone).kind())
+		changed := newRoster().withNicks("team", strings.Clone)
+		withdrawn := s.fenced(1).start(changed.kind())
 		settle()
 		require.ErrorContains(t, withdrawn.Check(t.Context()), "the unique index players.team is new")
+		_, err := changed.players.Get(t.Context(), withdrawn.Service, playerKey{"club", 1})
+		require.NoError(t, err, "rows can be read meanwhile")
 		require.NoError(t, withdrawn.stop())
 
 		var calls atomic.Int64

@@ -8,7 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
@@ -19,6 +21,7 @@ func TestReadinessNamesTheState(t *testing.T) {
 	require.NoError(t, err)
 	require.ErrorContains(t, opened.Check(t.Context()), "has not called Run or Serve yet")
 	require.NoError(t, opened.Close())
+	require.ErrorIs(t, opened.Run(t.Context()), applier.ErrClosed)
 
 	r := s.start(bank...)
 	r.put(funded{"a", 1})
@@ -73,5 +76,21 @@ func TestTheLimitOfAStopCountsFromDrainForDecisions(t *testing.T) {
 
 		require.Equal(t, s.StopMax, time.Since(began))
 		require.Error(t, <-decided)
+	})
+}
+
+func TestNoDecisionWaitsForReactionsThatADrainHasKeptFromStarting(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		mail := service.Effect("mail", func(context.Context, string, funded) (any, error) { return nil, nil })
+		s, err := service.Open(t.Context(), onSQLite(t, 1).inEdition(2).Options, onFunded, mail)
+		require.NoError(t, err)
+		s.Drain()
+		defer parallel.Start(t.Context(), func(ctx context.Context) { _ = s.Run(ctx) })()
+
+		err = (&running{Service: s, t: t}).tryPut(funded{"a", 1})
+
+		require.NotErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, service.CodeUnavailable, s.CodeOf(err))
 	})
 }

@@ -88,16 +88,24 @@ func (s *instance) openParts(ctx context.Context, c candidate) (err error) {
 // begun. If the log has lost its tail, it finishes nothing, and returns the next instance's witness.
 func (s *instance) run(ctx context.Context, stopServer func()) (*loss.Witness, error) {
 	ctx = retry.WithBoard(ctx, s.board)
+	working, stopWork := context.WithCancel(ctx)
+	defer stopWork()
+
+	var cause error // may be read once the owner has ended
+	jobs := s.jobs(func(err error) {
+		cause = err
+		stopWork()
+	})
 	ended := make(chan error, 1)
 	go func() {
 		ended <- s.owner.Run(ctx, owner.Instance{
-			Start: s.steps.start, Do: s.steps.do, Facts: s.steps.facts, Jobs: s.jobs(), Notify: s.notify,
+			Start: s.steps.start, Do: s.steps.do, Facts: s.steps.facts, Jobs: jobs, Notify: s.notify,
 			FenceMoved: s.tables.fences.Changed(), Draining: s.stop.begun, Logger: s.logger.Logger,
 		})
 	}()
 
 	select {
-	case <-ctx.Done():
+	case <-working.Done():
 	case <-s.owner.Life().Done():
 	}
 	if s.hasLost(ctx) {
@@ -117,7 +125,7 @@ func (s *instance) run(ctx context.Context, stopServer func()) (*loss.Witness, e
 		_, failed := s.reportLoss(ctx)
 		err = errors.Join(err, failed)
 	}
-	return nil, err
+	return nil, errors.Join(cause, err)
 }
 
 // notify passes a new status on to the reactions and the operator.

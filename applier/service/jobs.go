@@ -11,18 +11,28 @@ import (
 )
 
 // jobs lists the background work of a running instance. Only the heartbeat is not here, because it also reports the
-// opening and the end.
-func (s *instance) jobs() []owner.Job {
+// opening and the end. A job's error ends the instance at once, and drainFor ends it after its running requests.
+func (s *instance) jobs(drainFor func(error)) []owner.Job {
 	t := s.tables
 	d := s.decider
 
+	remembers := lifecycle.Running
+	if s.steps.start.Deferred { // its memory, too, can lock the serving release out
+		remembers = lifecycle.Applying
+	}
+	react := func(ctx context.Context) {
+		if err := d.reactions.run(ctx); err != nil {
+			drainFor(err)
+		}
+	}
+
 	return []owner.Job{
 		{Name: "applier", In: lifecycle.Applying, Run: s.runApplier},
-		{Name: "memory", In: lifecycle.Applying, Run: s.runMemory},
+		{Name: "memory", In: remembers, Run: s.runMemory},
 		{Name: "index cleanup", In: lifecycle.Applying, Run: t.indexes.Tidy},
 
 		// A draining instance hands its reactions over while it still answers requests.
-		{Name: "reactions", In: lifecycle.Running &^ lifecycle.Draining, Run: d.reactions.run},
+		{Name: "reactions", In: lifecycle.Running &^ lifecycle.Draining, Run: infallible(react)},
 
 		{Name: "activation", In: lifecycle.Active, Run: infallible(s.announceActive)},
 		{Name: "removed routes", In: lifecycle.Active, Run: infallible(func(ctx context.Context) { s.handlers.warnOfGoneRoutes(ctx, d) })},

@@ -116,7 +116,7 @@ func (r *reactions) started(ctx context.Context, p waltz.Partition) error {
 		}
 		r.Serve()
 	}
-	return r.Started(ctx, p, r.by.owner.Life().Done())
+	return r.Started(ctx, p, r.by.owner.Leaving()) // a draining instance starts no reactions
 }
 
 // mayServe returns an error unless the fence admits the instance, and its checks have passed.

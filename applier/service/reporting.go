@@ -47,14 +47,6 @@ func (t *tables) openReports(ctx context.Context, o *Options, db *sql.DB) error 
 	return nil
 }
 
-// around implements project.Projector.Around.
-func (r *reporting) around(ctx context.Context, tx model.View, batch []*model.Transaction, write func(model.View) error) error {
-	if r.keeper == nil {
-		return write(tx)
-	}
-	return r.keeper.Around(ctx, tx, batch, write)
-}
-
 // run does what reports need beside the batches. It ends with ctx at the latest.
 func (r *reporting) run(ctx context.Context) {
 	switch {

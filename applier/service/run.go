@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
@@ -62,6 +63,10 @@ func (s *Service) Drain() { s.stop.begin() }
 // run applies the log while work runs. work ends when its context does. That is when ctx ends or
 // when the view stops.
 func (s *Service) run(ctx context.Context, work func(context.Context) error) error {
+	if s.closed.Load() {
+		return applier.ErrClosed
+	}
+
 	err := s.handlers.close()
 	if err == nil {
 		ctx, cancel := context.WithCancel(ctx)

@@ -27,7 +27,7 @@ func newSteps(checks *preflight.Start, t *tables, r *reactions) *steps {
 
 	return &steps{
 		start: start, checks: checks, tables: t, reactions: r,
-		takeover: takeover.Steps{Fences: t.fences, Log: e.log, Tables: t, Logger: e.logger.Logger},
+		takeover: takeover.Steps{Start: start, Fences: t.fences, Log: e.log, Tables: t, Logger: e.logger.Logger},
 	}
 }
 
@@ -85,7 +85,7 @@ func (s *steps) inspect(ctx context.Context) error {
 }
 
 func (s *steps) catchUp(ctx context.Context) error {
-	if err := s.takeover.CatchUp(ctx, s.start.Building || s.start.HasTerms()); err != nil {
+	if err := s.takeover.CatchUp(ctx); err != nil {
 		return err
 	}
 	return s.tables.indexes.Resume(ctx) // a rebuild has only now reached the fence that has its indexes

@@ -151,8 +151,10 @@ func (t *tables) deploy(ctx context.Context, o *Options, site deploy.Site) error
 	open := func(p waltz.Partition) int { return statusOf(t.Status(), p).Open }
 	t.projector = &project.Projector{
 		Signature: e.signature, Partitions: e.partitioner.Count, Gate: t.metadata, Context: e.tracer.within, Cache: t.cache,
-		Steps:  []project.Step{t.decoder.Guard(open), t.checkBatch, t.decoder.TakeTurn(o.Name), t.decoder.SampleFields(), t.checker.ClaimKeys},
-		Around: t.reports.around,
+		Steps: []project.Step{t.decoder.Guard(open), t.checkBatch, t.decoder.TakeTurn(o.Name), t.decoder.SampleFields(), t.checker.ClaimKeys},
+	}
+	if t.reports.keeper != nil {
+		t.projector.Around = t.reports.keeper.Around
 	}
 	return nil
 }

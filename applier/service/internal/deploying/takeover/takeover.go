@@ -3,7 +3,6 @@
 package takeover
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -41,6 +40,7 @@ type Tables interface {
 
 // Steps carries out the steps of one instance. It is not safe for concurrent use.
 type Steps struct {
+	Start  lifecycle.Start
 	Fences *Fences
 	Log    Log
 	Tables Tables
@@ -57,49 +57,57 @@ const askMax = time.Second
 const roundMax = 2 * askMax
 
 // CatchUp waits until the tables have caught up in all partitions. Only then it is known that the program
-// places and locks rows as their transactions have. With closely, it also waits for what other
-// instances have committed meanwhile, which keeps the pause of a takeover short.
-func (s *Steps) CatchUp(ctx context.Context, closely bool) error {
+// places and locks rows as their transactions have. Before a takeover, it also waits for what other
+// instances have committed meanwhile, which keeps the pause short.
+func (s *Steps) CatchUp(ctx context.Context) error {
+	takesOver := s.Start.Building || s.Start.HasTerms()
 	for {
 		began := time.Now()
-		before := s.reached
-		if err := s.catchUpOnce(ctx); err != nil {
+		ends, err := parallel.Collect(ctx, len(s.Fences.partitions), 16, s.reachEnd)
+		if err != nil {
 			return err
 		}
 
-		idle := slices.Equal(before, s.reached)
-		if !closely || idle || time.Since(began) < roundMax {
+		idle := slices.Equal(ends, s.reached)
+		s.reached = ends
+		if !takesOver || idle || time.Since(began) < roundMax {
 			return nil
 		}
 	}
 }
 
-// catchUpOnce waits for the present ends of the partitions. One that is away does not hold up the others.
-func (s *Steps) catchUpOnce(ctx context.Context) error {
-	all, waiting := errgroup.WithContext(ctx)
-	all.SetLimit(16)
-	ends := slices.Repeat([]waltz.ID{waltz.None}, len(s.Fences.partitions))
-	for _, p := range s.Fences.set {
-		all.Go(func() error {
-			asking, cancel := context.WithTimeout(waiting, askMax)
-			defer cancel()
-			end, _ := s.Log.HighWaterMark(asking, p)
-			ends[p] = end
-			if end == waltz.None { // also after an error
-				return nil
-			}
-			if err := s.Tables.WaitFor(waiting, p, end); err != nil {
-				return err
-			}
-			return s.Fences.Reach(waiting, p, end)
-		})
+// reachEnd waits for the present end of a partition, and returns it. It returns None for a partition that is
+// unreachable, so that the others can be served. A new version gives up on no end that it has seen.
+func (s *Steps) reachEnd(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
+	end := s.askEnd(ctx, p)
+	for end != waltz.None {
+		waiting, cancel := context.WithTimeout(ctx, roundMax)
+		err := s.Tables.WaitFor(waiting, p, end)
+		slow := waiting.Err() != nil && ctx.Err() == nil
+		cancel()
+
+		switch {
+		case err == nil:
+			return end, s.Fences.Reach(ctx, p, end)
+		case !slow:
+			return end, err
+		case !s.Start.Building && s.askEnd(ctx, p) == waltz.None:
+			end = waltz.None
+		}
 	}
-	if err := cmp.Or(all.Wait(), context.Cause(ctx)); err != nil {
-		return err
+	return end, context.Cause(ctx)
+}
+
+// askEnd returns None if a partition is empty, unreachable, or outside of the set.
+func (s *Steps) askEnd(ctx context.Context, p waltz.Partition) waltz.ID {
+	if !s.Fences.set.Has(p) {
+		return waltz.None
 	}
 
-	s.reached = ends
-	return nil
+	ctx, cancel := context.WithTimeout(ctx, askMax)
+	defer cancel()
+	end, _ := s.Log.HighWaterMark(ctx, p) // None after an error
+	return end
 }
 
 // ReachAll waits until the tables have caught up in each partition that lacks the program's record.

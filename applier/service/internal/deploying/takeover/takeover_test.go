@@ -40,6 +40,7 @@ type site struct {
 	waits   int    // calls of WaitFor
 	waiting func() // is called by each of them; may be nil
 	away    bool   // partition 1 does not answer
+	leaves  bool   // partition 1 goes away while the tables catch up
 	unnamed bool   // the dead letters are gone when they are listed
 }
 
@@ -61,7 +62,7 @@ func (s *site) Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, err
 }
 
 func (s *site) HighWaterMark(_ context.Context, p waltz.Partition) (waltz.ID, error) {
-	if s.away && p == 1 {
+	if p == 1 && s.away {
 		return waltz.None, waltz.ErrUnavailable
 	}
 	return waltz.ID(len(s.all(p)) - 1), nil
@@ -109,7 +110,12 @@ func (s *site) MarkServed(context.Context) error {
 func (s *site) Served(context.Context) (bool, error) { return s.served, nil }
 func (*site) Transient(error) bool                   { return false }
 
-func (s *site) WaitFor(context.Context, waltz.Partition, waltz.ID) error {
+func (s *site) WaitFor(ctx context.Context, p waltz.Partition, _ waltz.ID) error {
+	if p == 1 && s.leaves {
+		s.away = true
+		<-ctx.Done()
+		return ctx.Err()
+	}
 	if s.waiting != nil {
 		s.waiting()
 	}
@@ -138,11 +144,12 @@ func (s *site) opened(number int, building bool) *instance {
 		Service: "shop", Program: terms, Partitions: len(s.log), Tables: s,
 		Records: func(viewstate.Store) fence.Fetcher { return s }, Lost: func() error { return nil },
 	})
-	steps := &Steps{Fences: f, Log: s, Tables: s, Logger: slog.New(slog.DiscardHandler)}
+	start := lifecycle.Start{Terms: terms, Building: building, CatchUpFirst: true}
+	steps := &Steps{Start: start, Fences: f, Log: s, Tables: s, Logger: slog.New(slog.DiscardHandler)}
 
 	in := &instance{Owner: owner.New(s.t.Context()), Fences: f, check: func(bool) error { return nil }, ended: make(chan error, 1)}
 	in.Instance = owner.Instance{
-		Start:      lifecycle.Start{Terms: terms, Building: building, CatchUpFirst: true},
+		Start:      start,
 		FenceMoved: f.Changed(), Draining: make(chan struct{}), Logger: steps.Logger, Notify: func(_, _ lifecycle.Status) {},
 		Facts: func() lifecycle.Facts {
 			standing, records := f.Standing()
@@ -151,7 +158,7 @@ func (s *site) opened(number int, building bool) *instance {
 		Do: func(ctx context.Context, step lifecycle.Step, takesOver bool) error {
 			switch step {
 			case lifecycle.CatchUp:
-				return steps.CatchUp(ctx, building)
+				return steps.CatchUp(ctx)
 			case lifecycle.ReachAll:
 				return steps.ReachAll(ctx)
 			case lifecycle.Check:
@@ -377,5 +384,17 @@ func TestARefusalIsNotLoggedAsARetry(t *testing.T) {
 
 		require.EqualError(t, <-in.run().ended, "wrong release")
 		require.Empty(t, logged.String())
+	})
+}
+
+func TestAPartitionThatLeavesDuringTheCatchUpHoldsUpNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.moveTo(0)
+		s.leaves = true
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+
+		require.NoError(t, s.instance(0, false).Await(ctx))
 	})
 }

@@ -6,7 +6,7 @@
 //	         └─► preparing                 from any state: draining, lost, stopped
 //
 // The checks pass before the first step that stops the serving release. A draining instance begins no such step, but
-// it continues a takeover that has begun, because no other release could serve.
+// until it stops, it continues a takeover that has begun. The next instance of its release does the rest.
 //
 // The log is the authority: package internal/servicestate/fence says why no transaction of a fenced instance can
 // commit. The state only spares attempts, and moves requests and reactions to other instances.

@@ -15,9 +15,11 @@ import (
 
 // Owner owns the life of one instance. All methods may be called concurrently.
 type Owner struct {
-	life   context.Context
-	end    context.CancelFunc
-	status atomic.Pointer[published]
+	life    context.Context
+	end     context.CancelFunc
+	staying context.Context // ends with life, or at draining
+	leave   context.CancelFunc
+	status  atomic.Pointer[published]
 
 	asked    atomic.Uint64 // the number of the last question
 	stopping atomic.Bool
@@ -33,6 +35,7 @@ type published struct {
 func New(ctx context.Context) *Owner {
 	o := &Owner{wake: make(chan struct{}, 1)}
 	o.life, o.end = context.WithCancel(ctx)
+	o.staying, o.leave = context.WithCancel(o.life)
 	o.publish(lifecycle.Status{State: lifecycle.Opening, Reason: lifecycle.Opening.Err()})
 	return o
 }
@@ -45,6 +48,9 @@ func (o *Owner) publish(s lifecycle.Status) {
 
 // Life returns a context that ends with the instance.
 func (o *Owner) Life() context.Context { return o.life }
+
+// Leaving is closed when the instance drains or has ended.
+func (o *Owner) Leaving() <-chan struct{} { return o.staying.Done() }
 
 // End ends the instance at once.
 func (o *Owner) End() { o.end() }

@@ -129,6 +129,7 @@ func (l *loop) awaitEvent() {
 		l.machine.Retry()
 	case <-l.drainBegins:
 		l.drainBegins = nil // a closed channel would end each wait
+		l.leave()
 	case <-l.FenceMoved:
 	case <-l.wake:
 	case <-l.life.Done():

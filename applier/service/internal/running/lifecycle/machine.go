@@ -58,16 +58,22 @@ func (m *Machine) Observe(facts Facts) {
 		m.rewind()
 	}
 
+	if facts.IndexesReady || !m.retryIsCostly() {
+		m.failure = failure{}
+	}
 	m.facts = facts
-	m.failure = failure{}
+}
+
+// retryIsCostly reports whether the failed step may read whole tables. Only [Machine.Retry] ends its pause.
+func (m *Machine) retryIsCostly() bool {
+	return m.failure.step.in(Fill|Seal) && m.facts.Standing != fence.Fenced
 }
 
 // Ask notes that somebody waits for a current status. Questions have growing numbers. A new one ends the pause
-// after a failure, so that no request is refused for a reason that has passed. A fill costs too much for that.
+// after a failure, so that no request is refused for a reason that has passed.
 func (m *Machine) Ask(question uint64) {
 	m.asked = question
-	costly := m.failure.step.in(Fill|Seal) && m.facts.Standing != fence.Fenced
-	if m.asked > m.answered && !costly {
+	if m.asked > m.answered && !m.retryIsCostly() {
 		m.Retry()
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/base/parallel"
@@ -15,6 +16,7 @@ const waitingMax = 4096
 
 // front answers requests from the moment at which the port is bound, when there is no service yet.
 type front struct {
+	bodyMax time.Duration
 	hasLog  atomic.Bool
 	waiting atomic.Int64
 
@@ -40,6 +42,11 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !f.awaitStart(r) {
 		answer(w, http.StatusServiceUnavailable, "error", "nothing was done, because the instance has not started: send it again")
 		return
+	}
+
+	// The body's time begins now, because the request may have waited. The server removes the deadline after the body.
+	if r.ContentLength != 0 {
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(f.bodyMax))
 	}
 
 	f.inUse.Store(true)

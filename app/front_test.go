@@ -2,11 +2,14 @@ package app
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -50,4 +53,26 @@ func TestARequestDuringTheStartWaitsAndIsServed(t *testing.T) {
 	release()
 
 	require.Contains(t, <-answer, "200 OK")
+}
+
+func TestAStalledBodyTimesOutInAnyHandler(t *testing.T) {
+	t.Parallel()
+	p := notes(nil, strings.Clone)
+	p.options.RequestMax = time.Second
+	p.routes = func(_ *service.Service, mux *http.ServeMux) {
+		mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+			_, err := io.ReadAll(r.Body)
+			fmt.Fprint(w, err)
+		})
+	}
+	url, _, _ := serving(t, p, "dev", "--dir", t.TempDir())
+	conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
+	require.NoError(t, err)
+	defer conn.Close()
+
+	conn.SetDeadline(time.Now().Add(time.Minute))
+	fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 20\r\n\r\n{")
+	answer, _ := io.ReadAll(conn)
+
+	require.Contains(t, string(answer), "timeout")
 }

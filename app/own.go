@@ -52,9 +52,10 @@ func (c *Call) WithService(ctx context.Context, work func(context.Context, *serv
 		return err
 	}
 
-	ctx, stop := context.WithCancel(ctx)
+	// After a signal, work may still finish its last step.
+	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	running, ctx := errgroup.WithContext(ctx)
-	running.Go(func() error { return s.Run(ctx) })
+	running.Go(func() error { return s.Run(serving) })
 
 	err = work(ctx, s)
 	stop()

@@ -66,7 +66,14 @@ func childMain() {
 			w.(http.Flusher).Flush()
 			<-r.Context().Done()
 			fmt.Fprint(w, "goodbye")
+			w.(http.Flusher).Flush()
 		})))
+		mux.HandleFunc("GET /stuck", func(w http.ResponseWriter, r *http.Request) {
+			s.Decide(r.Context(), "", func(*service.Decision) error {
+				w.(http.Flusher).Flush()
+				select {}
+			})
+		})
 	}
 
 	MainWith(func() (Definition, error) { return Definition{p.options, routes, append(p.events, export)}, nil })

@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	headerMax = 10 * time.Second // for a caller to send the headers of a request; Service.Limit then gives the body its own time
+	headerMax = 10 * time.Second // for a caller to send the headers of a request; the front then gives the body its own time
 	idleMax   = 15 * time.Minute // longer than load balancers keep an idle connection
 	drainMin  = 10 * time.Second // for the requests that were accepted before the port was closed
+	closeMax  = 4 * time.Second  // after StopMax, for handing over and closing
 )
 
 // serve runs the service until ctx ends, or until the log in its folder fails. Such a log does not recover, and
@@ -31,9 +32,25 @@ func (p *program) serve(ctx context.Context) error {
 	defer stop()
 	parts, ctx := errgroup.WithContext(ctx)
 	parts.Go(func() error { return p.folder.awaitFailure(ctx) })
-	err := p.listenAndServe(ctx)
-	stop()
-	return cmp.Or(parts.Wait(), err)
+
+	served := make(chan error, 1)
+	go func() {
+		defer stop()
+		served <- p.listenAndServe(ctx)
+	}()
+	<-ctx.Done()
+
+	// The end of the process also ends a function that ignores its context.
+	var overdue <-chan time.Time
+	if p.options.StopMax > 0 {
+		overdue = time.After(p.options.StopMax + closeMax)
+	}
+	select {
+	case err := <-served:
+		return cmp.Or(parts.Wait(), err)
+	case <-overdue:
+		return errors.New("the stop has exceeded its limit, because a call ignores its context or the database does not answer; nothing committed is lost")
+	}
 }
 
 // listenAndServe binds the ports first, so a port that is in use changes nothing.
@@ -44,7 +61,7 @@ func (p *program) listenAndServe(ctx context.Context) error {
 	}
 	defer listener.Close()
 
-	front := &front{started: make(chan struct{})}
+	front := &front{bodyMax: cmp.Or(p.options.RequestMax, headerMax), started: make(chan struct{})}
 	monitor, err := startMonitor(ctx, p.line.metricsListen, front.ready, p.logger)
 	if err != nil {
 		return err

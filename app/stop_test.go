@@ -1,10 +1,12 @@
 package app
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -36,7 +38,7 @@ func TestCtrlCAndDevStopAtOnceAndEndStreams(t *testing.T) {
 		in.stop(signal)
 
 		text, err := io.ReadAll(stream.Body)
-		require.NoError(t, err)
+		require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 		require.Equal(t, "goodbye", string(text))
 	}
 }
@@ -77,4 +79,17 @@ func TestStopMaxLimitsTheDelayAndHandsAnEffectOver(t *testing.T) {
 	in.stop(syscall.SIGTERM)
 
 	awaitAnswer(t, launch(t, args...).url+"/calls", "OK 1")
+}
+
+func TestStopMaxEndsAProcessWhoseDecisionNeverReturns(t *testing.T) {
+	t.Parallel()
+	in := launch(t, "--dir", t.TempDir(), "--stop-max", "10ms").ready()
+	_, err := http.Get(in.url + "/stuck")
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+
+	require.NoError(t, in.Stop(ctx, syscall.SIGTERM))
+
+	require.Equal(t, 1, in.State().ExitCode())
 }

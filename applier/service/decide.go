@@ -65,19 +65,23 @@ type call struct {
 // keys that callers choose. In edition 2, a key that another service has used gives [ErrKeyReused].
 //
 // [Service.CodeOf] and txcontext.OutcomeOf say what the error means for the caller.
-func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decision) error) (txcontext.Result, error) {
+func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decision) error) (res txcontext.Result, err error) {
 	in := s.current()
-	c := in.decider.newCall(ctx, key, decide)
 	began := time.Now()
+	res = notDone(0)
+	err = errPanicked // the decision's result replaces it
+	defer func() { in.decider.count(res, err, began) }()
+	defer in.decider.recoverForHTTP(ctx, false, &err)
+
+	c := in.decider.newCall(ctx, key, decide)
 	ctx = c.startTrace(ctx, "")
 	defer c.leaveTrace()
 	c.place(ctx)
-	res, err := c.run(ctx)
+	res, err = c.run(ctx)
 	if err == nil {
 		res, err = in.decider.checkKeyOwner(ctx, res)
 	}
 	c.endTrace(res, err)
-	in.decider.count(res, err, began)
 	return res, err
 }
 

@@ -22,7 +22,7 @@ const bodyMax = 1 << 20
 
 // Handle returns a handler that makes a decision for each request. The body of a request is a T, as
 // JSON. The answer says whether the transaction is committed, as [Service.Answer] describes. It comes within
-// [Options.RequestMax], in any router. A panic of decide is logged, and answered with 500.
+// [Options.RequestMax] after the body, in any router. A panic of decide is logged, and answered with 500.
 //
 // If a request has the header Idempotency-Key, it is done only once, however often it is sent. The key applies to
 // one service, one caller ([WithCaller]), one pattern of a ServeMux and one partition. If the key was already used

@@ -58,10 +58,6 @@ func TestAStalledBodyTimesOut(t *testing.T) {
 	s := hurried(t)
 	handle := service.Handle(s, func(d *service.Decision, f funded) error { return d.Put(f) })
 	respond := service.Respond(s, func(_ *service.Decision, f funded) (funded, error) { return f, nil })
-	own := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, err := io.ReadAll(r.Body)
-		fmt.Fprint(w, err)
-	})
 
 	for _, c := range []struct {
 		handler    http.Handler
@@ -70,8 +66,6 @@ func TestAStalledBodyTimesOut(t *testing.T) {
 		{handle, `{"Wallet":`, `503 {"error":"nothing was done`},
 		{respond, `{}`, `503 {"error":"nothing was done`},
 		{s.Limit(handle), ``, `503 {"error":"nothing was done`},
-		{s.Limit(own), `{`, "timeout"},
-		{s.Limit(http.NotFoundHandler()), `{`, "404"},
 	} {
 		conn, _ := postPartly(t, c.handler, c.part)
 		answer, err := answerOn(t, conn)
@@ -88,7 +82,7 @@ func TestABodyThatMiddlewareHasReadLeavesItsConnectionUsable(t *testing.T) {
 
 	conn, _ := postPartly(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		r.Body = io.NopCloser(strings.NewReader(string(body)))
+		r.Body = http.MaxBytesReader(w, io.NopCloser(strings.NewReader(string(body))), 100)
 		slow.ServeHTTP(w, r)
 		fmt.Fprint(w, r.Context().Err())
 	}), wholeBody)
@@ -104,8 +98,9 @@ func TestAPanicInADecisionGives500(t *testing.T) {
 		for _, handler := range []http.Handler{
 			service.Handle(r.Service, func(*service.Decision, funded) error { panic("private") }),
 			service.Respond(r.Service, func(*service.Decision, funded) (funded, error) { panic("private") }),
-			r.Limit(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-				_ = r.do(func(*service.Decision) error { panic("private") })
+			r.Limit(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+				res, err := r.Decide(request.Context(), "", func(*service.Decision) error { panic("private") })
+				r.Answer(w, res, err)
 			})),
 		} {
 			conn, _ := postPartly(t, handler, wholeBody)
@@ -117,7 +112,8 @@ func TestAPanicInADecisionGives500(t *testing.T) {
 		}
 
 		require.Regexp(t, "panic=private.*http_limits_test.go", r.logged())
-		require.EqualValues(t, 2, r.Stats().Decisions[service.CodeInternal])
+		require.EqualValues(t, 3, r.Stats().Decisions[service.CodeInternal])
+		require.Panics(t, func() { _ = r.do(func(*service.Decision) error { panic("without HTTP") }) })
 		r.put(funded{"a", 1})
 	}
 }
@@ -130,9 +126,9 @@ func TestAPanicBreaksAnAnswerThatHasBegun(t *testing.T) {
 	}))
 
 	conn, _ := postPartly(t, half, wholeBody)
-	_, err := answerOn(t, conn)
+	answer, _ := io.ReadAll(conn)
 
-	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
+	require.Empty(t, string(answer))
 }
 
 func TestAStreamEndsOnlyWithItsCallerOrItsServer(t *testing.T) {
@@ -157,5 +153,22 @@ func TestAStreamEndsOnlyWithItsCallerOrItsServer(t *testing.T) {
 		require.NoError(t, <-steps, "the body may come late")
 		require.NoError(t, end(conn, server))
 		require.ErrorIs(t, <-steps, context.Canceled)
+
+		answer, _ := io.ReadAll(conn)
+		require.Empty(t, string(answer), "a stream that was cut must not look complete")
 	}
+}
+
+func TestAStreamExemptsTheBodyOfHandle(t *testing.T) {
+	t.Parallel()
+	s := hurried(t)
+	handle := service.Handle(s, func(d *service.Decision, f funded) error { return d.Put(f) })
+
+	conn, _ := postPartly(t, s.Limit(service.Stream(handle)), "")
+	outlastLimit(s)
+	fmt.Fprint(conn, `{"Amount":"1234567"}`)
+	answer, err := answerOn(t, conn)
+
+	require.NoError(t, err)
+	require.Regexp(t, "^400", answer, "the late body is parsed")
 }

@@ -93,7 +93,7 @@ type Options struct {
 	RequestKeysFor time.Duration
 	// MemoryMax limits the memory for what decisions have read and for the filter of business keys, in bytes. A value that is in memory is as
 	// exact as one in the tables, and is there at once. Default 256 MiB, and less if GOMEMLIMIT or the container's limit
-	// is below 1 GiB. With -1, decisions always
+	// is below about 1 GiB. With -1, decisions always
 	// read the tables, and don't take turns. Then a transaction that can't be applied refuses all decisions of its partition,
 	// whatever Policy is.
 	MemoryMax int

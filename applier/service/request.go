@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"time"
 	"unicode/utf8"
 
@@ -156,20 +155,15 @@ func (r *keyed) identify(e *environment, route, key string, f *fingerprint.Reque
 	}
 }
 
-// errPanicked does not say that nothing was done, because a repeated request may have committed before.
-var errPanicked = errors.New("there is a mistake in the service, see its log")
-
 // once makes a decision within RequestMax. If its key was used, it checks that this was the same request. It
 // returns the transaction's value if the request answers with it.
 func (d *decider) once(ctx context.Context, r *keyed, decide func(*Decision) error) (res txcontext.Result, value any, err error) {
 	began := time.Now()
+	res = notDone(0)
 	err = errPanicked // every return replaces it
-	defer func() {
-		if r.recovers && errors.Is(err, errPanicked) {
-			d.logger.Error("a decision has panicked", "panic", recover(), "stack", string(debug.Stack()))
-		}
-		d.count(res, err, began)
-	}()
+	defer func() { d.count(res, err, began) }()
+	defer d.recoverForHTTP(ctx, r.recovers, &err)
+
 	ctx, cancel := context.WithTimeout(ctx, d.requestMax)
 	defer cancel()
 	if r.wildcards != nil {

@@ -35,7 +35,7 @@ func (s *Service) Serve(ctx context.Context, address string, handler http.Handle
 		return errors.Join(err, s.Close())
 	}
 	defer listener.Close() // the instance may be refused before it serves
-	server := &http.Server{Handler: s.Limit(handler), ReadHeaderTimeout: s.current().requestMax}
+	server := &http.Server{Handler: s.Limit(handler), ReadTimeout: s.current().requestMax, IdleTimeout: -1}
 	return s.run(ctx, func(ctx context.Context) error {
 		served := make(chan error, 1)
 		go func() { served <- server.Serve(listener) }()

@@ -234,6 +234,7 @@ type reader struct {
 
 // newReader sits down in an empty folder.
 func newReader(t *testing.T) *reader {
+	testrun.NeedsProgram(t, "the programs of the manual")
 	r := &reader{T: t, folder: t.TempDir(), running: map[string]*exec.Cmd{}}
 	r.adapt = func(text string) string { return text }
 	r.tools = tools // shared, so that make builds the programs only once

@@ -2,7 +2,6 @@ package packaging
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -75,9 +74,7 @@ func installs(t *testing.T, deb string) {
 }
 
 func TestPackageInstallsAndUpgrades(t *testing.T) {
-	testrun.Long(t)
-	if _, err := exec.LookPath("dpkg"); err != nil || os.Geteuid() != 0 {
-		testrun.Long(t) // it needs dpkg, and root or subordinate user IDs
-	}
+	testrun.NeedsMounts(t)
+	testrun.NeedsProgram(t, "dpkg")
 	installs(t, pack(t, "nfpm.yaml", "2"))
 }

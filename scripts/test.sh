@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs go test with any further arguments. RACE=1 turns on the race detector. Without it, the tests
 # share the build cache of make build. If the first argument is -compile, it only fills that cache.
+# If WALTZ_TEST_RESULTS names a file, the result of each test is appended to it: see scripts/testreport.
 set -euo pipefail
 
 # No test may use this machine's credentials for S3, or ask its sources for some.
@@ -30,7 +31,10 @@ cores=$(getconf _NPROCESSORS_ONLN)
 flags=()
 
 case ${RACE:-0} in
-0) at_once=(-p $((cores + 3)) -parallel $((cores + 1))) ;;
+0)
+	at_once=(-p $((cores + 3)) -parallel $((cores + 1)))
+	[ -z "${WALTZ_TEST_QUICK:-}" ] || at_once=(-p $((cores + 1))) # without servers, few tests wait
+	;;
 1)
 	at_once=(-p $((cores + 2)))
 	[ -z "${WALTZ_CHECK:-}" ] || at_once=(-p "$cores") # with more, the longer forms miss the product's own timeouts
@@ -57,4 +61,26 @@ export WALTZ_TEST_RUN_DIR
 trap 'rm -rf "$WALTZ_TEST_RUN_DIR"' EXIT
 chmod 755 "$WALTZ_TEST_RUN_DIR"
 
-go test -vet=off "${at_once[@]}" ${flags[@]+"${flags[@]}"} "$@"
+# Go's test cache ignores files outside the module. So the tests that start such a program read this
+# variable, and run again after an upgrade.
+installed=(/usr/lib/postgresql/*/bin/postgres /usr/sbin/{mariadbd,pgbouncer,nginx} /usr/share/java/zookeeper.jar)
+installed+=("${WALTZ_TEST_MYSQLD:-}" "${WALTZ_TEST_POSTGRES_BIN:-}/postgres")
+for name in postgres mariadbd pgbouncer nginx java node python3 curl; do installed+=("$(command -v "$name" || true)"); done
+WALTZ_TEST_INSTALLED=$({ LC_ALL=C ls -ilnL "${installed[@]}" 2>/dev/null || true; } | cksum)
+WALTZ_TEST_BIN_SUM=$([ -z "${WALTZ_TEST_BIN:-}" ] || cksum "$WALTZ_TEST_BIN"/{waltz,ledger} 2>/dev/null || true)
+export WALTZ_TEST_INSTALLED WALTZ_TEST_BIN_SUM
+
+go_test=(go test -vet=off "${at_once[@]}" ${flags[@]+"${flags[@]}"})
+results=${WALTZ_TEST_RESULTS:-}
+unset WALTZ_TEST_RESULTS # a test may run this script, too
+if [ -z "$results" ]; then
+	"${go_test[@]}" "$@"
+	exit
+fi
+
+case " $* " in
+*" -json "*) format=json ;;
+*" -v "*) format=v ;;
+*) format=plain ;;
+esac
+"${go_test[@]}" -json "$@" | go run -C "$(dirname "$0")" ./testreport -format "$format" record "$results"

@@ -123,20 +123,20 @@ func (s shop) order(d *service.Decision, v order) error {
 func file(t *testing.T) service.Database { return sqlite.At(filepath.Join(t.TempDir(), "shop.db")) }
 
 // databases returns functions that make an empty database of each kind.
-func databases(t *testing.T) map[string]func() service.Database {
-	return map[string]func() service.Database{
-		"sqlite":     func() service.Database { return file(t) },
-		"postgresql": func() service.Database { return postgres.At(servers.PostgreSQL(t).NewDatabase(t)) },
-		"mariadb":    func() service.Database { return mysql.At(servers.MariaDB(t).NewDatabase(t)) },
+func databases() map[string]func(*testing.T) service.Database {
+	return map[string]func(*testing.T) service.Database{
+		"sqlite":     file,
+		"postgresql": func(t *testing.T) service.Database { return postgres.At(servers.PostgreSQL(t).NewDatabase(t)) },
+		"mariadb":    func(t *testing.T) service.Database { return mysql.At(servers.MariaDB(t).NewDatabase(t)) },
 	}
 }
 
 // Two instances sell the last three pieces to twenty customers, on each database.
 func TestNothingIsSoldTwice(t *testing.T) {
 	testrun.Also(testrun.WithRace)
-	for name, d := range databases(t) {
+	for name, d := range databases() {
 		t.Run(name, func(t *testing.T) {
-			log, d := waltztest.New(t, 4), d()
+			log, d := waltztest.New(t, 4), d(t)
 			instances := []shop{open(t, log, d), open(t, log, d)}
 			_, err := instances[0].receive(t.Context(), delivery{"lamp", 3})
 			require.NoError(t, err)
@@ -525,10 +525,10 @@ func TestTablesChange(t *testing.T) {
 // of its own next version out of the tables (I7).
 func TestOldInstanceEnds(t *testing.T) {
 	testrun.Also(testrun.WithRace)
-	for name, d := range databases(t) {
+	for name, d := range databases() {
 		for _, key := range []string{"", "key"} { // the log omits the first, and sends the second without its data
 			t.Run(name+"/"+key, func(t *testing.T) {
-				log, d := waltztest.New(t, 1), d()
+				log, d := waltztest.New(t, 1), d(t)
 				old, err := service.Open(t.Context(), options(log, d, createItems), nothing[order]("ordered"))
 				require.NoError(t, err)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

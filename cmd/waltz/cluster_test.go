@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -93,16 +92,15 @@ func halt(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(p.err)
 }
 
-// newZooKeeper returns the command that sets a variable to an empty place in ZooKeeper, for --zk:
-// zookeeper NAME
-func newZooKeeper(t *testing.T) func(ts *testscript.TestScript, neg bool, args []string) {
-	return func(ts *testscript.TestScript, neg bool, args []string) {
-		if neg || len(args) != 1 {
-			ts.Fatalf("usage: zookeeper NAME")
-		}
-		_, place, _ := strings.Cut(servers.ZooKeeper(t).NewDatabase(t), "@") // without a user, everybody may read it
-		ts.Setenv(args[0], place)
+// newZooKeeper sets a variable to an empty place in ZooKeeper, for --zk: zookeeper NAME
+func newZooKeeper(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: zookeeper NAME")
 	}
+
+	t := subtest(ts)
+	_, place, _ := strings.Cut(servers.ZooKeeper(t).NewDatabase(t), "@") // without a user, everybody may read it
+	ts.Setenv(args[0], place)
 }
 
 // untilMax is how long until tries.

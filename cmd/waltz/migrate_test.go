@@ -16,12 +16,13 @@ import (
 
 // The migrate commands on real databases.
 func TestMigrateScripts(t *testing.T) {
+	nowhere := servers.PostgreSQL(t).URL("nowhere")
 	newest := strconv.FormatInt(knownVersion(t), 10)
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/migrate",
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("KNOWN", newest)
-			env.Setenv("NOWHERE", servers.PostgreSQL(t).URL("nowhere"))
+			env.Setenv("NOWHERE", nowhere)
 			return setUp(env)
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -26,11 +27,17 @@ func (p *program) command(args ...string) (*exec.Cmd, error) {
 	return exec.Command(file, args...), err
 }
 
+type subtestKey struct{}
+
+// subtest returns a script's own test. A command that asks for a server skips only that.
+func subtest(ts *testscript.TestScript) testing.TB { return ts.Value(subtestKey{}).(testing.TB) }
+
 // setUp prepares a script that runs waltz.
 func setUp(env *testscript.Env) error {
 	waltz, err := built.command()
 	env.Setenv("PATH", filepath.Dir(waltz.Path)+string(filepath.ListSeparator)+env.Getenv("PATH"))
 	env.Setenv("GORACE", os.Getenv("GORACE"))
+	env.Values[subtestKey{}] = env.T()
 	env.Values[processKey{}] = map[string]*devProcess{}
 	return err
 }

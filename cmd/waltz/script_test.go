@@ -16,6 +16,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func TestMain(m *testing.M) {
@@ -40,7 +41,7 @@ func TestScripts(t *testing.T) {
 			"follow":    follow,
 			"die":       die,
 			"halt":      halt,
-			"zookeeper": newZooKeeper(t),
+			"zookeeper": newZooKeeper,
 			"until":     until,
 			"exits":     exits,
 			"interrupt": interrupt,
@@ -165,6 +166,8 @@ func processes(ts *testscript.TestScript) map[string]*devProcess {
 
 // scriptCommand returns the command that runs waltz in the script's folder.
 func scriptCommand(ts *testscript.TestScript, args ...string) *exec.Cmd {
+	testrun.NeedsServer(subtest(ts), "Waltz servers as processes")
+
 	cmd, err := built.command(args...)
 	ts.Check(err)
 	cmd.Dir = ts.MkAbs(".")

@@ -142,10 +142,11 @@ func (g *graph) addUses(user symbol, declaration ast.Node, imports map[string][]
 	use := func(name string, pkgs ...string) {
 		for _, pkg := range pkgs {
 			s := symbol{pkg, name}
-			if pkg == testrun && name == "Long" {
-				g.users[s] = append(g.users[s], user)
+			if pkg == testrun && (name == "Long" || name == "NeedsMounts") { // the same runs skip both
+				long := symbol{testrun, "Long"}
+				g.users[long] = append(g.users[long], user)
 			}
-			if pkg == testrun && (name == "Long" || name == "Short" || name == "Size") {
+			if pkg == testrun && slices.Contains([]string{"Long", "NeedsMounts", "Short", "Size"}, name) {
 				s.name = "InCheck"
 			}
 			g.users[s] = append(g.users[s], user)

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // Every mutant is in the table exactly once, and has a patch that fits the code. Whether
@@ -82,6 +84,7 @@ func TestPatchesIgnoreLineNumbers(t *testing.T) {
 }
 
 func TestRefresh(t *testing.T) {
+	testrun.NeedsBuildTools(t)
 	t.Chdir(t.TempDir())
 	require.NoError(t, write(".", map[string]string{"x": "zero\none\ntwo\nthree\n", patchFile("bug"): "--- a/x\n+++ b/x\n@@ -9,9 +9,9 @@\n ONE\n-two\n+2\n three\n"}))
 	require.NoError(t, refresh("bug"))

@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func git(t *testing.T, args ...string) {
 	t.Helper()
+	testrun.NeedsBuildTools(t)
 	args = append([]string{"-c", "user.name=a", "-c", "user.email=a@example.com"}, args...)
 	out, err := exec.Command("git", args...).CombinedOutput()
 	require.NoError(t, err, "%s", out)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestPartsCoverEveryPackage(t *testing.T) {
+	testrun.NeedsBuildTools(t)
 	testrun.Long(t)
 	t.Chdir("../..")
 	var out bytes.Buffer
@@ -33,6 +34,7 @@ func TestPartsCoverEveryPackage(t *testing.T) {
 
 // A part that fails makes the run fail, and is the only one that the next run repeats.
 func TestFailedPartRunsAgain(t *testing.T) {
+	testrun.NeedsBuildTools(t)
 	separateSubtests["a.TestBad"] = []string{"long"}
 	defer delete(separateSubtests, "a.TestBad")
 	t.Chdir(t.TempDir())

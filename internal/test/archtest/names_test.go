@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func TestPackageNamesSayWhatTheyAreAbout(t *testing.T) {
@@ -135,6 +137,7 @@ func TestNoFileNamesAMachine(t *testing.T) {
 // tracked returns all files that are in Git.
 func tracked(t *testing.T) []string {
 	t.Helper()
+	testrun.NeedsBuildTools(t)
 	cmd := exec.Command("git", "ls-files")
 	cmd.Dir = root
 	out, err := cmd.Output()

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 var servers dbtest.Servers
@@ -28,6 +29,7 @@ func setting(t *testing.T, address, name string) (value string) {
 }
 
 func TestOnlyTheShortFormSkipsSystems(t *testing.T) {
+	testrun.NeedsServer(t, "PostgreSQL")
 	for _, name := range []string{"WALTZ_CHECK", "WALTZ_SOAK", "WALTZ_TEST_MYSQLD", "WALTZ_TEST_POSTGRES_BIN"} {
 		t.Setenv(name, "")
 	}
@@ -37,6 +39,7 @@ func TestOnlyTheShortFormSkipsSystems(t *testing.T) {
 }
 
 func TestMySQLTakesThePlaceOfMariaDBInTheShortestRun(t *testing.T) {
+	testrun.NeedsServer(t, "MariaDB")
 	for _, name := range []string{"WALTZ_CHECK", "WALTZ_SOAK", "WALTZ_TEST_MYSQLD", "WALTZ_TEST_POSTGRES_BIN"} {
 		t.Setenv(name, "")
 	}

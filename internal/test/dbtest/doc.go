@@ -13,5 +13,6 @@
 // A [Pair] is a primary and its standby behind an address that can move. [Faults] lists the ways
 // in which it fails over.
 //
-// If a program is not installed, the test fails. It is never skipped.
+// make test and go test -short skip a test when it asks for a server: see [testrun.NeedsServer].
+// In any other run, a test fails if its server is not installed.
 package dbtest

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // mysqldVariable is an environment variable. If it names the program of a MySQL server,
@@ -28,6 +30,7 @@ func IsMySQL() bool { return os.Getenv(mysqldVariable) != "" }
 // server, that is started instead.
 func MariaDB(t testing.TB) *Server {
 	t.Helper()
+	testrun.NeedsServer(t, "MariaDB")
 	return own(t, newMariaDB)
 }
 

@@ -13,7 +13,9 @@ const runVariable = "WALTZ_TEST_RUN_DIR"
 
 // originalOf returns where this run keeps a new data folder for a kind of server, or "".
 func originalOf(name string) string {
-	dir := os.Getenv(runVariable)
+	// Each run has another folder, which changes no result. Unlike os.Getenv, this call does not
+	// make the variable a part of the key in Go's test cache.
+	dir, _ := syscall.Getenv(runVariable)
 	if dir == "" {
 		return ""
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/lab/process"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // Pair is a primary and a standby that replicates it asynchronously, behind an address that can
@@ -46,12 +47,14 @@ type engine interface {
 // PostgreSQLPair starts two PostgreSQL servers with streaming replication.
 func PostgreSQLPair(t testing.TB) *Pair {
 	t.Helper()
+	testrun.NeedsServer(t, "PostgreSQL")
 	return newPair(t, postgresEngine{})
 }
 
 // MariaDBPair starts two MariaDB servers that replicate the binary log. It never starts MySQL.
 func MariaDBPair(t testing.TB) *Pair {
 	t.Helper()
+	testrun.NeedsServer(t, "MariaDB")
 	return newPair(t, new(mariaDBEngine))
 }
 

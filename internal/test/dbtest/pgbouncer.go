@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // PgBouncer starts a pooler in front of a PostgreSQL server. mode is session, transaction
@@ -17,6 +19,7 @@ import (
 // pooler's address instead of the server's.
 func PgBouncer(t testing.TB, server *Server, mode string) *Server {
 	t.Helper()
+	testrun.NeedsServer(t, "PgBouncer")
 	return own(t, func() (*Server, error) { return newPgBouncer(server.Addr(), mode) })
 }
 

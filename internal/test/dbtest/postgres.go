@@ -11,12 +11,15 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // PostgreSQL starts a server for this test only. The test may kill it and start it again.
 // The server ends with the test.
 func PostgreSQL(t testing.TB) *Server {
 	t.Helper()
+	testrun.NeedsServer(t, "PostgreSQL")
 	return own(t, newPostgreSQL)
 }
 
@@ -34,6 +37,7 @@ func postgresProgram(name string) (string, error) {
 // Pgbench returns the path of the program pgbench.
 func Pgbench(t testing.TB) string {
 	t.Helper()
+	testrun.NeedsServer(t, "PostgreSQL")
 	path, err := postgresProgram("pgbench")
 	if err != nil {
 		t.Fatal(err)

@@ -32,6 +32,7 @@ type shared struct {
 // again, and must not run in parallel with others.
 func (s *Servers) PostgreSQL(t testing.TB) *Server {
 	t.Helper()
+	testrun.NeedsServer(t, "PostgreSQL")
 	return s.postgres.get(t, sharedPostgreSQL)
 }
 
@@ -39,6 +40,7 @@ func (s *Servers) PostgreSQL(t testing.TB) *Server {
 // and must not run in parallel with others.
 func (s *Servers) MariaDB(t testing.TB) *Server {
 	t.Helper()
+	testrun.NeedsServer(t, "MariaDB")
 	return s.mariadb.get(t, newMariaDB)
 }
 
@@ -46,6 +48,7 @@ func (s *Servers) MariaDB(t testing.TB) *Server {
 // and must not run in parallel with others.
 func (s *Servers) ZooKeeper(t testing.TB) *Server {
 	t.Helper()
+	testrun.NeedsServer(t, "ZooKeeper")
 	return s.zookeeper.get(t, func() (*Server, error) { return newZooKeeper() })
 }
 
@@ -102,7 +105,8 @@ func allSystems() []string { return []string{"sqlite", "postgresql", "mariadb"} 
 // AnySystem is like Systems, for a test whose subject is the same on every database. In the short
 // form it returns one kind. The test's name selects it, so that such tests are spread over all kinds.
 // A server that the environment names gets every test. If long tests are skipped, it gets only those
-// that select its kind, and the result is empty for the others.
+// that select its kind, and the result is empty for the others. A test that may start no server
+// gets SQLite, too.
 func AnySystem(t testing.TB) []string {
 	systems := Systems()
 	named := IsMySQL() || os.Getenv(postgresVariable) != ""
@@ -111,6 +115,9 @@ func AnySystem(t testing.TB) []string {
 	}
 	all := allSystems()
 	selected := all[crc32.ChecksumIEEE([]byte(t.Name()))%uint32(len(all))]
+	if selected != "sqlite" && !named && !testrun.HasServers(t) {
+		return []string{"sqlite", selected} // the second is skipped, and so counts as left to make test-all
+	}
 	return slices.DeleteFunc(systems, func(system string) bool { return system != selected })
 }
 

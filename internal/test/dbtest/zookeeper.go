@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/lab/process/zookeeper"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // ZooKeeper starts a server for this test only. settings are further lines of its
@@ -25,6 +26,7 @@ import (
 // something is written there.
 func ZooKeeper(t testing.TB, settings ...string) *Server {
 	t.Helper()
+	testrun.NeedsServer(t, "ZooKeeper")
 	return own(t, func() (*Server, error) { return newZooKeeper(settings...) })
 }
 
@@ -55,6 +57,7 @@ func SecureZooKeeper(t testing.TB, ca, cert, key string) string {
 // them and start them again.
 func ZooKeepers(t testing.TB) []*Server {
 	t.Helper()
+	testrun.NeedsServer(t, "ZooKeeper")
 	var peers []string
 	for i := range 3 {
 		peers = append(peers, fmt.Sprintf("server.%d=127.0.0.1:%d:%d", i+1, FreePort(t), FreePort(t)))

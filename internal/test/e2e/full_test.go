@@ -36,7 +36,10 @@ func mountWorker(_ context.Context, j job) error {
 
 // ownMounts returns attributes that give a process its own mount namespace. If the tests
 // don't run as root, they also give it the right to mount there.
-func ownMounts() *syscall.SysProcAttr {
+func ownMounts(t testing.TB) *syscall.SysProcAttr {
+	t.Helper()
+	testrun.NeedsMounts(t)
+
 	attr := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
 	if os.Geteuid() != 0 {
 		attr.Cloneflags |= syscall.CLONE_NEWUSER
@@ -53,7 +56,7 @@ func TestFullDisk(t *testing.T) {
 	s := unstarted(t, 1, command)
 	mounted := filepath.Dir(s.dir)
 	env, self := reexec(t, job{Kind: "mount", Dir: mounted, Size: testrun.Size[int64](240, 400, 400) << 20, Exec: s.command()})
-	s.process = startIn(t, launch{attr: ownMounts()}, "waltz dev on a small file system", env, self[0])
+	s.process = startIn(t, launch{attr: ownMounts(t)}, "waltz dev on a small file system", env, self[0])
 	s.ready()
 	inside := filepath.Join("/proc", strconv.Itoa(s.process.Pid()), "root", mounted)
 	refused := make(chan error, 1)

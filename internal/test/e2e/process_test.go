@@ -49,6 +49,14 @@ func start(t testing.TB, name string, env []string, path string, args ...string)
 	return startIn(t, launch{}, name, env, path, args...)
 }
 
+// needs declares a program that is looked up in PATH, such as python3. The tests build all others.
+func needs(t testing.TB, program string) {
+	t.Helper()
+	if filepath.Base(program) == program {
+		testrun.NeedsProgram(t, program)
+	}
+}
+
 // launch has the surroundings of a process.
 type launch struct {
 	attr   *syscall.SysProcAttr // such as a namespace
@@ -58,6 +66,7 @@ type launch struct {
 // startIn is like start, but in other surroundings.
 func startIn(t testing.TB, in launch, name string, env []string, path string, args ...string) *child {
 	t.Helper()
+	needs(t, path)
 	cmd := exec.Command(path, args...)
 	cmd.Env, cmd.SysProcAttr = append(os.Environ(), env...), in.attr
 	stdin, err := cmd.StdinPipe()
@@ -161,6 +170,7 @@ func output(t testing.TB, path string, args ...string) (stdout, stderr string, c
 
 func outputOf(t testing.TB, stdin io.Reader, path string, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
+	needs(t, path)
 	ctx, cancel := context.WithTimeout(context.Background(), patience())
 	defer cancel()
 	var out, errs strings.Builder

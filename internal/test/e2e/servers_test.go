@@ -38,6 +38,7 @@ func startServers(t testing.TB, partitions int) *severalServers {
 // planServers returns a cluster that is not started yet.
 func planServers(t testing.TB, o localcluster.Options) *severalServers {
 	t.Helper()
+	testrun.NeedsServer(t, "ZooKeeper")
 	o.Dir, o.Waltz = filepath.Join(t.TempDir(), "cluster"), command(t, "./cmd/waltz")
 	o.Storages, o.Servers, o.Replicas, o.Temporary = 3, 3, 3, true
 	c, err := localcluster.New(o)

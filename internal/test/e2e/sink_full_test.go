@@ -96,7 +96,7 @@ func TestSinkOnFullDisk(t *testing.T) {
 	mounted := t.TempDir()
 	s := newCountingSink(t, "sqlite://"+mounted+"/counts.db")
 	env, self := reexec(t, job{Kind: "mount", Dir: mounted, Size: 32 << 20, Exec: s.argv})
-	run := startIn(t, launch{attr: ownMounts()}, "sink on a small file system", env, self[0])
+	run := startIn(t, launch{attr: ownMounts(t)}, "sink on a small file system", env, self[0])
 	inside := filepath.Join("/proc", strconv.Itoa(run.Pid()), "root", mounted)
 	ballast := filepath.Join(inside, "ballast")
 	s.survives("SQLITE_FULL", func() { fill(t, ballast) }, func() { require.NoError(t, os.Remove(ballast)) })

@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/secure/securetest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // patience ends long after nginx has started or ended.
@@ -73,6 +74,7 @@ type Proxy struct {
 // New chooses a port and makes a certificate. It does not start nginx, so that a gateway can get the URL first.
 func New(t testing.TB) *Proxy {
 	t.Helper()
+	testrun.NeedsServer(t, "nginx")
 	ports, err := process.FreePorts(1)
 	require.NoError(t, err)
 	p := &Proxy{t: t, dir: t.TempDir(), address: process.Address(ports[0]), files: securetest.New(t, "nginx").Issue(t, "localhost")}

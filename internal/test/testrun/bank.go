@@ -12,7 +12,11 @@ import (
 func BankDir(t testing.TB) string {
 	t.Helper()
 	dir := os.Getenv("WALTZ_TEST_BANK_DIR")
-	if dir == "" || SkipsLong() {
+	if dir == "" {
+		return ""
+	}
+	if SkipsLong() {
+		t.Log(LeftPrefix + "reads a real bank's rows")
 		return ""
 	}
 	if !filepath.IsAbs(dir) {

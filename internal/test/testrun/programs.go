@@ -20,6 +20,8 @@ const binVariable = "WALTZ_TEST_BIN"
 // Programs are the commands that the tests of a package start. Each is built when a test first asks
 // for it. A package declares one variable, and calls [Programs.Remove] at the end of its TestMain.
 type Programs struct {
+	watched sync.Once
+
 	mu     sync.Mutex
 	dir    string
 	builds map[string]func() (string, error) // by package and flags
@@ -28,11 +30,19 @@ type Programs struct {
 // Path returns the file of a command, built with these flags. pkg is a folder of this module, such as
 // "./cmd/waltz", or the absolute path of a Go file.
 func (p *Programs) Path(pkg string, flags ...string) (string, error) {
+	// The compiler reads the checkout, and so may the program.
+	var err error
+	p.watched.Do(func() { err = watchCheckout() })
+	if err != nil {
+		return "", err
+	}
+
 	name := path.Base(pkg)
 	if dir := os.Getenv(binVariable); dir != "" && (name == "waltz" || name == "ledger") {
 		if !filepath.IsAbs(dir) {
 			return "", fmt.Errorf("%s is %s: want an absolute path", binVariable, dir)
 		}
+		watchBin()
 		return exec.LookPath(filepath.Join(dir, name))
 	}
 	build, err := p.builder(pkg, flags)

@@ -5,12 +5,13 @@ import (
 	"testing"
 )
 
-// Long says that a test takes too long for make test and go test -short, which skip it. CI and
-// make check run it, and so does a plain go test.
+// Long says that a test takes too long for make test and go test -short, which skip it.
+// make test-all and make check run it, and so does a plain go test. A test that only needs a server
+// is not long: see [NeedsServer].
 func Long(t testing.TB) {
 	t.Helper()
 	if SkipsLong() {
-		t.Skip("it is long: make test LONG=1 runs it")
+		t.Skip(LeftPrefix + "takes long")
 	}
 }
 

@@ -50,40 +50,35 @@ cluster-down: ## stop them; their data stays in CLUSTER_DIR
 install-deps: ## install what the tests need, or tell what to install
 	@scripts/install-deps.sh
 
-# These take longest, so they start first.
-LONGEST := ./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./docs ./applier/mysql ./applier/postgres
+GO_TEST_FLAGS = -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
 
 .PHONY: test
-test: install-deps ## test every package, or PKGS; LONG=1 adds the long tests, RACE=1 the race detector
-	@scripts/timed.sh "make test" $(MAKE) $(if $(filter ./...,$(PKGS)),test-all,test-some)
+test: ## the quick tests, and the main job on real servers; PKGS=./sinks tests packages with their servers; LONG=1 adds the long tests, RACE=1 the race detector
+ifneq ($(origin PKGS),file)
+	@scripts/install-deps.sh
+	@scripts/timed.sh "make test" $(MAKE) test-some
+else ifeq ($(LONG),1)
+	@$(MAKE) test-all
+else
+	@scripts/install-deps.sh quick
+	@scripts/test-tier.sh quick $(GO_TEST_FLAGS)
+endif
 
-GO_TEST = WALTZ_SKIP_LONG=$(if $(filter 1,$(LONG)),,1) "$(CURDIR)/scripts/test.sh" -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
-
-# .ci/run names packages in EXCEPT that it tests with the race detector instead.
-ALL = $(if $(EXCEPT),$(filter-out $(shell go list -find $(EXCEPT)),$(shell go list -e -find ./...)),./...)
-
-# All packages start the same waltz and ledger.
 .PHONY: test-all
-test-all:
-	@go build -buildvcs=false -ldflags=-w -o bin/test/ $(MAINS)
-	@WALTZ_TEST_BIN="$${WALTZ_TEST_BIN:-$(CURDIR)/bin/test}" $(GO_TEST) $(LONGEST) $(or $(ALL),./...)
-	@cd applier/sqltools && $(GO_TEST) .
+test-all: install-deps ## every test of every package, with all servers; LONG=0 skips the long tests and those that mount
+	@WALTZ_SKIP_LONG=$(if $(filter 0,$(LONG)),1) scripts/timed.sh "make test-all" scripts/test-tier.sh all $(GO_TEST_FLAGS)
 
 .PHONY: test-some
 test-some:
-	@$(GO_TEST) $(PKGS)
+	@WALTZ_SKIP_LONG=$(if $(filter 1,$(LONG)),,1) scripts/test.sh $(GO_TEST_FLAGS) $(PKGS)
 
 .PHONY: check
-check: install-deps ## what takes longer than make test: long tests, larger samples, the race detector, the browser, S3 and MySQL; PART=long runs one
+check: install-deps ## what takes longer than make test-all: larger samples, the race detector, the browser, S3 and MySQL; PART=long runs one
 	@scripts/check.sh $(or $(PART),alerts s3 browser race long mysql)
 
 .PHONY: nightly
-nightly: install-deps ## every test with the race detector, in its longer form and on every database; the newest dependencies; all platforms
-	@scripts/check.sh newest mysql versions
-	@$(MAKE) check-dist
-	@RACE=1 scripts/check.sh s3
-	@TMPDIR="$${TMPDIR:-/tmp}" $(MAKE) test RACE=1
-	@RACE=1 scripts/check.sh long
+nightly: install-deps ## every test with the race detector, in its longer form and on every database; the newest dependencies; all platforms; PART=race runs one part
+	@scripts/nightly.sh $(PART)
 
 .PHONY: compat
 compat: install-deps ## programs and data of earlier releases still work
@@ -92,7 +87,7 @@ compat: install-deps ## programs and data of earlier releases still work
 .PHONY: check-dist
 check-dist: dist ## compile the examples for PLATFORMS, too, and run a log and a sink from the Debian package
 	@scripts/dist.sh -examples $(PLATFORMS)
-	go test -vet=off -tags dist -count 1 ./packaging
+	TMPDIR="$${TMPDIR:-/tmp}" RACE=0 scripts/test.sh -tags dist -count 1 ./packaging
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for FUZZTIME; PART=storage runs those in one folder

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs what takes too long for make test. The tests say themselves in which step they run: see
+# Runs what takes too long for make test-all. The tests say themselves in which step they run: see
 # internal/test/testrun. If a program can't be had, the last line says what was not tested.
 # In CI, that is a failure.
 #
@@ -11,7 +11,7 @@
 #   browser     the console and the page of examples/node, in headless Chromium; the types of that example;
 #               the OpenAPI document, with Redocly and a generated client
 #   race        the race detector, where our own goroutines meet
-#   long        long tests and longer forms
+#   long        long tests and longer forms; SHARD=2/4 runs the second of four groups of packages
 #   mysql       MySQL 8.4 instead of MariaDB; mysql-short skips the long tests
 # make nightly runs these:
 #   versions    PostgreSQL 18, and the MySQL of scripts/get-mysql.sh
@@ -21,24 +21,29 @@
 #   compile-race  compiles the tests of race
 set -euo pipefail
 cd "$(dirname "$0")/.."
-unset WALTZ_SKIP_LONG
+unset WALTZ_SKIP_LONG WALTZ_TEST_QUICK
 step() { echo "== $1 ($SECONDS s)"; }
 untested=
 mysql_server=mysql-server=8.4
 seaweedfs=seaweedfs=4.18
 
+# shard keeps the first line, which is the flag -run, and the packages that belong to SHARD.
+shard() {
+	[[ ${SHARD:-1/1} =~ ^([1-9][0-9]*)/([1-9][0-9]*)$ ]] || { echo "SHARD is $SHARD: want a value like 2/4" >&2; return 2; }
+	awk -v n="${BASH_REMATCH[1]}" -v of="${BASH_REMATCH[2]}" 'NR == 1 || (NR - 2) % of == n - 1'
+}
+
 # tests runs the tests of these steps.
 tests() {
 	local found
-	found=$(go run ./scripts/findtests "$@")
+	found=$(go run ./scripts/findtests "$@" | shard)
 	xargs scripts/test.sh -timeout 45m <<<"$found"
 }
 
 # share_programs builds waltz and ledger once for all packages, like make test.
 share_programs() {
-	[ -z "${WALTZ_TEST_BIN:-}" ] || return 0
-	go build -buildvcs=false -ldflags=-w -o bin/test/ ./cmd/waltz ./examples/ledger
-	export WALTZ_TEST_BIN=$PWD/bin/test
+	WALTZ_TEST_BIN=$(scripts/test-programs.sh)
+	export WALTZ_TEST_BIN
 }
 
 # race keeps its files on the disk, so that CI also tests direct writes on a real file system.

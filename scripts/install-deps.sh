@@ -2,6 +2,7 @@
 # Installs the programs that the tests need: a C compiler (for the race detector),
 # PostgreSQL, PgBouncer, MariaDB, ZooKeeper, nginx, Python, Node and curl. If it can't install them, it
 # says what to install.
+# With the argument quick, it installs only what make test needs: PostgreSQL and MariaDB.
 # With the argument browser, it also installs Chromium and npm, for the tests of pages.
 #
 # The tests start their own servers, on free ports and in temporary folders. So this script
@@ -15,15 +16,19 @@ have_mariadb() { command -v mariadbd >/dev/null || [ -x /usr/sbin/mariadbd ]; }
 have_nginx() { [ -x /usr/sbin/nginx ] || command -v nginx >/dev/null; }
 have_zookeeper() { [ -f /usr/share/java/zookeeper.jar ] && command -v java >/dev/null; }
 
-command -v "${CC:-gcc}" >/dev/null || command -v cc >/dev/null || need+=(gcc libc6-dev)
 have_postgres || need+=(postgresql)
-have_pgbouncer || need+=(pgbouncer)
 have_mariadb || need+=(mariadb-server)
-have_zookeeper || need+=(zookeeper)
-have_nginx || need+=(nginx)
-python3 -c 'import sqlite3, http.client' 2>/dev/null || need+=(python3)
-node -e 'fetch' 2>/dev/null || need+=(nodejs) # 18 or later
-command -v curl >/dev/null || need+=(curl)
+if [ "${1:-}" != quick ] || [ "${RACE:-0}" = 1 ]; then
+	command -v "${CC:-gcc}" >/dev/null || command -v cc >/dev/null || need+=(gcc libc6-dev)
+fi
+if [ "${1:-}" != quick ]; then
+	have_pgbouncer || need+=(pgbouncer)
+	have_zookeeper || need+=(zookeeper)
+	have_nginx || need+=(nginx)
+	python3 -c 'import sqlite3, http.client' 2>/dev/null || need+=(python3)
+	node -e 'fetch' 2>/dev/null || need+=(nodejs) # 18 or later
+	command -v curl >/dev/null || need+=(curl)
+fi
 if [ "${1:-}" = browser ]; then
 	command -v chromium >/dev/null && command -v chromedriver >/dev/null || need+=(chromium chromium-driver fonts-dejavu-core)
 	command -v npm >/dev/null || need+=(npm)
@@ -42,8 +47,8 @@ fi
 
 command -v apt-get >/dev/null || fail \
 	"The tests need, and this system has no apt-get to install it with: ${need[*]}" \
-	"Install a C compiler, Python 3, Node 18, curl, nginx, the PostgreSQL, PgBouncer and MariaDB programs, and ZooKeeper 3.8 with Java" \
-	"(zookeeper.jar in /usr/share/java), then run make test again."
+	"make test needs the programs of PostgreSQL and MariaDB. The other tests also need a C compiler, Python 3, Node 18," \
+	"curl, nginx, PgBouncer, and ZooKeeper 3.8 with Java (zookeeper.jar in /usr/share/java). Install them, then run this again."
 
 as_root=()
 if [ "$(id -u)" -ne 0 ]; then

@@ -51,17 +51,26 @@ jobs:
 
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-    name: ${{ matrix.target }}
+    name: nightly ${{ matrix.part }}
     runs-on: ubuntu-latest
     container: *debian
-    timeout-minutes: 150
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        target: [nightly, vulncheck]
+        part: [newest, mysql, versions, dist, s3, race, long-1, long-2, long-3, long-4]
     steps:
       - *checkout
       - *trust
-      - if: matrix.target == 'nightly'
-        uses: mamba-org/setup-micromamba@v2
-      - run: make ${{ matrix.target }}
+      - uses: mamba-org/setup-micromamba@v2
+      - run: make nightly PART=${{ matrix.part }}
+
+  vulncheck:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    container: *debian
+    timeout-minutes: 30
+    steps:
+      - *checkout
+      - *trust
+      - run: make vulncheck

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/usage"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
@@ -88,7 +89,7 @@ func newCommandLine(own *flag.FlagSet, commands []Command) (*commandLine, error)
 	set.TextVar(&c.logLevel, "log-level", slog.LevelInfo, "`level` of the log output: debug, info, warn or error; or set WALTZ_LOG_LEVEL")
 	set.DurationVar(&c.timeout, "timeout", timeoutDefault, "`time` to wait for the log at the start, such as 10s; or set WALTZ_TIMEOUT")
 	set.DurationVar(&c.stopDelay, "stop-delay", stopDelayDefault, "`time` to serve after SIGTERM, while /readyz fails; or set WALTZ_STOP_DELAY")
-	set.DurationVar(&c.stopMax, "stop-max", 0, "`time` from a signal until requests and effects are canceled, if not 0; or set WALTZ_STOP_MAX")
+	set.DurationVar(&c.stopMax, "stop-max", 0, "`time` from a signal until requests and effects are canceled, such as 25s; or set WALTZ_STOP_MAX")
 	set.BoolVar(&c.holdReactions, "hold-reactions", false, "run no reactions in this instance; or set WALTZ_HOLD_REACTIONS=true")
 	set.BoolVar(&c.version, "version", false, "print the versions of the service and of Waltz")
 
@@ -144,7 +145,8 @@ func (c *commandLine) parse(args []string, getenv func(string) string) error {
 	case err != nil:
 		return usage.Errorf("%w: see --help", err)
 	case builtIn && !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandMigrate}, c.command):
-		return usage.Errorf("unknown command %q: want dev, plan, verify or migrate, or no command to serve; --help lists all", safeurl.Show(c.command))
+		own := xslices.Join(c.commands, "", func(own Command) string { return own.Name + ", " })
+		return usage.Errorf("unknown command %q: want %sdev, plan, verify or migrate, or no command to serve", safeurl.Show(c.command), own)
 	case builtIn && len(c.args) > 0:
 		return usage.Errorf("unexpected argument %q: see --help", safeurl.Show(c.args[0]))
 	case c.output != "text" && c.output != "json":

@@ -94,3 +94,21 @@ func TestNoDecisionWaitsForReactionsThatADrainHasKeptFromStarting(t *testing.T) 
 		require.Equal(t, service.CodeUnavailable, s.CodeOf(err))
 	})
 }
+
+func TestOnlyAStopDuringATakeoverWarns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1)
+		s.after([]service.Event{newRoster().kind()}, enrol(1, "ann", "t0"))
+
+		interrupted := s.start(fullRoster().kind())
+		s.eventually(func() bool { return len(s.logged(fence.Kind)) > 0 })
+		require.NoError(t, interrupted.stop())
+		require.Contains(t, interrupted.logged(), "start this release again")
+
+		again := s.start(fullRoster().kind())
+		again.put(enrol(2, "bob", "t0"))
+		require.NoError(t, again.stop())
+		require.NotContains(t, again.logged(), "start this release again")
+	})
+}

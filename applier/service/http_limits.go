@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 	"sync"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // unlimitedKey finds an unlimited in the context of a request.
@@ -71,9 +73,9 @@ func Stream(handler http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		before := unlimitedOf(w, r)
 		before.setBodyDeadline(time.Time{})
-		before.stream = true
 
-		ctx, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(r.Context()), unlimitedKey{}, before))
+		exempt := unlimited{ctx: before.ctx, stream: true}
+		ctx, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(r.Context()), unlimitedKey{}, exempt))
 		defer cancel()
 		defer context.AfterFunc(before.ctx, cancel)()
 
@@ -86,7 +88,16 @@ func Stream(handler http.Handler) http.Handler {
 			}))
 			serving = shutdown.(func() context.Context)()
 		}
-		defer context.AfterFunc(serving, cancel)()
+
+		// A read of the body ignores the context. The writer must not be used after this handler has returned.
+		defer parallel.Start(ctx, func(ctx context.Context) {
+			select {
+			case <-serving.Done():
+				cancel()
+				before.setBodyDeadline(time.Now())
+			case <-ctx.Done():
+			}
+		})()
 
 		handler.ServeHTTP(w, r.WithContext(ctx))
 		if serving.Err() != nil {

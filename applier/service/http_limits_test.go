@@ -172,3 +172,17 @@ func TestAStreamExemptsTheBodyOfHandle(t *testing.T) {
 	require.NoError(t, err)
 	require.Regexp(t, "^400", answer, "the late body is parsed")
 }
+
+func TestAShutdownEndsAStalledUpload(t *testing.T) {
+	t.Parallel()
+	reading := make(chan struct{})
+	_, server := postPartly(t, service.Stream(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		close(reading)
+		io.Copy(io.Discard, r.Body)
+	})), "{")
+	<-reading
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+
+	require.NoError(t, server.Shutdown(ctx))
+}

@@ -134,9 +134,16 @@ func (s *instance) notify(old, now lifecycle.Status) {
 		r.SetPaused(!now.Reacts)
 	}
 
-	if now.State != old.State {
+	switch {
+	case now.State == old.State:
+	case now.State == lifecycle.Draining:
+		s.logger.Info("the instance is shutting down: it finishes its requests and effects first")
+	case now.State == lifecycle.Stopped && now.Midway:
+		s.logger.Warn("the instance stops during its takeover, so perhaps no release serves: start this release again, or roll back as waltz service status says")
+	default:
 		s.logger.Debug("the instance has a new state", "state", now.State.String())
 	}
+
 	if now.Fenced && !old.Fenced {
 		s.logger.Warn("the instance no longer decides or runs reactions, and is not ready", "reason", s.tables.fences.Refusal())
 	}

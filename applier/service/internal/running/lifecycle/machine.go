@@ -25,6 +25,7 @@ type Machine struct {
 	fillOutdated bool // the serving release has had time to write since Fill
 	displaced    bool // a step may have stopped the serving release
 	decides      bool
+	activated    bool // it has reached Begin at least once
 
 	running Step
 	began   Facts // when the running step began
@@ -104,6 +105,7 @@ func (m *Machine) Next() Step {
 
 	m.running = step
 	m.began = m.facts
+	m.activated = m.activated || step == Begin
 	return step
 }
 

@@ -78,6 +78,7 @@ type Status struct {
 	Fenced  bool  // the fence is known to refuse decisions, so they need not wait for the start
 	Refusal error // if not nil, decisions should fail with it instead of waiting for the start
 	Reacts  bool  // reactions may run
+	Midway  bool  // it may have stopped the serving release, and has not become active
 
 	Answered uint64 // the status is current for the questions up to this number: see [Machine.Ask]
 }

@@ -14,6 +14,7 @@ func (m *Machine) Status() Status {
 	s.Fenced = m.knowsFence() && m.facts.Standing == fence.Fenced
 	s.State = m.state(s.Fenced)
 	s.Reason = m.reason(s.State)
+	s.Midway = (m.displaced || m.running.in(Seal|Raise)) && !m.activated
 
 	// A program that needs no takeover may react while it catches up.
 	joins := !m.start.HasTerms() && !m.start.Deferred

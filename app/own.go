@@ -34,7 +34,10 @@ type Call struct {
 }
 
 // Print prints a result as text, or as JSON with --output json.
-func (c *Call) Print(result fmt.Stringer) error { return c.program.print(result) }
+func (c *Call) Print(result fmt.Stringer) error {
+	p := c.program
+	return p.print(result)
+}
 
 // WithService runs the service while work runs, with the addresses of the command line. That instance serves no
 // HTTP and runs no reactions. Otherwise it is like any other: it changes the tables, and may take over.

@@ -110,7 +110,7 @@ func (s *instance) run(ctx context.Context, stopServer func()) (*loss.Witness, e
 	}
 	if s.hasLost(ctx) {
 		next, err := s.reportLoss(ctx)
-		<-ended // the next instance meets an error again, unless the loss has caused it
+		<-ended //nolint:errcheck // the next instance meets an error again, unless the loss has caused it
 		return next, err
 	}
 

@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func TestAMemoryLimitLowersOnlyTheDefault(t *testing.T) {
+	testrun.Long(t)
 	t.Setenv("GOMEMLIMIT", "150MiB") // the default becomes 8 MiB
 
 	for memoryMax, wantMiB := range map[string]string{"0": ` [1-7]$`, "100000000": ` \d\d$`} {

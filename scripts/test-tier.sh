@@ -8,13 +8,14 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# The tests of these packages mostly need servers, or run benchmarks, so make test does not even
-# link them. In the other packages, a test is skipped when it asks for what make test lacks.
+# The tests of these packages mostly need servers, or run whole programs or benchmarks, so make test does
+# not even link them. In the other packages, a test is skipped when it asks for what make test lacks.
 only_in_all=(
 	./internal/capture/{capturer,pgsource} ./sinks/internal/{captured,crosscheck,sourcetypes,translate}
 	./pglog ./internal/pglog/... ./metadata/zk
-	./internal/test/{dbtest,deploys,e2e,failover,losttail,nginxtest,publishing}
-	./bench ./internal/lab/bench/... ./examples/{ledger,tpcc}
+	./internal/test/{dbtest,deploys,e2e/...,failover,losttail,nginxtest,publishing}
+	./cmd/waltz ./internal/gateway/{console,reports} ./bench ./internal/lab/... ./scripts/{findtests,licenses}
+	./examples/{cinema,ledger,legacy,privacy,shop,stock,subscriptions,tpcc}/...
 )
 
 # These take longest, so they start first.

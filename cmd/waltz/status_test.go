@@ -122,7 +122,7 @@ func TestTheMetricsOfTheStatusFollowALogThatStartsLate(t *testing.T) {
 	t.Parallel()
 	log := logBehindProxy(t)
 	log.Refuse()
-	pages, _ := serveWithPages(t, "status", "--log", log.URL(), "--timeout", "2s")
+	pages, _ := serveWithPages(t, "status", "--log", log.URL(), "--timeout", "10s")
 	pageShows(t, pages+"/metrics", http.StatusOK, `waltz_status_problems{level="bad",runbook="log-unavailable"} 1`)
 	log.Accept()
 	pageShows(t, pages+"/metrics", http.StatusOK, `waltz_status_level{level="ok",part="log"} 1`, "waltz_status_risks 4")

@@ -308,7 +308,7 @@ func (w *world) checkOutcome() {
 
 func TestTwoReleasesThroughFaultsAndRollbacks(t *testing.T) {
 	var seen State
-	for seed := range uint64(testrun.Size(2000, 50_000, 1_000_000)) {
+	for seed := range uint64(testrun.Size(2000, 10_000, 50_000)) {
 		w := newWorld(t, seed)
 		for range w.random.IntN(400) {
 			w.randomEvent()

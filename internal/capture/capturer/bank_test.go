@@ -71,9 +71,17 @@ func bankTransaction(random *rand.Rand) string {
 	return sql
 }
 
+// workload counts the transactions of the clients. They pause when they are far past the last goal,
+// because on a busy machine the capturer would never catch up with clients that write forever.
+type workload struct {
+	committed, goal atomic.Int64
+}
+
+func (w *workload) paused() bool { return w.committed.Load() >= w.goal.Load()+600 }
+
 // clients run the bank's transactions until stop is called. They reconnect after any error.
-func (r *rig) clients(url string, seed uint64) (done *atomic.Int64, stop func()) {
-	done = new(atomic.Int64)
+func (r *rig) clients(url string, seed uint64) (done *workload, stop func()) {
+	done = new(workload)
 	ctx, cancel := context.WithCancel(r.ctx())
 	var group sync.WaitGroup
 	for client := range uint64(3) {
@@ -86,8 +94,14 @@ func (r *rig) clients(url string, seed uint64) (done *atomic.Int64, stop func())
 				if err != nil {
 					continue
 				}
-				for ; ctx.Err() == nil && conn.Exec(r.ctx(), bankTransaction(random)).Close() == nil; <-pace.C {
-					done.Add(1)
+				for ; ctx.Err() == nil; <-pace.C {
+					if done.paused() {
+						continue
+					}
+					if conn.Exec(r.ctx(), bankTransaction(random)).Close() != nil {
+						break
+					}
+					done.committed.Add(1)
 				}
 				_ = conn.Close(r.ctx())
 			}
@@ -102,10 +116,11 @@ func (r *rig) clients(url string, seed uint64) (done *atomic.Int64, stop func())
 }
 
 // pass waits until some more transactions are done.
-func (r *rig) pass(done *atomic.Int64, n int) {
+func (r *rig) pass(done *workload, n int) {
 	r.Helper()
-	goal := done.Load() + int64(n)
-	r.until("the clients have continued", func() bool { return done.Load() >= goal })
+	goal := done.committed.Load() + int64(n)
+	done.goal.Store(goal)
+	r.until("the clients have continued", func() bool { return done.committed.Load() >= goal })
 }
 
 // agreeDurably is like agree, and includes asynchronous commits.

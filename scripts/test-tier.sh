@@ -14,7 +14,8 @@ only_in_all=(
 	./internal/capture/{capturer,pgsource} ./sinks/internal/{captured,crosscheck,sourcetypes,translate}
 	./pglog ./internal/pglog/... ./metadata/zk
 	./internal/test/{dbtest,deploys,e2e/...,failover,losttail,nginxtest,publishing}
-	./cmd/waltz ./internal/gateway/{console,reports} ./bench ./internal/lab/... ./scripts/{findtests,licenses}
+	./cmd/waltz/... ./internal/gateway/{console,reports} ./internal/ops/{health,viewread}
+	./bench ./internal/lab/... ./scripts/...
 	./examples/{cinema,ledger,legacy,privacy,shop,stock,subscriptions,tpcc}/...
 )
 

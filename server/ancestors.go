@@ -10,7 +10,7 @@ import (
 // Ancestors implements clientpb.WaltzServer.
 func (s *service) Ancestors(ctx context.Context, r *clientpb.AncestorsRequest) (*clientpb.AncestorsResponse, error) {
 	answer := &clientpb.AncestorsResponse{}
-	return answer, s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) error {
+	return answer, s.onMetadata(ctx, r.GetClusterKey(), func(ctx context.Context) error {
 		all, err := s.cluster.ancestors(ctx)
 		for _, a := range all {
 			sent := &clientpb.Ancestor{ClusterKey: a.Key, RestoredAtUs: a.RestoredAt.UnixMicro(), Backup: a.Backup, Moved: a.Moved}

@@ -10,12 +10,12 @@ import (
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
-// kindsTimeout is how long a call about kinds waits for the metadata.
+// kindsTimeout is how long a call of a client waits for the metadata.
 const kindsTimeout = 5 * time.Second
 
 // DeclareKinds implements clientpb.WaltzServer.
 func (s *service) DeclareKinds(ctx context.Context, r *clientpb.DeclareKindsRequest) (*clientpb.DeclareKindsResponse, error) {
-	return &clientpb.DeclareKindsResponse{}, s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) error {
+	return &clientpb.DeclareKindsResponse{}, s.onMetadata(ctx, r.GetClusterKey(), func(ctx context.Context) error {
 		return metadata.AddKinds(ctx, s.o.Metadata, r.GetNames())
 	})
 }
@@ -23,16 +23,16 @@ func (s *service) DeclareKinds(ctx context.Context, r *clientpb.DeclareKindsRequ
 // Kinds implements clientpb.WaltzServer.
 func (s *service) Kinds(ctx context.Context, r *clientpb.KindsRequest) (*clientpb.KindsResponse, error) {
 	var names []string
-	err := s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) (err error) {
+	err := s.onMetadata(ctx, r.GetClusterKey(), func(ctx context.Context) (err error) {
 		names, err = metadata.LoadKinds(ctx, s.o.Metadata)
 		return err
 	})
 	return &clientpb.KindsResponse{Names: names}, err
 }
 
-// onKinds calls do, which uses the metadata, and returns the status for the client. A server that
+// onMetadata calls do, which uses the metadata, and returns the status for the client. A server that
 // stops does not wait for the metadata.
-func (s *service) onKinds(ctx context.Context, clusterKey string, do func(context.Context) error) error {
+func (s *service) onMetadata(ctx context.Context, clusterKey string, do func(context.Context) error) error {
 	if err := s.checkCluster(clusterKey); err != nil {
 		return wire.Status(err)
 	}

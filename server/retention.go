@@ -99,7 +99,7 @@ func (s *Server) openPartitions() (open []retention.Open) {
 // ArchiveReport implements clientpb.WaltzServer.
 func (s *service) ArchiveReport(ctx context.Context, r *clientpb.ArchiveReportRequest) (*clientpb.ArchiveReportResponse, error) {
 	answer := &clientpb.ArchiveReportResponse{}
-	err := s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) (err error) {
+	err := s.onMetadata(ctx, r.GetClusterKey(), func(ctx context.Context) (err error) {
 		answer.Json, err = json.Marshal(s.retainer.watcher.Report(ctx, r.GetBrief()))
 		return err
 	})
@@ -109,7 +109,7 @@ func (s *service) ArchiveReport(ctx context.Context, r *clientpb.ArchiveReportRe
 // Retention implements clientpb.WaltzServer.
 func (s *service) Retention(ctx context.Context, r *clientpb.RetentionRequest) (*clientpb.RetentionResponse, error) {
 	var setting metadata.Retention
-	err := s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) (err error) {
+	err := s.onMetadata(ctx, r.GetClusterKey(), func(ctx context.Context) (err error) {
 		setting, err = s.retainer.settings.Fresh(ctx)
 		return err
 	})

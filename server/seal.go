@@ -20,7 +20,7 @@ func (s *service) Seal(ctx context.Context, r *clientpb.SealRequest) (*clientpb.
 		return nil, wire.Status(err)
 	}
 	sealed := !r.GetUndo()
-	if err := s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) error { return s.saveSealed(ctx, sealed) }); err != nil {
+	if err := s.onMetadata(ctx, r.GetClusterKey(), func(ctx context.Context) error { return s.saveSealed(ctx, sealed) }); err != nil {
 		return nil, err
 	}
 	switch session := p.session.Load(); {

@@ -39,6 +39,8 @@ Waltz/Ancestors read append admin member
 Waltz/Retention read append admin member
 Waltz/Append append
 Waltz/DeclareKinds append
+Waltz/Declarations read append admin member
+Waltz/ReplaceDeclarations append admin
 Waltz/ImportIndex append
 Waltz/Reserve append
 Waltz/Seal admin
@@ -195,7 +197,7 @@ func TestEveryMethodWithEveryRole(t *testing.T) {
 				require.NotEmpty(t, want[method], "say in whoMayCall who may call %s", method)
 				allowed := slices.Contains(want[method], role)
 				if name == "elsewhere" { // it may do what names no partition
-					allowed = len(want[method]) == 4 || method == "Waltz/DeclareKinds" || method == "Waltz/ArchiveReport"
+					allowed = len(want[method]) == 4 || method == "Waltz/DeclareKinds" || method == "Waltz/ReplaceDeclarations" || method == "Waltz/ArchiveReport"
 				}
 				require.Equal(t, allowed, !denied, "may %s call %s?", name, method)
 			}

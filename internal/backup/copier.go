@@ -107,7 +107,7 @@ func (c *copier) once(ctx context.Context) error {
 		return err
 	}
 	if err := <-named; err != nil && ctx.Err() == nil { // the records are complete without them
-		c.r.Logger.Warn("the backup may lack names of kinds or the retention, a later run adds them", "error", err)
+		c.r.Logger.Warn("the backup may lack declarations, names of kinds or the retention, a later run adds them", "error", err)
 	}
 	c.headDue = true
 	if err := c.flush(ctx, true); err != nil {
@@ -317,7 +317,7 @@ func (c *copier) end(ctx context.Context, t task, err error) {
 	state.current = t.began
 }
 
-// addSettings adds the names of kinds and the retention. It waits for only half of the timeout, so
+// addSettings adds the names of kinds, the declarations and the retention. It waits for only half of the timeout, so
 // that finish has time left to store the transactions while the log's metadata is unreachable.
 func (c *copier) addSettings(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.r.Timeout/2)
@@ -325,9 +325,15 @@ func (c *copier) addSettings(ctx context.Context) error {
 	retention, retentionErr := c.r.client.Retention(ctx)
 	kinds, err := c.r.client.Kinds(ctx)
 	err = cmp.Or(err, c.addHoles(ctx, retention))
+	declarations, _, declarationsErr := c.r.client.Declarations(ctx)
+	if !errors.Is(declarationsErr, errors.ErrUnsupported) {
+		err = cmp.Or(err, declarationsErr)
+	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.w.AddKinds(slices.Collect(maps.Values(kinds)))
+	c.w.setDeclarations(declarations)
 	if retentionErr == nil {
 		c.w.setRetention(limitsOf(retention))
 		c.w.setPacks(retention.Archive != "")

@@ -12,13 +12,15 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// Manifest says which log a backup is of. Only Kinds, Retention, Packs and Holes change.
+// Manifest says which log a backup is of. Only Kinds, Declarations, Retention, Packs and Holes change.
 type Manifest struct {
 	ClusterKey string              `json:"cluster_key"`
 	Name       string              `json:"name"`
 	Partitions int                 `json:"partitions"`
 	Kinds      []string            `json:"kinds,omitempty"`     // names of kinds of transactions, sorted
 	Ancestors  []metadata.Ancestor `json:"ancestors,omitempty"` // the oldest first
+	// Declarations is the document that the log's services have published.
+	Declarations []byte `json:"declarations,omitempty"`
 	// Retention has the log's size limit, age limit and Discard. It is nil if the log has none.
 	Retention *metadata.Retention `json:"retention,omitempty"`
 	// Packs says that the backup has packs. It is never switched off.

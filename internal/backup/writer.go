@@ -219,6 +219,14 @@ func (w *Writer) AddKinds(names []string) {
 	}
 }
 
+// setDeclarations puts the declarations of the log's services into the manifest, unless there are none.
+func (w *Writer) setDeclarations(document []byte) {
+	if len(document) > 0 && !slices.Equal(document, w.Declarations) {
+		w.Declarations = document
+		w.newManifest = true
+	}
+}
+
 // setPacks switches packs on, if on is set.
 func (w *Writer) setPacks(on bool) {
 	if on && !w.Packs {

@@ -1641,6 +1641,206 @@ func (*DeclareKindsResponse) Descriptor() ([]byte, []int) {
 	return file_clientpb_client_proto_rawDescGZIP(), []int{19}
 }
 
+type DeclarationsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclarationsRequest) Reset() {
+	*x = DeclarationsRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclarationsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclarationsRequest) ProtoMessage() {}
+
+func (x *DeclarationsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclarationsRequest.ProtoReflect.Descriptor instead.
+func (*DeclarationsRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *DeclarationsRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+type DeclarationsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Document      []byte                 `protobuf:"bytes,1,opt,name=document,proto3" json:"document,omitempty"` // empty if no service has published anything
+	Version       int64                  `protobuf:"zigzag64,2,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclarationsResponse) Reset() {
+	*x = DeclarationsResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclarationsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclarationsResponse) ProtoMessage() {}
+
+func (x *DeclarationsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclarationsResponse.ProtoReflect.Descriptor instead.
+func (*DeclarationsResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *DeclarationsResponse) GetDocument() []byte {
+	if x != nil {
+		return x.Document
+	}
+	return nil
+}
+
+func (x *DeclarationsResponse) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+type ReplaceDeclarationsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	Document      []byte                 `protobuf:"bytes,2,opt,name=document,proto3" json:"document,omitempty"`
+	Version       int64                  `protobuf:"zigzag64,3,opt,name=version,proto3" json:"version,omitempty"` // of the document that it replaces
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceDeclarationsRequest) Reset() {
+	*x = ReplaceDeclarationsRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceDeclarationsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceDeclarationsRequest) ProtoMessage() {}
+
+func (x *ReplaceDeclarationsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceDeclarationsRequest.ProtoReflect.Descriptor instead.
+func (*ReplaceDeclarationsRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ReplaceDeclarationsRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+func (x *ReplaceDeclarationsRequest) GetDocument() []byte {
+	if x != nil {
+		return x.Document
+	}
+	return nil
+}
+
+func (x *ReplaceDeclarationsRequest) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+type ReplaceDeclarationsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replaced      bool                   `protobuf:"varint,1,opt,name=replaced,proto3" json:"replaced,omitempty"` // false if the stored document has another version
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceDeclarationsResponse) Reset() {
+	*x = ReplaceDeclarationsResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceDeclarationsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceDeclarationsResponse) ProtoMessage() {}
+
+func (x *ReplaceDeclarationsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceDeclarationsResponse.ProtoReflect.Descriptor instead.
+func (*ReplaceDeclarationsResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ReplaceDeclarationsResponse) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
+}
+
 type KindsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
@@ -1650,7 +1850,7 @@ type KindsRequest struct {
 
 func (x *KindsRequest) Reset() {
 	*x = KindsRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[20]
+	mi := &file_clientpb_client_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +1862,7 @@ func (x *KindsRequest) String() string {
 func (*KindsRequest) ProtoMessage() {}
 
 func (x *KindsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[20]
+	mi := &file_clientpb_client_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +1875,7 @@ func (x *KindsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindsRequest.ProtoReflect.Descriptor instead.
 func (*KindsRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{20}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *KindsRequest) GetClusterKey() string {
@@ -1694,7 +1894,7 @@ type KindsResponse struct {
 
 func (x *KindsResponse) Reset() {
 	*x = KindsResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[21]
+	mi := &file_clientpb_client_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1706,7 +1906,7 @@ func (x *KindsResponse) String() string {
 func (*KindsResponse) ProtoMessage() {}
 
 func (x *KindsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[21]
+	mi := &file_clientpb_client_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1719,7 +1919,7 @@ func (x *KindsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindsResponse.ProtoReflect.Descriptor instead.
 func (*KindsResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{21}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *KindsResponse) GetNames() []string {
@@ -1738,7 +1938,7 @@ type AncestorsRequest struct {
 
 func (x *AncestorsRequest) Reset() {
 	*x = AncestorsRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[22]
+	mi := &file_clientpb_client_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1950,7 @@ func (x *AncestorsRequest) String() string {
 func (*AncestorsRequest) ProtoMessage() {}
 
 func (x *AncestorsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[22]
+	mi := &file_clientpb_client_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1963,7 @@ func (x *AncestorsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AncestorsRequest.ProtoReflect.Descriptor instead.
 func (*AncestorsRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{22}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AncestorsRequest) GetClusterKey() string {
@@ -1782,7 +1982,7 @@ type AncestorsResponse struct {
 
 func (x *AncestorsResponse) Reset() {
 	*x = AncestorsResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[23]
+	mi := &file_clientpb_client_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1794,7 +1994,7 @@ func (x *AncestorsResponse) String() string {
 func (*AncestorsResponse) ProtoMessage() {}
 
 func (x *AncestorsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[23]
+	mi := &file_clientpb_client_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1807,7 +2007,7 @@ func (x *AncestorsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AncestorsResponse.ProtoReflect.Descriptor instead.
 func (*AncestorsResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{23}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AncestorsResponse) GetAncestors() []*Ancestor {
@@ -1831,7 +2031,7 @@ type Ancestor struct {
 
 func (x *Ancestor) Reset() {
 	*x = Ancestor{}
-	mi := &file_clientpb_client_proto_msgTypes[24]
+	mi := &file_clientpb_client_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1843,7 +2043,7 @@ func (x *Ancestor) String() string {
 func (*Ancestor) ProtoMessage() {}
 
 func (x *Ancestor) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[24]
+	mi := &file_clientpb_client_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1856,7 +2056,7 @@ func (x *Ancestor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
 func (*Ancestor) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{24}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Ancestor) GetClusterKey() string {
@@ -1903,7 +2103,7 @@ type RetentionRequest struct {
 
 func (x *RetentionRequest) Reset() {
 	*x = RetentionRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[25]
+	mi := &file_clientpb_client_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1915,7 +2115,7 @@ func (x *RetentionRequest) String() string {
 func (*RetentionRequest) ProtoMessage() {}
 
 func (x *RetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[25]
+	mi := &file_clientpb_client_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1928,7 +2128,7 @@ func (x *RetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionRequest.ProtoReflect.Descriptor instead.
 func (*RetentionRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{25}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RetentionRequest) GetClusterKey() string {
@@ -1953,7 +2153,7 @@ type RetentionResponse struct {
 
 func (x *RetentionResponse) Reset() {
 	*x = RetentionResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[26]
+	mi := &file_clientpb_client_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1965,7 +2165,7 @@ func (x *RetentionResponse) String() string {
 func (*RetentionResponse) ProtoMessage() {}
 
 func (x *RetentionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[26]
+	mi := &file_clientpb_client_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1978,7 +2178,7 @@ func (x *RetentionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionResponse.ProtoReflect.Descriptor instead.
 func (*RetentionResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{26}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RetentionResponse) GetBytes() int64 {
@@ -2042,7 +2242,7 @@ type Hole struct {
 
 func (x *Hole) Reset() {
 	*x = Hole{}
-	mi := &file_clientpb_client_proto_msgTypes[27]
+	mi := &file_clientpb_client_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2254,7 @@ func (x *Hole) String() string {
 func (*Hole) ProtoMessage() {}
 
 func (x *Hole) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[27]
+	mi := &file_clientpb_client_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2267,7 @@ func (x *Hole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hole.ProtoReflect.Descriptor instead.
 func (*Hole) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{27}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Hole) GetPartition() int32 {
@@ -2103,7 +2303,7 @@ type EarlierArchive struct {
 
 func (x *EarlierArchive) Reset() {
 	*x = EarlierArchive{}
-	mi := &file_clientpb_client_proto_msgTypes[28]
+	mi := &file_clientpb_client_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2315,7 @@ func (x *EarlierArchive) String() string {
 func (*EarlierArchive) ProtoMessage() {}
 
 func (x *EarlierArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[28]
+	mi := &file_clientpb_client_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2328,7 @@ func (x *EarlierArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierArchive.ProtoReflect.Descriptor instead.
 func (*EarlierArchive) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{28}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EarlierArchive) GetAddress() string {
@@ -2162,7 +2362,7 @@ type ArchiveReportRequest struct {
 
 func (x *ArchiveReportRequest) Reset() {
 	*x = ArchiveReportRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[29]
+	mi := &file_clientpb_client_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2374,7 @@ func (x *ArchiveReportRequest) String() string {
 func (*ArchiveReportRequest) ProtoMessage() {}
 
 func (x *ArchiveReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[29]
+	mi := &file_clientpb_client_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2387,7 @@ func (x *ArchiveReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveReportRequest.ProtoReflect.Descriptor instead.
 func (*ArchiveReportRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{29}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ArchiveReportRequest) GetClusterKey() string {
@@ -2213,7 +2413,7 @@ type ArchiveReportResponse struct {
 
 func (x *ArchiveReportResponse) Reset() {
 	*x = ArchiveReportResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[30]
+	mi := &file_clientpb_client_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2425,7 @@ func (x *ArchiveReportResponse) String() string {
 func (*ArchiveReportResponse) ProtoMessage() {}
 
 func (x *ArchiveReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[30]
+	mi := &file_clientpb_client_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2438,7 @@ func (x *ArchiveReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveReportResponse.ProtoReflect.Descriptor instead.
 func (*ArchiveReportResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{30}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ArchiveReportResponse) GetJson() []byte {
@@ -2263,7 +2463,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[31]
+	mi := &file_clientpb_client_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2475,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[31]
+	mi := &file_clientpb_client_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2488,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{31}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReserveRequest) GetPartition() int32 {
@@ -2344,7 +2544,7 @@ type ReserveResponse struct {
 
 func (x *ReserveResponse) Reset() {
 	*x = ReserveResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[32]
+	mi := &file_clientpb_client_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2356,7 +2556,7 @@ func (x *ReserveResponse) String() string {
 func (*ReserveResponse) ProtoMessage() {}
 
 func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[32]
+	mi := &file_clientpb_client_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2569,7 @@ func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveResponse.ProtoReflect.Descriptor instead.
 func (*ReserveResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{32}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReserveResponse) GetLastId() int64 {
@@ -2397,7 +2597,7 @@ type ImportIndexRequest struct {
 
 func (x *ImportIndexRequest) Reset() {
 	*x = ImportIndexRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[33]
+	mi := &file_clientpb_client_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2409,7 +2609,7 @@ func (x *ImportIndexRequest) String() string {
 func (*ImportIndexRequest) ProtoMessage() {}
 
 func (x *ImportIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[33]
+	mi := &file_clientpb_client_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2422,7 +2622,7 @@ func (x *ImportIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportIndexRequest.ProtoReflect.Descriptor instead.
 func (*ImportIndexRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{33}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ImportIndexRequest) GetClusterKey() string {
@@ -2455,7 +2655,7 @@ type ImportIndexResponse struct {
 
 func (x *ImportIndexResponse) Reset() {
 	*x = ImportIndexResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[34]
+	mi := &file_clientpb_client_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2467,7 +2667,7 @@ func (x *ImportIndexResponse) String() string {
 func (*ImportIndexResponse) ProtoMessage() {}
 
 func (x *ImportIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[34]
+	mi := &file_clientpb_client_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2480,7 +2680,7 @@ func (x *ImportIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportIndexResponse.ProtoReflect.Descriptor instead.
 func (*ImportIndexResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{34}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ImportIndexResponse) GetJson() []byte {
@@ -2501,7 +2701,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[35]
+	mi := &file_clientpb_client_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2713,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[35]
+	mi := &file_clientpb_client_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2726,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{35}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SealRequest) GetClusterKey() string {
@@ -2559,7 +2759,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[36]
+	mi := &file_clientpb_client_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2571,7 +2771,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[36]
+	mi := &file_clientpb_client_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2584,7 +2784,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{36}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SealResponse) GetHighWaterMark() int64 {
@@ -2716,7 +2916,20 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\"\x16\n" +
-	"\x14DeclareKindsResponse\"/\n" +
+	"\x14DeclareKindsResponse\"6\n" +
+	"\x13DeclarationsRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\"L\n" +
+	"\x14DeclarationsResponse\x12\x1a\n" +
+	"\bdocument\x18\x01 \x01(\fR\bdocument\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x12R\aversion\"s\n" +
+	"\x1aReplaceDeclarationsRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\x12\x1a\n" +
+	"\bdocument\x18\x02 \x01(\fR\bdocument\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x12R\aversion\"9\n" +
+	"\x1bReplaceDeclarationsResponse\x12\x1a\n" +
+	"\breplaced\x18\x01 \x01(\bR\breplaced\"/\n" +
 	"\fKindsRequest\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\"%\n" +
@@ -2812,7 +3025,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\bDataMode\x12\x11\n" +
 	"\rDATA_MODE_ALL\x10\x00\x12\x12\n" +
 	"\x0eDATA_MODE_NONE\x10\x01\x12\x16\n" +
-	"\x12DATA_MODE_FILTERED\x10\x022\xff\b\n" +
+	"\x12DATA_MODE_FILTERED\x10\x022\xce\n" +
+	"\n" +
 	"\x05Waltz\x12O\n" +
 	"\bDescribe\x12 .waltz.client.v1.DescribeRequest\x1a!.waltz.client.v1.DescribeResponse\x12M\n" +
 	"\x06Append\x12\x1e.waltz.client.v1.AppendRequest\x1a\x1f.waltz.client.v1.AppendResponse(\x010\x01\x12T\n" +
@@ -2821,7 +3035,9 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\rHighWaterMark\x12%.waltz.client.v1.HighWaterMarkRequest\x1a&.waltz.client.v1.HighWaterMarkResponse\x12=\n" +
 	"\x02At\x12\x1a.waltz.client.v1.AtRequest\x1a\x1b.waltz.client.v1.AtResponse\x12[\n" +
 	"\fDeclareKinds\x12$.waltz.client.v1.DeclareKindsRequest\x1a%.waltz.client.v1.DeclareKindsResponse\x12F\n" +
-	"\x05Kinds\x12\x1d.waltz.client.v1.KindsRequest\x1a\x1e.waltz.client.v1.KindsResponse\x12R\n" +
+	"\x05Kinds\x12\x1d.waltz.client.v1.KindsRequest\x1a\x1e.waltz.client.v1.KindsResponse\x12[\n" +
+	"\fDeclarations\x12$.waltz.client.v1.DeclarationsRequest\x1a%.waltz.client.v1.DeclarationsResponse\x12p\n" +
+	"\x13ReplaceDeclarations\x12+.waltz.client.v1.ReplaceDeclarationsRequest\x1a,.waltz.client.v1.ReplaceDeclarationsResponse\x12R\n" +
 	"\tAncestors\x12!.waltz.client.v1.AncestorsRequest\x1a\".waltz.client.v1.AncestorsResponse\x12R\n" +
 	"\tRetention\x12!.waltz.client.v1.RetentionRequest\x1a\".waltz.client.v1.RetentionResponse\x12^\n" +
 	"\rArchiveReport\x12%.waltz.client.v1.ArchiveReportRequest\x1a&.waltz.client.v1.ArchiveReportResponse\x12X\n" +
@@ -2842,47 +3058,51 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_clientpb_client_proto_goTypes = []any{
-	(Reason)(0),                   // 0: waltz.client.v1.Reason
-	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
-	(*DescribeRequest)(nil),       // 2: waltz.client.v1.DescribeRequest
-	(*DescribeResponse)(nil),      // 3: waltz.client.v1.DescribeResponse
-	(*Limits)(nil),                // 4: waltz.client.v1.Limits
-	(*AppendRequest)(nil),         // 5: waltz.client.v1.AppendRequest
-	(*Transaction)(nil),           // 6: waltz.client.v1.Transaction
-	(*Point)(nil),                 // 7: waltz.client.v1.Point
-	(*After)(nil),                 // 8: waltz.client.v1.After
-	(*AppendResponse)(nil),        // 9: waltz.client.v1.AppendResponse
-	(*Committed)(nil),             // 10: waltz.client.v1.Committed
-	(*Refused)(nil),               // 11: waltz.client.v1.Refused
-	(*SubscribeRequest)(nil),      // 12: waltz.client.v1.SubscribeRequest
-	(*SubscribeResponse)(nil),     // 13: waltz.client.v1.SubscribeResponse
-	(*ReadRequest)(nil),           // 14: waltz.client.v1.ReadRequest
-	(*ReadResponse)(nil),          // 15: waltz.client.v1.ReadResponse
-	(*HighWaterMarkRequest)(nil),  // 16: waltz.client.v1.HighWaterMarkRequest
-	(*HighWaterMarkResponse)(nil), // 17: waltz.client.v1.HighWaterMarkResponse
-	(*AtRequest)(nil),             // 18: waltz.client.v1.AtRequest
-	(*AtResponse)(nil),            // 19: waltz.client.v1.AtResponse
-	(*DeclareKindsRequest)(nil),   // 20: waltz.client.v1.DeclareKindsRequest
-	(*DeclareKindsResponse)(nil),  // 21: waltz.client.v1.DeclareKindsResponse
-	(*KindsRequest)(nil),          // 22: waltz.client.v1.KindsRequest
-	(*KindsResponse)(nil),         // 23: waltz.client.v1.KindsResponse
-	(*AncestorsRequest)(nil),      // 24: waltz.client.v1.AncestorsRequest
-	(*AncestorsResponse)(nil),     // 25: waltz.client.v1.AncestorsResponse
-	(*Ancestor)(nil),              // 26: waltz.client.v1.Ancestor
-	(*RetentionRequest)(nil),      // 27: waltz.client.v1.RetentionRequest
-	(*RetentionResponse)(nil),     // 28: waltz.client.v1.RetentionResponse
-	(*Hole)(nil),                  // 29: waltz.client.v1.Hole
-	(*EarlierArchive)(nil),        // 30: waltz.client.v1.EarlierArchive
-	(*ArchiveReportRequest)(nil),  // 31: waltz.client.v1.ArchiveReportRequest
-	(*ArchiveReportResponse)(nil), // 32: waltz.client.v1.ArchiveReportResponse
-	(*ReserveRequest)(nil),        // 33: waltz.client.v1.ReserveRequest
-	(*ReserveResponse)(nil),       // 34: waltz.client.v1.ReserveResponse
-	(*ImportIndexRequest)(nil),    // 35: waltz.client.v1.ImportIndexRequest
-	(*ImportIndexResponse)(nil),   // 36: waltz.client.v1.ImportIndexResponse
-	(*SealRequest)(nil),           // 37: waltz.client.v1.SealRequest
-	(*SealResponse)(nil),          // 38: waltz.client.v1.SealResponse
+	(Reason)(0),                         // 0: waltz.client.v1.Reason
+	(DataMode)(0),                       // 1: waltz.client.v1.DataMode
+	(*DescribeRequest)(nil),             // 2: waltz.client.v1.DescribeRequest
+	(*DescribeResponse)(nil),            // 3: waltz.client.v1.DescribeResponse
+	(*Limits)(nil),                      // 4: waltz.client.v1.Limits
+	(*AppendRequest)(nil),               // 5: waltz.client.v1.AppendRequest
+	(*Transaction)(nil),                 // 6: waltz.client.v1.Transaction
+	(*Point)(nil),                       // 7: waltz.client.v1.Point
+	(*After)(nil),                       // 8: waltz.client.v1.After
+	(*AppendResponse)(nil),              // 9: waltz.client.v1.AppendResponse
+	(*Committed)(nil),                   // 10: waltz.client.v1.Committed
+	(*Refused)(nil),                     // 11: waltz.client.v1.Refused
+	(*SubscribeRequest)(nil),            // 12: waltz.client.v1.SubscribeRequest
+	(*SubscribeResponse)(nil),           // 13: waltz.client.v1.SubscribeResponse
+	(*ReadRequest)(nil),                 // 14: waltz.client.v1.ReadRequest
+	(*ReadResponse)(nil),                // 15: waltz.client.v1.ReadResponse
+	(*HighWaterMarkRequest)(nil),        // 16: waltz.client.v1.HighWaterMarkRequest
+	(*HighWaterMarkResponse)(nil),       // 17: waltz.client.v1.HighWaterMarkResponse
+	(*AtRequest)(nil),                   // 18: waltz.client.v1.AtRequest
+	(*AtResponse)(nil),                  // 19: waltz.client.v1.AtResponse
+	(*DeclareKindsRequest)(nil),         // 20: waltz.client.v1.DeclareKindsRequest
+	(*DeclareKindsResponse)(nil),        // 21: waltz.client.v1.DeclareKindsResponse
+	(*DeclarationsRequest)(nil),         // 22: waltz.client.v1.DeclarationsRequest
+	(*DeclarationsResponse)(nil),        // 23: waltz.client.v1.DeclarationsResponse
+	(*ReplaceDeclarationsRequest)(nil),  // 24: waltz.client.v1.ReplaceDeclarationsRequest
+	(*ReplaceDeclarationsResponse)(nil), // 25: waltz.client.v1.ReplaceDeclarationsResponse
+	(*KindsRequest)(nil),                // 26: waltz.client.v1.KindsRequest
+	(*KindsResponse)(nil),               // 27: waltz.client.v1.KindsResponse
+	(*AncestorsRequest)(nil),            // 28: waltz.client.v1.AncestorsRequest
+	(*AncestorsResponse)(nil),           // 29: waltz.client.v1.AncestorsResponse
+	(*Ancestor)(nil),                    // 30: waltz.client.v1.Ancestor
+	(*RetentionRequest)(nil),            // 31: waltz.client.v1.RetentionRequest
+	(*RetentionResponse)(nil),           // 32: waltz.client.v1.RetentionResponse
+	(*Hole)(nil),                        // 33: waltz.client.v1.Hole
+	(*EarlierArchive)(nil),              // 34: waltz.client.v1.EarlierArchive
+	(*ArchiveReportRequest)(nil),        // 35: waltz.client.v1.ArchiveReportRequest
+	(*ArchiveReportResponse)(nil),       // 36: waltz.client.v1.ArchiveReportResponse
+	(*ReserveRequest)(nil),              // 37: waltz.client.v1.ReserveRequest
+	(*ReserveResponse)(nil),             // 38: waltz.client.v1.ReserveResponse
+	(*ImportIndexRequest)(nil),          // 39: waltz.client.v1.ImportIndexRequest
+	(*ImportIndexResponse)(nil),         // 40: waltz.client.v1.ImportIndexResponse
+	(*SealRequest)(nil),                 // 41: waltz.client.v1.SealRequest
+	(*SealResponse)(nil),                // 42: waltz.client.v1.SealResponse
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
@@ -2895,9 +3115,9 @@ var file_clientpb_client_proto_depIdxs = []int32{
 	1,  // 7: waltz.client.v1.SubscribeRequest.data:type_name -> waltz.client.v1.DataMode
 	7,  // 8: waltz.client.v1.ReadRequest.seen:type_name -> waltz.client.v1.Point
 	7,  // 9: waltz.client.v1.HighWaterMarkRequest.seen:type_name -> waltz.client.v1.Point
-	26, // 10: waltz.client.v1.AncestorsResponse.ancestors:type_name -> waltz.client.v1.Ancestor
-	30, // 11: waltz.client.v1.RetentionResponse.earlier:type_name -> waltz.client.v1.EarlierArchive
-	29, // 12: waltz.client.v1.RetentionResponse.holes:type_name -> waltz.client.v1.Hole
+	30, // 10: waltz.client.v1.AncestorsResponse.ancestors:type_name -> waltz.client.v1.Ancestor
+	34, // 11: waltz.client.v1.RetentionResponse.earlier:type_name -> waltz.client.v1.EarlierArchive
+	33, // 12: waltz.client.v1.RetentionResponse.holes:type_name -> waltz.client.v1.Hole
 	2,  // 13: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
 	5,  // 14: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
 	12, // 15: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
@@ -2905,29 +3125,33 @@ var file_clientpb_client_proto_depIdxs = []int32{
 	16, // 17: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
 	18, // 18: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
 	20, // 19: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
-	22, // 20: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
-	24, // 21: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
-	27, // 22: waltz.client.v1.Waltz.Retention:input_type -> waltz.client.v1.RetentionRequest
-	31, // 23: waltz.client.v1.Waltz.ArchiveReport:input_type -> waltz.client.v1.ArchiveReportRequest
-	35, // 24: waltz.client.v1.Waltz.ImportIndex:input_type -> waltz.client.v1.ImportIndexRequest
-	33, // 25: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
-	37, // 26: waltz.client.v1.Waltz.Seal:input_type -> waltz.client.v1.SealRequest
-	3,  // 27: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	9,  // 28: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	13, // 29: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	15, // 30: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	17, // 31: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	19, // 32: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	21, // 33: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
-	23, // 34: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
-	25, // 35: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
-	28, // 36: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
-	32, // 37: waltz.client.v1.Waltz.ArchiveReport:output_type -> waltz.client.v1.ArchiveReportResponse
-	36, // 38: waltz.client.v1.Waltz.ImportIndex:output_type -> waltz.client.v1.ImportIndexResponse
-	34, // 39: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
-	38, // 40: waltz.client.v1.Waltz.Seal:output_type -> waltz.client.v1.SealResponse
-	27, // [27:41] is the sub-list for method output_type
-	13, // [13:27] is the sub-list for method input_type
+	26, // 20: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
+	22, // 21: waltz.client.v1.Waltz.Declarations:input_type -> waltz.client.v1.DeclarationsRequest
+	24, // 22: waltz.client.v1.Waltz.ReplaceDeclarations:input_type -> waltz.client.v1.ReplaceDeclarationsRequest
+	28, // 23: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
+	31, // 24: waltz.client.v1.Waltz.Retention:input_type -> waltz.client.v1.RetentionRequest
+	35, // 25: waltz.client.v1.Waltz.ArchiveReport:input_type -> waltz.client.v1.ArchiveReportRequest
+	39, // 26: waltz.client.v1.Waltz.ImportIndex:input_type -> waltz.client.v1.ImportIndexRequest
+	37, // 27: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
+	41, // 28: waltz.client.v1.Waltz.Seal:input_type -> waltz.client.v1.SealRequest
+	3,  // 29: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	9,  // 30: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	13, // 31: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	15, // 32: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	17, // 33: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	19, // 34: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	21, // 35: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	27, // 36: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	23, // 37: waltz.client.v1.Waltz.Declarations:output_type -> waltz.client.v1.DeclarationsResponse
+	25, // 38: waltz.client.v1.Waltz.ReplaceDeclarations:output_type -> waltz.client.v1.ReplaceDeclarationsResponse
+	29, // 39: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
+	32, // 40: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
+	36, // 41: waltz.client.v1.Waltz.ArchiveReport:output_type -> waltz.client.v1.ArchiveReportResponse
+	40, // 42: waltz.client.v1.Waltz.ImportIndex:output_type -> waltz.client.v1.ImportIndexResponse
+	38, // 43: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
+	42, // 44: waltz.client.v1.Waltz.Seal:output_type -> waltz.client.v1.SealResponse
+	29, // [29:45] is the sub-list for method output_type
+	13, // [13:29] is the sub-list for method input_type
 	13, // [13:13] is the sub-list for extension type_name
 	13, // [13:13] is the sub-list for extension extendee
 	0,  // [0:13] is the sub-list for field type_name
@@ -2944,7 +3168,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   37,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

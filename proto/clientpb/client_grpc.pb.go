@@ -25,20 +25,22 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Waltz_Describe_FullMethodName      = "/waltz.client.v1.Waltz/Describe"
-	Waltz_Append_FullMethodName        = "/waltz.client.v1.Waltz/Append"
-	Waltz_Subscribe_FullMethodName     = "/waltz.client.v1.Waltz/Subscribe"
-	Waltz_Read_FullMethodName          = "/waltz.client.v1.Waltz/Read"
-	Waltz_HighWaterMark_FullMethodName = "/waltz.client.v1.Waltz/HighWaterMark"
-	Waltz_At_FullMethodName            = "/waltz.client.v1.Waltz/At"
-	Waltz_DeclareKinds_FullMethodName  = "/waltz.client.v1.Waltz/DeclareKinds"
-	Waltz_Kinds_FullMethodName         = "/waltz.client.v1.Waltz/Kinds"
-	Waltz_Ancestors_FullMethodName     = "/waltz.client.v1.Waltz/Ancestors"
-	Waltz_Retention_FullMethodName     = "/waltz.client.v1.Waltz/Retention"
-	Waltz_ArchiveReport_FullMethodName = "/waltz.client.v1.Waltz/ArchiveReport"
-	Waltz_ImportIndex_FullMethodName   = "/waltz.client.v1.Waltz/ImportIndex"
-	Waltz_Reserve_FullMethodName       = "/waltz.client.v1.Waltz/Reserve"
-	Waltz_Seal_FullMethodName          = "/waltz.client.v1.Waltz/Seal"
+	Waltz_Describe_FullMethodName            = "/waltz.client.v1.Waltz/Describe"
+	Waltz_Append_FullMethodName              = "/waltz.client.v1.Waltz/Append"
+	Waltz_Subscribe_FullMethodName           = "/waltz.client.v1.Waltz/Subscribe"
+	Waltz_Read_FullMethodName                = "/waltz.client.v1.Waltz/Read"
+	Waltz_HighWaterMark_FullMethodName       = "/waltz.client.v1.Waltz/HighWaterMark"
+	Waltz_At_FullMethodName                  = "/waltz.client.v1.Waltz/At"
+	Waltz_DeclareKinds_FullMethodName        = "/waltz.client.v1.Waltz/DeclareKinds"
+	Waltz_Kinds_FullMethodName               = "/waltz.client.v1.Waltz/Kinds"
+	Waltz_Declarations_FullMethodName        = "/waltz.client.v1.Waltz/Declarations"
+	Waltz_ReplaceDeclarations_FullMethodName = "/waltz.client.v1.Waltz/ReplaceDeclarations"
+	Waltz_Ancestors_FullMethodName           = "/waltz.client.v1.Waltz/Ancestors"
+	Waltz_Retention_FullMethodName           = "/waltz.client.v1.Waltz/Retention"
+	Waltz_ArchiveReport_FullMethodName       = "/waltz.client.v1.Waltz/ArchiveReport"
+	Waltz_ImportIndex_FullMethodName         = "/waltz.client.v1.Waltz/ImportIndex"
+	Waltz_Reserve_FullMethodName             = "/waltz.client.v1.Waltz/Reserve"
+	Waltz_Seal_FullMethodName                = "/waltz.client.v1.Waltz/Seal"
 )
 
 // WaltzClient is the client API for Waltz service.
@@ -74,6 +76,12 @@ type WaltzClient interface {
 	DeclareKinds(ctx context.Context, in *DeclareKindsRequest, opts ...grpc.CallOption) (*DeclareKindsResponse, error)
 	// Kinds returns the names that were declared.
 	Kinds(ctx context.Context, in *KindsRequest, opts ...grpc.CallOption) (*KindsResponse, error)
+	// Declarations returns what the services of the log have published about themselves. Servers
+	// store that document without reading it. Older servers answer this call and ReplaceDeclarations
+	// with gRPC's status UNIMPLEMENTED.
+	Declarations(ctx context.Context, in *DeclarationsRequest, opts ...grpc.CallOption) (*DeclarationsResponse, error)
+	// ReplaceDeclarations replaces the document by compare-and-set.
+	ReplaceDeclarations(ctx context.Context, in *ReplaceDeclarationsRequest, opts ...grpc.CallOption) (*ReplaceDeclarationsResponse, error)
 	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
 	// with gRPC's status UNIMPLEMENTED, which means that there are none.
 	Ancestors(ctx context.Context, in *AncestorsRequest, opts ...grpc.CallOption) (*AncestorsResponse, error)
@@ -205,6 +213,26 @@ func (c *waltzClient) Kinds(ctx context.Context, in *KindsRequest, opts ...grpc.
 	return out, nil
 }
 
+func (c *waltzClient) Declarations(ctx context.Context, in *DeclarationsRequest, opts ...grpc.CallOption) (*DeclarationsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeclarationsResponse)
+	err := c.cc.Invoke(ctx, Waltz_Declarations_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waltzClient) ReplaceDeclarations(ctx context.Context, in *ReplaceDeclarationsRequest, opts ...grpc.CallOption) (*ReplaceDeclarationsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReplaceDeclarationsResponse)
+	err := c.cc.Invoke(ctx, Waltz_ReplaceDeclarations_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *waltzClient) Ancestors(ctx context.Context, in *AncestorsRequest, opts ...grpc.CallOption) (*AncestorsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AncestorsResponse)
@@ -307,6 +335,12 @@ type WaltzServer interface {
 	DeclareKinds(context.Context, *DeclareKindsRequest) (*DeclareKindsResponse, error)
 	// Kinds returns the names that were declared.
 	Kinds(context.Context, *KindsRequest) (*KindsResponse, error)
+	// Declarations returns what the services of the log have published about themselves. Servers
+	// store that document without reading it. Older servers answer this call and ReplaceDeclarations
+	// with gRPC's status UNIMPLEMENTED.
+	Declarations(context.Context, *DeclarationsRequest) (*DeclarationsResponse, error)
+	// ReplaceDeclarations replaces the document by compare-and-set.
+	ReplaceDeclarations(context.Context, *ReplaceDeclarationsRequest) (*ReplaceDeclarationsResponse, error)
 	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
 	// with gRPC's status UNIMPLEMENTED, which means that there are none.
 	Ancestors(context.Context, *AncestorsRequest) (*AncestorsResponse, error)
@@ -360,6 +394,12 @@ func (UnimplementedWaltzServer) DeclareKinds(context.Context, *DeclareKindsReque
 }
 func (UnimplementedWaltzServer) Kinds(context.Context, *KindsRequest) (*KindsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Kinds not implemented")
+}
+func (UnimplementedWaltzServer) Declarations(context.Context, *DeclarationsRequest) (*DeclarationsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Declarations not implemented")
+}
+func (UnimplementedWaltzServer) ReplaceDeclarations(context.Context, *ReplaceDeclarationsRequest) (*ReplaceDeclarationsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReplaceDeclarations not implemented")
 }
 func (UnimplementedWaltzServer) Ancestors(context.Context, *AncestorsRequest) (*AncestorsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Ancestors not implemented")
@@ -519,6 +559,42 @@ func _Waltz_Kinds_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waltz_Declarations_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeclarationsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaltzServer).Declarations(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waltz_Declarations_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaltzServer).Declarations(ctx, req.(*DeclarationsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waltz_ReplaceDeclarations_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReplaceDeclarationsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaltzServer).ReplaceDeclarations(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waltz_ReplaceDeclarations_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaltzServer).ReplaceDeclarations(ctx, req.(*ReplaceDeclarationsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Waltz_Ancestors_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(AncestorsRequest)
 	if err := dec(in); err != nil {
@@ -646,6 +722,14 @@ var Waltz_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Kinds",
 			Handler:    _Waltz_Kinds_Handler,
+		},
+		{
+			MethodName: "Declarations",
+			Handler:    _Waltz_Declarations_Handler,
+		},
+		{
+			MethodName: "ReplaceDeclarations",
+			Handler:    _Waltz_ReplaceDeclarations_Handler,
 		},
 		{
 			MethodName: "Ancestors",

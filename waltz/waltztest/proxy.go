@@ -75,6 +75,14 @@ func (p *proxy) Kinds(ctx context.Context, r *clientpb.KindsRequest) (*clientpb.
 	return p.node.Kinds(ctx, r)
 }
 
+func (p *proxy) Declarations(ctx context.Context, r *clientpb.DeclarationsRequest) (*clientpb.DeclarationsResponse, error) {
+	return p.node.Declarations(ctx, r)
+}
+
+func (p *proxy) ReplaceDeclarations(ctx context.Context, r *clientpb.ReplaceDeclarationsRequest) (*clientpb.ReplaceDeclarationsResponse, error) {
+	return p.node.ReplaceDeclarations(ctx, r)
+}
+
 func (p *proxy) Retention(ctx context.Context, r *clientpb.RetentionRequest) (*clientpb.RetentionResponse, error) {
 	return p.node.Retention(ctx, r)
 }

@@ -225,6 +225,12 @@ func (a *attempt) record(ctx context.Context) error {
 	if err := metadata.AddKinds(ctx, a.Metadata, a.Backup.Kinds); err != nil {
 		return fmt.Errorf("record the names of kinds: %w", err)
 	}
+	if document := a.Backup.Declarations; document != nil {
+		err := metadata.SaveDeclarations(ctx, a.Metadata, document, metadata.Absent)
+		if err != nil && !errors.Is(err, metadata.ErrVersion) { // an interrupted restore may have stored them
+			return fmt.Errorf("record the declarations of services: %w", err)
+		}
+	}
 	if err := a.Founding.SaveStorages(ctx, a.Metadata); err != nil {
 		return fmt.Errorf("record the storage nodes: %w", err)
 	}

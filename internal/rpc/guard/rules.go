@@ -49,13 +49,14 @@ func rules() map[string]rule {
 	}
 	add(rule{roles: policy.Any}, health, "Check", "List", "Watch")
 
-	add(rule{roles: policy.Any}, client, "Describe", "Kinds", "Ancestors", "Retention")
+	add(rule{roles: policy.Any}, client, "Describe", "Kinds", "Declarations", "Ancestors", "Retention")
 	add(rule{roles: policy.Read | policy.Admin}, client, "ArchiveReport")
 	add(rule{roles: policy.Read, scope: ofPartition}, client, "Subscribe", "Read", "At")
 	add(rule{roles: policy.Read | policy.Append | policy.Member, scope: ofPartition}, client, "HighWaterMark") // the next owner asks for it
 	add(rule{roles: policy.Append, scope: eachTransaction}, client, "Append")
 	add(rule{roles: policy.Append, scope: ofPartition}, client, "Reserve", "ImportIndex")
 	add(rule{roles: policy.Append}, client, "DeclareKinds")
+	add(rule{roles: policy.Append | policy.Admin}, client, "ReplaceDeclarations")
 	add(rule{roles: policy.Admin, audit: changes}, client, "Seal")
 
 	add(rule{roles: policy.Admin, audit: looks}, admin, "Status", "Checksum")

@@ -1,0 +1,55 @@
+package waltz
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/waltz-log/waltz/proto/clientpb"
+)
+
+// Declarations returns the document in which package service publishes what each service of the log declares.
+// Backups copy it, and applications don't need it. It waits like [Client.DeclareKinds]. If the server is too
+// old to keep the document, the error wraps [errors.ErrUnsupported].
+func (c *Client) Declarations(ctx context.Context) (document []byte, version int64, _ error) {
+	var answer *clientpb.DeclarationsResponse
+	err := c.retry(ctx, 0, func(ctx context.Context, l *link) (err error) {
+		answer, err = l.api.Declarations(ctx, &clientpb.DeclarationsRequest{ClusterKey: c.cluster.key})
+		return declarationsError(err)
+	})
+	if err != nil {
+		return nil, 0, fmt.Errorf("read the declarations of services: %w", err)
+	}
+	return answer.GetDocument(), answer.GetVersion(), nil
+}
+
+// ReplaceDeclarations replaces the document if it still has a version. If the result is false, read the document
+// again: another caller has changed it, or this call has, and the answer was lost.
+func (c *Client) ReplaceDeclarations(ctx context.Context, document []byte, version int64) (replaced bool, _ error) {
+	request := &clientpb.ReplaceDeclarationsRequest{ClusterKey: c.cluster.key, Document: document, Version: version}
+	err := c.retry(ctx, 0, func(ctx context.Context, l *link) error {
+		answer, err := l.api.ReplaceDeclarations(ctx, request)
+		replaced = answer.GetReplaced()
+		return declarationsError(err)
+	})
+	if err != nil {
+		return false, fmt.Errorf("publish the declarations of services: %w", err)
+	}
+	return replaced, nil
+}
+
+// declarationsError adds ErrInvalid to the errors after which another attempt would not help.
+func declarationsError(err error) error {
+	switch status.Code(err) {
+	case codes.Unimplemented:
+		return fmt.Errorf("%w: %w: upgrade the log's servers to 0.6.0 or later", ErrInvalid, errors.ErrUnsupported)
+	case codes.PermissionDenied:
+		return fmt.Errorf("%w: %w", ErrInvalid, callError(err))
+	case codes.ResourceExhausted:
+		return fmt.Errorf("%w: the document is larger than a message to the server may be", ErrInvalid)
+	}
+	return optionalCallError(err)
+}

@@ -39,3 +39,12 @@ func number(goType string) (family string, bits int) {
 	}
 	return "", 0
 }
+
+// JSONDiffers reports whether two JSON types of a field, such as "list of number", can't read each other's JSON.
+func JSONDiffers(a, b string) bool {
+	either := func(a, b string) bool {
+		known, open := strings.CutSuffix(a, "any")
+		return open && strings.HasPrefix(b, known)
+	}
+	return a != b && !either(a, b) && !either(b, a)
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -197,7 +198,7 @@ func (a *admission) fields(k *Declared, was *Kind, first State) {
 			part.State = declared
 		case part.State == skipped:
 			a.object(k.Keeps, "the field %s of the kind %q is new to these tables, but transactions with it have passed: %s; or, if the past does not matter, declare the kind with FromNowOn", f.Path, k.Name, a.rebuild())
-		case differ(part.Type, f.Type) && a.used(&part.State, k.Header, f.Path):
+		case gotype.JSONDiffers(part.Type, f.Type) && a.used(&part.State, k.Header, f.Path):
 			a.refuse("the field %s of the kind %q is a %s, but the log has transactions in which it is a %s: keep its type, and add another field", f.Path, k.Name, f.Type, part.Type)
 		}
 		part.Type = f.Type

@@ -3,6 +3,7 @@ package registry
 import (
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -113,7 +114,7 @@ func (p *Passage) fields(k *Declared, was *Kind, s *Seen) error {
 		}
 		p.decoded(&part.GoTypes, part.State, f.GoType)
 		switch {
-		case part.State == used && differ(part.Type, f.Type):
+		case part.State == used && gotype.JSONDiffers(part.Type, f.Type):
 			return fmt.Errorf("another version has the field %s of the kind %q as a %s: %w", f.Path, k.Name, part.Type, ErrOutdated)
 		case part.State == used:
 		case part.State != skipped:

@@ -231,15 +231,6 @@ func (k *Kind) field(path string) *Part {
 	return nil
 }
 
-// differ reports whether two types of a field can't read each other's JSON.
-func differ(a, b string) bool {
-	either := func(a, b string) bool {
-		known, open := strings.CutSuffix(a, "any")
-		return open && strings.HasPrefix(b, known)
-	}
-	return a != b && !either(a, b) && !either(b, a)
-}
-
 // Has reports whether the tables have transactions of a kind, and returns its name. If path is not "", they must have that field.
 func (r *Record) Has(h waltz.Header, path string) (name string, has bool) {
 	k := r.Kinds[h]

@@ -1,0 +1,138 @@
+package contract
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+)
+
+// Catalog has the services of a log.
+type Catalog struct {
+	Format   int        `json:"format"`
+	Services []*Service `json:"services,omitempty"`
+}
+
+const (
+	format       = 1
+	jsonBytesMax = 64 << 20
+)
+
+// Log is what a catalog needs of a *waltz.Client.
+type Log interface {
+	Declarations(ctx context.Context) (document []byte, version int64, _ error)
+	ReplaceDeclarations(ctx context.Context, document []byte, version int64) (replaced bool, _ error)
+}
+
+// Load reads the catalog of a log. If this release can't use it, or the log's servers keep none, the error
+// wraps [errors.ErrUnsupported].
+func Load(ctx context.Context, log Log) (*Catalog, error) {
+	return Update(ctx, log, func(*Catalog) error { return nil })
+}
+
+// Update changes the catalog atomically, and writes only if it has changed. change may be called several times,
+// also with its own result. If only the write fails, the changed catalog is returned with the error.
+func Update(ctx context.Context, log Log, change func(*Catalog) error) (*Catalog, error) {
+	for {
+		document, version, err := log.Declarations(ctx)
+		if err != nil {
+			return nil, err
+		}
+		c, err := decode(document)
+		if err != nil {
+			return nil, fmt.Errorf("%w: the published declarations can't be read: %w", errors.ErrUnsupported, err)
+		}
+		c.prune(time.Now())
+
+		before := c.marshal()
+		if err := change(c); err != nil {
+			return nil, err
+		}
+		c.prune(time.Now())
+		after := c.marshal()
+		if bytes.Equal(before, after) {
+			return c, nil
+		}
+
+		if replaced, err := log.ReplaceDeclarations(ctx, compress(after), version); replaced || err != nil {
+			return c, err
+		}
+	}
+}
+
+func decode(document []byte) (*Catalog, error) {
+	c := &Catalog{Format: format}
+	if len(document) == 0 {
+		return c, nil
+	}
+
+	text, err := gzip.NewReader(bytes.NewReader(document))
+	if err != nil {
+		return nil, err
+	}
+	err = json.NewDecoder(io.LimitReader(text, jsonBytesMax)).Decode(c)
+	if c.Format > format {
+		return nil, fmt.Errorf("they have format %d: upgrade Waltz", c.Format)
+	}
+	return c, err
+}
+
+func (c *Catalog) marshal() []byte {
+	text, _ := json.Marshal(c) // its types can't fail
+	return text
+}
+
+func compress(text []byte) []byte {
+	var document bytes.Buffer
+	w := gzip.NewWriter(&document)
+	_, _ = w.Write(text) // a buffer can't fail
+	_ = w.Close()
+	return document.Bytes()
+}
+
+// Service returns a service, or nil.
+func (c *Catalog) Service(name string) *Service {
+	return xslices.Find(c.Services, func(s *Service) bool { return s.Name == name })
+}
+
+// Others returns the builds that count, of all services but one.
+func (c *Catalog) Others(name string) (all []*Build) {
+	for _, s := range c.Services {
+		if s.Name != name {
+			all = append(all, s.Builds...)
+		}
+	}
+	return all
+}
+
+// Listed returns the catalog's copy of a build, or nil unless that build counts.
+func (c *Catalog) Listed(b *Build) *Build {
+	if s := c.Service(b.Service); s != nil {
+		return xslices.Find(s.Builds, func(other *Build) bool { return other.ID == b.ID })
+	}
+	return nil
+}
+
+// Chains returns the chains for which any build has a sample.
+func (c *Catalog) Chains() (all []string) {
+	for _, b := range c.Others("") {
+		all = slices.AppendSeq(all, maps.Keys(b.Samples))
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func (c *Catalog) prune(now time.Time) {
+	for _, s := range c.Services {
+		s.prune(now)
+	}
+	c.Services = slices.DeleteFunc(c.Services, func(s *Service) bool { return len(s.Builds) == 0 && !s.Retired })
+}

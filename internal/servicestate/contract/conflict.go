@@ -1,0 +1,131 @@
+package contract
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Conflict is a way in which the declarations of two services don't fit each other.
+type Conflict struct {
+	Sort   Sort
+	Writer string // the service whose transaction or function it is
+	Reader string
+	Kind   string
+	Part   string // the field, table, index or fence that the sort names
+	Column string // that would differ, if it is known
+
+	// Certain means that the two services can't have worked together.
+	Certain bool
+
+	chain string // of the sample that shows it
+}
+
+// Sort is the type of a [Conflict]. The values are part of the stored keys.
+type Sort string
+
+// The sorts.
+const (
+	MissingKind  Sort = "missing_kind"
+	MissingField Sort = "missing_field"
+	OtherType    Sort = "other_type"
+	MissingTable Sort = "missing_table"
+	MissingIndex Sort = "missing_index"
+	TableName    Sort = "table_name"
+	KindName     Sort = "kind_name"
+	SkippedKind  Sort = "skipped_kind"
+	SkippedField Sort = "skipped_field"
+	Earlier      Sort = "earlier_function"
+	OtherResult  Sort = "other_result"
+)
+
+const intended = "if the difference is intended, name the column in OwnColumns of its table"
+
+// templates returns the text and the remedy of a sort. They may name the fields of a conflict.
+func (s Sort) templates() (text, remedy string) {
+	switch s {
+	case MissingKind:
+		return "{reader} lacks {kind}, with which {writer} changes {part}",
+			"{reader} must declare the kind first, and keep it; once its old instances have stopped, {writer} can use the kind"
+	case MissingField:
+		return "{reader} lacks the field {part} that {writer} writes in {kind}",
+			"{reader} must declare the field first, and keep it; or, if no shared column depends on a new field, {writer} names it in OwnFields"
+	case OtherType:
+		return "{reader} can't decode the field {part} that {writer} writes in {kind}", "give the field the same type in both, or add another field"
+	case MissingTable:
+		return "{reader} applies {kind} to the table {part}, whose locks {writer} does not take",
+			"{reader} fills that table with a Follow beside the kind's Apply; or, if its decisions need the value, keeps it in a column of the shared table"
+	case MissingIndex:
+		return "{reader} has the index {part}, whose locks {writer} does not take for {kind}",
+			"to list rows, use Table.Index and a query instead; otherwise {writer} must add the index first, and drop it last; if both write the table, " + lockstep
+	case TableName:
+		return "{writer} and {reader} both have a table {part}, and no common kind changes it, so each would stop the other",
+			"give the new table another name; or, to share the table, declare the other service's kinds"
+	case KindName:
+		return "{writer} and {reader} both have {kind}, and apply it to different tables, so each would give the other dead letters",
+			"give the new kind another name; or, to read the other service's kind, declare it with Follow"
+	case SkippedKind:
+		return "{reader} skips {kind}, with which {writer} changes {column}", "{reader} must apply the kind to the table {part}; " + intended
+	case SkippedField:
+		return "{reader} skips the field {part} of {kind}, with which {writer} changes {column}", "{reader} must declare and apply the field first; " + intended
+	case Earlier:
+		return "{writer} has a Before({part}) for {kind} that concerns {column}, and {reader} can't change its function at the same transaction",
+			"a shared rule can't have a Before; " + safeWays
+	}
+	return "{writer} and {reader} compute {column} in different ways, for {kind}", safeWays
+}
+
+const lockstep = "stop the other services that have the table, run waltz service retire for them, and deploy the change in each service"
+
+const safeWays = "to change the rule from now on, keep its function, and let all services declare a new field or kind before one uses it; " +
+	"to correct its past, commit correcting transactions, or " + lockstep + ", with a new Version and Fence; " + intended
+
+func (c Conflict) expand(template string) string {
+	column := "a shared column"
+	if c.Column != "" {
+		column = "the shared column " + c.Column
+	}
+	kind := "transactions that the log has"
+	if c.Kind != "" {
+		kind = "the kind " + strconv.Quote(c.Kind)
+	}
+
+	names := strings.NewReplacer("{writer}", strconv.Quote(c.Writer), "{reader}", strconv.Quote(c.Reader), "{kind}", kind, "{part}", c.Part, "{column}", column)
+	return names.Replace(template)
+}
+
+// Text says what does not fit.
+func (c Conflict) Text() string {
+	text, _ := c.Sort.templates()
+	return "the service " + c.expand(text)
+}
+
+// Remedy says which changes, in which order, end the conflict.
+func (c Conflict) Remedy() string {
+	_, remedy := c.Sort.templates()
+	return c.expand(remedy)
+}
+
+func (c Conflict) String() string { return c.Text() + ": " + c.Remedy() }
+
+// Proven reports whether committed transactions show the harm. Otherwise the services may well agree.
+func (c Conflict) Proven() bool { return c.Sort != Earlier && (c.Certain || c.Column != "") }
+
+func (c Conflict) key() string {
+	return strings.Join([]string{string(c.Sort), c.Writer, c.Reader, c.Kind, c.Part}, " ")
+}
+
+func (c Conflict) involves(service string) bool { return c.Writer == service || c.Reader == service }
+
+// distinct keeps one conflict for each key, and prefers a proven one.
+func distinct(all []Conflict) (kept []Conflict) {
+	for _, c := range all {
+		i := slices.IndexFunc(kept, func(other Conflict) bool { return other.key() == c.key() })
+		if i < 0 {
+			kept = append(kept, c)
+		} else if c.Proven() {
+			kept[i] = c
+		}
+	}
+	return kept
+}

@@ -237,6 +237,9 @@ func (c *call) execute(ctx context.Context, from source, b *txcontext.Builder) (
 		return err
 	}
 	b.AppendWith(func(ctx context.Context, tx waltz.Transaction) (waltz.ID, error) {
+		if err := c.by.tables.member.Claim(ctx, d.put); err != nil {
+			return waltz.None, err
+		}
 		if err := c.by.tables.metadata.Announce(ctx, c.by.tables.Store, c.partition, d.put.Rows, c.by.admitAtEnd); err != nil {
 			return waltz.None, err
 		}

@@ -143,7 +143,8 @@ func OnKind[T any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, va
 }
 
 // Ignore says that the service skips a kind of transaction on purpose. Ignore is needed for a kind that the service
-// itself has appended or applied, and for a kind with which another service changes a table that both services have.
+// itself has appended or applied, and for a kind with which another service changes a table that both services have,
+// but no shared column.
 // All other undeclared kinds are skipped anyway, unless they take locks and the service has edition 2 or
 // [Options.BlockUnknownKinds]. Ignore also takes the name of a reaction that the service has dropped.
 func Ignore(kind string) Event { return IgnoreHeader(txn.HeaderOf(kind)) }
@@ -158,6 +159,14 @@ func IgnoreHeader(h waltz.Header) Event {
 // Lines.Discount. "*" stands for all.
 func (e Event) Ignoring(names ...string) Event {
 	e.kind.Ignoring = slices.Concat(e.kind.Ignoring, names)
+	return e
+}
+
+// OwnFields returns a kind with fields that only this service needs, so that it can write them although other services
+// lack them. A field has its name in the JSON, such as Note or Lines.Discount. A transaction is refused with
+// [ErrIncompatible] if such a field decides a column that is shared with a service which lacks the field.
+func (e Event) OwnFields(names ...string) Event {
+	e.kind.OwnFields = slices.Concat(e.kind.OwnFields, names)
 	return e
 }
 

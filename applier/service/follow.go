@@ -21,6 +21,8 @@ import (
 // A decision that reads one of the tables, or puts a T, fails. [Table.Get], [Group.Get] and
 // [Service.Read] see everything that was committed before the call, in all partitions. [Then] and
 // [Effect] can react to the kind.
+//
+// The kind may also have an [Apply] with the same T, for the tables that the service shares with its writer.
 func Follow[T any](name string, write func(w *Writes, value T), tables ...AnyTable) Event {
 	return FollowKind(waltz.NewKind[T](name), write, tables...)
 }

@@ -154,7 +154,7 @@ func (c *counters) countStreak(code Code, res txcontext.Result, err error) {
 	}
 	_, blocked := errors.AsType[*txcontext.IncompleteError](err)
 	switch {
-	case blocked, errors.Is(err, ErrFenced), errors.Is(err, context.Canceled): // known otherwise, or the caller has left
+	case blocked, errors.Is(err, ErrFenced), errors.Is(err, ErrIncompatible), errors.Is(err, context.Canceled): // known otherwise, or the caller has left
 	case code == CodeUnavailable, code == CodeUnknown, errors.Is(err, waltz.ErrDenied):
 		c.streak.Failed(redacted(err))
 	case errors.Is(err, waltz.ErrTooManyLocks), errors.Is(err, waltz.ErrTooLarge):

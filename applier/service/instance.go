@@ -145,6 +145,7 @@ func (s *instance) notify(old, now lifecycle.Status) {
 	}
 
 	if now.Fenced && !old.Fenced {
+		s.tables.member.Wake()
 		s.logger.Warn("the instance no longer decides or runs reactions, and is not ready", "reason", s.tables.fences.Refusal())
 	}
 }

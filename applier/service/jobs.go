@@ -41,6 +41,7 @@ func (s *instance) jobs(drainFor func(error)) []owner.Job {
 		{Name: "key expiry", In: lifecycle.Running, Run: infallible(d.expiry.Run)},
 		{Name: "archive watch", In: lifecycle.Running, Run: infallible(func(ctx context.Context) { s.archived.Watch(ctx, t.Status) })},
 		{Name: "record copies", In: lifecycle.Running, Run: infallible(func(ctx context.Context) { s.copier.Run(ctx, t.Store) })},
+		{Name: "published declarations", In: lifecycle.Running, Run: infallible(t.member.Run)},
 		{Name: "kind names", In: lifecycle.Running, Run: infallible(s.declareLate)},
 		{Name: "retention check", In: lifecycle.Running, Run: s.awaitRetention},
 		{Name: "refusal watch", In: lifecycle.Running, Run: s.awaitRefusal},

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -113,7 +114,7 @@ func (d *decider) passes(err error) bool {
 	_, expired := errors.AsType[*txcontext.ExpiredError](err)
 	_, incomplete := errors.AsType[*txcontext.IncompleteError](err)
 	_, behind := errors.AsType[*applier.WaitError](err)
-	for _, other := range []error{context.DeadlineExceeded, context.Canceled, memory.ErrEnded, ErrFenced, ErrOutdated, ErrReportUnavailable, txcontext.ErrClosed, waltz.ErrClosed, waltz.ErrUnavailable, waltz.ErrStorageFull, waltz.ErrSealed} {
+	for _, other := range []error{context.DeadlineExceeded, context.Canceled, memory.ErrEnded, ErrFenced, ErrOutdated, ErrIncompatible, ErrReportUnavailable, txcontext.ErrClosed, waltz.ErrClosed, waltz.ErrUnavailable, waltz.ErrStorageFull, waltz.ErrSealed} {
 		if errors.Is(err, other) {
 			return true
 		}
@@ -129,6 +130,9 @@ func (s *Service) Explain(err error) (Code, string) {
 	switch code {
 	case CodeOK:
 	case CodeUnavailable, CodeUnknown:
+		if refusal, is := errors.AsType[*peers.Refusal](err); is && code == CodeUnavailable { // it is logged with its remedy
+			return code, "nothing was done: " + refusal.Conflicts[0].Text()
+		}
 		if errors.Is(err, waltz.ErrSealed) {
 			in.logger.Once("sealed", "", "requests are refused", "error", err)
 		} else if in.witness.Err() == nil { // a loss is logged once

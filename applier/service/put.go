@@ -175,7 +175,7 @@ func (d *Decision) build(b *txcontext.Builder) ([]inflight.Change, error) {
 	}
 	rows := len(locks)
 	signature, needed := d.signed(locks[:0], changes[:subjects])
-	if p.Kind.Write == nil { // with own SQL, the signature must not take away locks that a program has always had
+	if p.Kind.Write == nil && p.Kind.OwnFields == nil { // with own SQL, the signature must not take away locks that a program has always had
 		needed = min(1, len(d.fingerprint))
 	}
 	if rows+needed > d.by.locksMax {
@@ -238,6 +238,11 @@ func (d *Decision) signed(all []waltz.LockID, changes []inflight.Change) (_ []wa
 	all = append(append(all, d.fingerprint...), d.by.signature.Service)
 	if !d.put.Kind.JSON {
 		all = append(all, d.put.Kind.FieldsLock())
+	}
+	for _, path := range d.put.Kind.OwnFields {
+		if d.put.HasField(path) {
+			all = append(all, model.OwnFieldLock(path))
+		}
 	}
 	before := len(all)
 	for _, c := range changes {

@@ -252,7 +252,7 @@ func (t *task) result(value any) func(context.Context, *call) {
 
 func puttingBeside(cause *model.Parsed, result any) func(*Decision) error {
 	return func(d *Decision) error {
-		if len(cause.Writes) > 0 && !cause.Kind.Follows { // followed rows have no partition
+		if len(cause.Locked()) > 0 { // followed rows have no partition
 			d.home = cause.Writes[0].Use
 		} else if len(cause.Entities) > 0 {
 			d.home = cause.Entities[0].Use

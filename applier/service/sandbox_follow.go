@@ -9,7 +9,7 @@ import (
 
 // given applies a transaction that has happened before.
 func (b *Sandbox) given(value any) error {
-	if k := b.decider.program.ByType[reflect.TypeOf(value)]; k != nil && k.Follows {
+	if k := b.decider.program.ByType[reflect.TypeOf(value)]; k != nil && k.Foreign() {
 		return b.follow(k, value)
 	}
 	_, err := b.When(func(d *Decision) error { return d.Put(value) })

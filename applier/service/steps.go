@@ -59,6 +59,7 @@ func (s *steps) do(ctx context.Context, step lifecycle.Step, takesOver bool) (er
 	case lifecycle.Raise:
 		err = s.takeover.Raise(ctx)
 	case lifecycle.Begin:
+		s.tables.member.Begin(ctx)
 		s.reactions.serve()
 	}
 	return err
@@ -101,6 +102,12 @@ func (s *steps) check(ctx context.Context, takesOver bool) error {
 
 func (s *steps) commit(ctx context.Context, takesOver bool) error {
 	t := s.tables
+
+	// This can still refuse the release, if another service has deployed since Open.
+	if err := t.member.Join(ctx, s.checks.Peers); err != nil {
+		return err
+	}
+
 	if t.metadata.Deferred() {
 		if err := withDB(t.database, func(db *sql.DB) error { return t.metadata.Complete(ctx, db) }); err != nil {
 			return err

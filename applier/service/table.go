@@ -70,6 +70,13 @@ func (t *Table[K, R]) LockName(name string) *Table[K, R] {
 	return t
 }
 
+// OwnColumns says that some columns may differ from those with the same names in other services. All other columns
+// that two services have in common must be computed equally. Call it before Open. It returns t.
+func (t *Table[K, R]) OwnColumns(names ...string) *Table[K, R] {
+	t.table.Own = append(t.table.Own, names...)
+	return t
+}
+
 func (t *Table[K, R]) use(key K) (_ model.Use, err error) {
 	if err := t.table.Resolve(); err != nil {
 		return model.Use{}, err

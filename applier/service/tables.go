@@ -13,9 +13,11 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/portable"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/backfill"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -38,6 +40,7 @@ type tables struct {
 	indexes  *backfill.Keeper
 	release  *release.Release // the program, as the metadata remembers it
 	samples  *samples.Keeper
+	member   *peers.Member
 	checker  *ownsql.Checker
 	names    *fixednames.Publisher
 	queries  *portable.Translator
@@ -80,9 +83,16 @@ func openTables(ctx context.Context, c candidate, checked *preflight.Candidate) 
 		Tables: t.Store, Metadata: t.metadata, Fence: noticing{t.fences, c.log}, Log: c.log,
 		Understand: t.decoder.Understand, Logger: c.logger.Logger, Life: c.owner.Life(),
 	})
+	t.member = peers.NewMember(peers.Options{
+		Build: checked.Contract(), Log: c.log, Logger: c.logger,
+		Sampler: checked.NewSampler(func(_ context.Context, c *waltz.Committed) (*fence.Terms, error) {
+			return t.fences.History(c.Partition).At(c.ID), nil
+		}),
+		Fenced: func() bool { return c.owner.Status().Fenced },
+	})
 	t.samples = samples.NewKeeper(samples.Options{
 		Release: checked.Functions(), Service: o.Name, Signature: c.signature,
-		Tables: t.Store, Metadata: t.metadata, Fences: t.fences, Logger: c.logger.Logger,
+		Tables: t.Store, Metadata: t.metadata, Fences: t.fences, Sampled: t.member.Offer, Logger: c.logger.Logger,
 	})
 
 	t.queries = newTranslator(c.program, t.Dialect)
@@ -151,7 +161,9 @@ func (t *tables) deploy(ctx context.Context, o *Options, site deploy.Site) error
 	open := func(p waltz.Partition) int { return statusOf(t.Status(), p).Open }
 	t.projector = &project.Projector{
 		Signature: e.signature, Partitions: e.partitioner.Count, Gate: t.metadata, Context: e.tracer.within, Cache: t.cache,
-		Steps: []project.Step{t.decoder.Guard(open), t.checkBatch, t.decoder.TakeTurn(o.Name), t.decoder.SampleFields(), t.checker.ClaimKeys},
+		Steps: []project.Step{
+			t.decoder.Guard(open), t.decoder.Recheck(e.log), t.checkBatch, t.decoder.TakeTurn(o.Name), t.decoder.SampleFields(), t.checker.ClaimKeys,
+		},
 	}
 	if t.reports.keeper != nil {
 		t.projector.Around = t.reports.keeper.Around

@@ -65,8 +65,9 @@ const Remedy = "change shared rows with Upsert, in a way that commutes, such as 
 func (c *Checker) Check(p waltz.Partition, t *model.Parsed, size int) (found *Conflict) {
 	changes := map[model.RowID]*change{}
 	var rows []*model.Use
-	for i := range t.Writes {
-		w := &t.Writes[i]
+	writes := t.Followed()
+	for i := range writes {
+		w := &writes[i]
 		if changes[w.ID()] == nil {
 			changes[w.ID()] = &change{partition: p, kind: t.Kind}
 			rows = append(rows, &w.Use)

@@ -96,7 +96,7 @@ func (c *Cache) Changes(to []memory.Change, t *Commit) []memory.Change {
 	var writes []write
 	var last *model.Table
 	bytes := overhead
-	for i := range t.Writes {
+	for i := range t.Locked() {
 		w := &t.Writes[i]
 		table := w.Of.Table
 		if len(table.Lookups) == 0 {

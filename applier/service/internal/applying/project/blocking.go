@@ -29,14 +29,17 @@ func (f *failure) FaultCode() (code, text string) { return f.code, f.reason }
 // and entities that it changes, by name and by lock. If it can't be read or evaluated, it may change
 // whatever its locks guard, so these count too.
 func (d *Decoder) QuarantineKeys(t *model.Transaction) (all []string) {
+	if t.Kind != nil && t.Kind.Foreign() {
+		all = followedKeys(t)
+	}
 	if follows(t) {
-		return followedKeys(t)
+		return all
 	}
 	add := func(u *model.Use) { all = append(all, u.Name(), lockKey(u.Lock.Hash())) }
 	for i := range t.Entities {
 		add(&t.Entities[i].Use)
 	}
-	for i := range t.Writes {
+	for i := range t.Locked() {
 		add(&t.Writes[i].Use)
 	}
 	if t.Failed != nil {

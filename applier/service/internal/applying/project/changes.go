@@ -32,7 +32,7 @@ func (d *Decoder) MemoryChanges(t *model.Transaction) []memory.Change {
 		}
 	}
 	certain := d.Certain(t)
-	for i := range t.Writes {
+	for i := range t.Locked() {
 		w := &t.Writes[i]
 		if !certain {
 			all = append(all, d.under(t, w.Of.Table.Memory.Changed(w.Key), w.Lock))
@@ -56,7 +56,7 @@ func (d *Decoder) MemoryChanges(t *model.Transaction) []memory.Change {
 // Certain reports whether the writes of a transaction can't fail, because a decision of this
 // version and fence has computed the same rows. Of other transactions, only the tables can tell.
 func (d *Decoder) Certain(t *model.Transaction) bool {
-	if t.Failed != nil || !t.Own || t.Fence != d.Terms.Number || !d.Signature.Exact(&t.Committed) {
+	if t.Failed != nil || !t.Own || t.Kind.Foreign() || t.Fence != d.Terms.Number || !d.Signature.Exact(&t.Committed) {
 		return false
 	}
 	for i := range t.Writes {

@@ -109,7 +109,7 @@ func (d *Decoder) Understand(c waltz.Committed) (*model.Transaction, error) {
 		return t, err
 	}
 	t.Failed = cmp.Or(t.Failed, t.Err)
-	if c.Stamp == 0 || t.Superseded { // a dead letter that is retried has lost its locks
+	if c.Stamp == 0 || t.Superseded { // a dead letter has lost its locks, and Recheck reads them again
 		return t, nil
 	}
 	return t, d.checkLocks(t, own)
@@ -135,7 +135,7 @@ func (d *Decoder) checkFields(t *model.Transaction, own bool) error {
 		return model.Outdated(c, "the kind %q has more fields than this instance knows: start the version that has them; to skip them on purpose, declare the kind with Ignoring", k.Name)
 	}
 	for _, path := range t.Found.Unknown {
-		if k.Follows || !own && !k.ChangesTables() || k.Ignores(path) {
+		if k.Follows || !own && !k.ChangesTables() || k.Ignores(path) || !own && c.Took(model.OwnFieldLock(path)) {
 			continue
 		}
 		err := fmt.Errorf("this instance does not know the field %q of the kind %q: start the version that has it; if it was renamed, keep its old name in a json tag; to skip it on purpose, declare the kind with Ignoring(%[1]q)", path, k.Name)
@@ -168,7 +168,8 @@ func (d *Decoder) checkUnknownKind(t *model.Transaction) error {
 	if d.Signature.Own(c) {
 		reason = model.Outdated(c, "this service has appended a kind that this instance does not know: %s", remedy)
 	} else if table := d.changedTable(c); table != nil {
-		reason = model.Outdated(c, "another service changes the table %s with a kind that this instance does not know: %s", table.Name, remedy)
+		reason = model.Outdated(c, "another service changes the table %s with a kind that this instance does not know: "+
+			"declare the kind with Apply; use Ignore only if the kind changes none of this service's columns", table.Name)
 	}
 	if reason != nil {
 		reason.Header = c.Header

@@ -53,7 +53,7 @@ func (f *fold) load(ctx context.Context, batch []*model.Transaction, cached *cac
 			if !known {
 				row = model.Unread
 			}
-			f.all = append(f.all, foldedRow{RowID: w.ID(), row: row, stored: row, absent: known && row == rowtype.Missing, read: known || needs, shared: t.Kind.Follows})
+			f.all = append(f.all, foldedRow{RowID: w.ID(), row: row, stored: row, absent: known && row == rowtype.Missing, read: known || needs, shared: t.Kind.FollowsInto(w.Of)})
 			f.rows[w.ID()] = &f.all[len(f.all)-1]
 			if needs && !known {
 				needed[w.Of] = append(needed[w.Of], w.Key)

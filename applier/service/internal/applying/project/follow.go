@@ -16,7 +16,7 @@ import (
 func follows(t *model.Transaction) bool { return t.Kind != nil && t.Kind.Follows }
 
 // writesFollowed reports whether a transaction changes rows that all partitions share.
-func writesFollowed(t *model.Transaction) bool { return follows(t) && len(t.Writes) > 0 }
+func writesFollowed(t *model.Transaction) bool { return len(t.Followed()) > 0 }
 
 // TakeTurn returns the step with which the batches of different partitions take turns on followed
 // tables. It must come before any step that locks something.
@@ -60,17 +60,20 @@ func (d *Decoder) checkOrder(order *commute.Checker, batch []*model.Transaction)
 // tableKey is the view key of a letter that may change any row of a followed table.
 func tableKey(t *model.Table) string { return "table " + t.Name }
 
-// followedKeys is [Decoder.QuarantineKeys] for a followed kind. Its locks are those of its writer, and
+// followedKeys is [Decoder.QuarantineKeys] for the Follow of a kind. Its locks are those of its writer, and
 // say nothing about its rows. So if these are unknown, it blocks the kind's tables.
 func followedKeys(t *model.Transaction) (all []string) {
 	_, panicked := errors.AsType[*applier.PanicError](t.Err)
 	if panicked || t.Value == nil {
 		for _, s := range t.Kind.Subjects {
-			all = append(all, tableKey(s.Table))
+			if t.Kind.FollowsInto(s) {
+				all = append(all, tableKey(s.Table))
+			}
 		}
 	}
-	for i := range t.Writes {
-		w := &t.Writes[i]
+	writes := t.Followed()
+	for i := range writes {
+		w := &writes[i]
 		all = append(all, w.Name(), viewkey.Behind(tableKey(w.Of.Table)))
 	}
 	return all

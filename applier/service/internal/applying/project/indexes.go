@@ -36,9 +36,9 @@ func (d *Decoder) IndexChanges(to []memory.Change, cache *index.Cache, t *model.
 }
 
 // rowsToCheck returns the rows, as they are before a transaction, for which it must have taken the locks
-// of indexes. The service's own decisions have taken them, and a dead letter that is retried has lost them.
+// of indexes. The service's own decisions have taken them.
 func (f *fold) rowsToCheck(t *model.Transaction) map[model.RowID]rowtype.Row {
-	if t.Own || t.Committed.Stamp == 0 || !changesIndexes(t) {
+	if t.Own || t.Locks() == nil || !changesIndexes(t) {
 		return nil
 	}
 	before := map[model.RowID]rowtype.Row{}
@@ -50,26 +50,35 @@ func (f *fold) rowsToCheck(t *model.Transaction) map[model.RowID]rowtype.Row {
 	return before
 }
 
-// checkIndexLocks returns an error if another program has changed a row without the lock of an index.
-// Only the old row tells which values it had, so the decoder can't find that out.
 func (f *fold) checkIndexLocks(t *model.Transaction, before map[model.RowID]rowtype.Row) error {
 	for i := 0; before != nil && i < len(t.Writes); i++ {
 		w := &t.Writes[i]
-		for _, ix := range w.Of.Table.Lookups {
-			if !t.MustLock(ix) && !t.Kind.Follows {
-				continue
-			}
-			m, err := ix.Move(w.Key, before[w.ID()], f.rows[w.ID()].row)
-			if err != nil {
-				return err
-			}
-			if t.Kind.Follows { // it needs no lock, but lists must not miss its row
-				continue
-			}
-			for _, u := range m.Locked(nil) {
-				if !t.Committed.Took(u.Lock) {
-					return unlocked("it changes a row without the lock of the index "+ix.String(), "it changes %s without the lock of %s: its writer must declare the same index, or take the lock %s with that value; if no decision depends on the index, declare the kind with AcceptUnlocked", &w.Use, &u, u.Of.LockName)
-				}
+		if err := CheckIndexLocks(t, &w.Use, before[w.ID()], f.rows[w.ID()].row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CheckIndexLocks returns an error if another program has changed a row without the lock of an index.
+// Only the old row tells which values it had, so the decoder can't find that out.
+func CheckIndexLocks(t *model.Transaction, row *model.Use, before, after rowtype.Row) error {
+	followed := t.Kind.FollowsInto(row.Of)
+	for _, ix := range row.Of.Table.Lookups {
+		if !t.MustLock(ix) && !followed {
+			continue
+		}
+		m, err := ix.Move(row.Key, before, after)
+		if err != nil {
+			return err
+		}
+		if followed { // it needs no lock, but lists must not miss its row
+			continue
+		}
+
+		for _, u := range m.Locked(nil) {
+			if !t.Locks().Took(u.Lock) {
+				return unlocked("it changes a row without the lock of the index "+ix.String(), "it changes %s without the lock of %s: its writer must declare the same index, or take the lock %s with that value; if no decision depends on the index, declare the kind with AcceptUnlocked", row, &u, u.Of.LockName)
 			}
 		}
 	}

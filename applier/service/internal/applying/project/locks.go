@@ -19,7 +19,7 @@ func (d *Decoder) checkLocks(t *model.Transaction, own bool) error {
 			return err
 		}
 	}
-	for i := range t.Writes {
+	for i := range t.Locked() {
 		if err := d.checkRow(t, &t.Writes[i].Use, own); err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (d *Decoder) checkRow(t *model.Transaction, u *model.Use, own bool) error {
 	case own && d.changedOthers(t):
 		return renamedLock(c, u)
 	case !own:
-		t.Failed = unlocked(lacksLock, "it changes %s without its lock: its writer must take the lock %s with that key; if no decision reads the table, declare the kind with Follow; for imported history, with AcceptUnlocked", u, u.Of.LockName)
+		t.Failed = unlocked(lacksLock, "it changes %s without its lock: its writer must take the lock %s with that key; if no decision reads the table, declare the kind with Follow for it; for imported history, with AcceptUnlocked", u, u.Of.LockName)
 	case d.Signature.Exact(c) && c.Took(model.Marker(u.Of.LockName)): // otherwise its version did not change this row
 		t.Failed = unlocked(lacksLock, "it changes %s without its lock: the function of its kind has named other rows before the append; if it was changed, raise Options.Version", u)
 	}

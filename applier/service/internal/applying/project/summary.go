@@ -4,6 +4,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -33,6 +34,11 @@ func (p *Projector) summarize(batch []*model.Transaction) (all []*registry.Seen)
 		}
 		k.found.Add(&t.Found)
 		k.Unknown = k.found.Unknown
+		for _, path := range t.Found.Unknown {
+			if c.Took(model.OwnFieldLock(path)) {
+				k.Skippable = xslices.AppendNew(k.Skippable, path)
+			}
+		}
 		placed := p.Partitions > 1 && len(t.Entities)+len(t.Writes) > 0
 		if k.Own == waltz.None && (placed || t.Kind.Shape.HasDecoder) && p.Signature.Own(c) {
 			k.Own = c.ID

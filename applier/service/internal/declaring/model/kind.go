@@ -4,11 +4,11 @@ import (
 	"context"
 	"reflect"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier/internal/plain"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -24,6 +24,9 @@ type Declaration struct {
 	Subjects []*Subject
 	// Write says what a transaction does to tables that Waltz keeps. It is nil without those.
 	Write func(w *Writes, v any)
+	// AlsoWrite is the function of a Follow beside an Apply, and AlsoChanges has its tables, which Subjects has too.
+	AlsoWrite   func(w *Writes, v any)
+	AlsoChanges []*Subject
 	// Apply runs the application's own SQL. It is nil without that.
 	Apply func(ctx context.Context, tx View, c waltz.Committed, v any) error
 	// Changes returns the entities that Apply changes.
@@ -38,17 +41,14 @@ type Declaration struct {
 
 	Ignored   bool     // the service skips the kind; only Name and Header are set
 	Ignoring  []string // fields, tables and entities that the kind skips on purpose
+	OwnFields []string // fields that other services may skip
 	FromNowOn bool     // the tables don't need the transactions that have passed
 	Unlocked  bool     // transactions are applied even without the locks of their rows
 	Follows   bool     // another service appends them, in any partition; Unlocked is set, too
 }
 
 // Ignores reports whether the kind skips a field, a table or an entity on purpose.
-func (d *Declaration) Ignores(name string) bool {
-	return slices.ContainsFunc(d.Ignoring, func(ignored string) bool {
-		return ignored == "*" || name == ignored || strings.HasPrefix(name, ignored+".")
-	})
-}
+func (d *Declaration) Ignores(name string) bool { return contract.Covers(d.Ignoring, name) }
 
 // Kind is a kind of transaction of an open service.
 type Kind struct {
@@ -89,16 +89,22 @@ func (k *Kind) UndeclaredTable(entity *Subject) *Table {
 	return nil
 }
 
-// merge makes one kind of an Apply and an On.
+// merge makes one kind of an Apply, an On and a Follow.
 func (k *Kind) merge(other Declaration) {
-	if other.Write != nil {
+	switch {
+	case other.Follows:
+		k.AlsoWrite = other.Write
+		k.AlsoChanges = other.Subjects
+		other.Unlocked = false
+	case other.Write != nil:
 		k.Write = other.Write
-	} else {
+	default:
 		k.Apply = other.Apply
 		k.Changes = other.Changes
 	}
 	k.Subjects = slices.Concat(k.Subjects, other.Subjects)
 	k.Ignoring = slices.Concat(k.Ignoring, other.Ignoring)
+	k.OwnFields = slices.Concat(k.OwnFields, other.OwnFields)
 	k.FromNowOn = k.FromNowOn || other.FromNowOn
 	k.Unlocked = k.Unlocked || other.Unlocked
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -40,7 +41,7 @@ func NewProgram(all []Declaration) (*Program, error) {
 	}
 	var mistakes []error
 	var earlier []Declaration
-	for _, d := range all {
+	for _, d := range appliedFirst(all) {
 		if d.Earlier {
 			earlier = append(earlier, d)
 		} else if err := p.add(d); err != nil {
@@ -87,7 +88,7 @@ func (p *Program) add(d Declaration) error {
 	d = d.withoutLocalZone()
 	if other := p.ByType[d.Type]; other != nil {
 		if other.Header == d.Header && (other.Follows || d.Follows) {
-			return fmt.Errorf("the followed kind %q is declared twice: let one Follow change all its tables; for sums over the service's own kinds, declare a report", d.Name)
+			return other.addFollow(d)
 		}
 		complete := other.Write != nil && other.Apply != nil
 		if other.Header != d.Header || (other.Write == nil) == (d.Write == nil) || complete {
@@ -97,6 +98,9 @@ func (p *Program) add(d Declaration) error {
 		return nil
 	}
 	if other := p.ByHeader[d.Header]; other != nil {
+		if other.Name == d.Name && other.Follows != d.Follows {
+			return fmt.Errorf("the kind %q has the Go types %s and %s: give its Apply and its Follow the same type", d.Name, other.Type, d.Type)
+		}
 		return fmt.Errorf("%q and %q have the same header %d: choose another name for one of them", other.Name, d.Name, d.Header)
 	}
 	k := newKind(d)
@@ -111,13 +115,13 @@ func (p *Program) check(k *Kind) error {
 		return fmt.Errorf("%q is both declared and ignored", k.Name)
 	}
 	warnings, err := k.checkType()
-	if err != nil {
+	if err = cmp.Or(err, k.checkOwnFields()); err != nil {
 		return err
 	}
 	p.Warnings = append(p.Warnings, warnings...)
 	p.Spread = p.Spread || len(k.Subjects) == 0
 	for _, s := range k.Subjects {
-		if k.Follows {
+		if k.FollowsInto(s) {
 			err = p.addFollowed(s.Table)
 		} else {
 			err = p.addSubject(s)
@@ -224,6 +228,8 @@ func (p *Program) KindOf(v any) (*Kind, error) {
 	t := reflect.TypeOf(v)
 	if k := p.ByType[t]; k != nil && k.Follows {
 		return nil, fmt.Errorf("put a %s: the service only follows the kind %q: put a kind of your own, declared with Apply", t, k.Name)
+	} else if k != nil && k.Foreign() {
+		return nil, fmt.Errorf("put a %s: the kind %q has a Follow, which is for the kinds of other services: for sums over the service's own kinds, declare a report", t, k.Name)
 	} else if k != nil {
 		return k, nil
 	}

@@ -20,6 +20,7 @@ type Table struct {
 	Subject Subject
 	Indexes [][]string // of the database, for queries
 	Lookups []*Index   // the indexes that decisions can read
+	Own     []string   // columns that may differ from those of other services
 	Memory  memory.Entity[View, string, rowtype.Row]
 
 	KeyType, RowType reflect.Type
@@ -50,6 +51,11 @@ func (t *Table) resolve() (err error) {
 	for _, d := range []sqldialect.Dialect{sqldialect.MySQL, sqldialect.PostgreSQL, sqldialect.SQLite} {
 		if refusals := t.In(d).Refusals(); len(refusals) > 0 {
 			return fmt.Errorf("table %s: %s", t.Name, refusals[0])
+		}
+	}
+	for _, name := range t.Own {
+		if t.Rows.Column(name) < 0 {
+			return fmt.Errorf("table %s: OwnColumns names %q, which is none of its columns: %s", t.Name, name, t.Rows)
 		}
 	}
 	for i, ix := range t.Lookups {

@@ -54,6 +54,16 @@ type Transaction struct {
 	Own        bool // a version of this service has appended it, with the locks of its terms' indexes
 	// Indexed reports whether the terms under which it was committed had an index. nil stands for all.
 	Indexed func(*Index) bool
+
+	Original *waltz.Committed // of a dead letter that is retried: the transaction as the log has it, or nil
+}
+
+// Locks returns the transaction with its locks, or nil if those are unknown. A dead letter does not store them.
+func (t *Transaction) Locks() *waltz.Committed {
+	if t.Committed.Stamp == 0 {
+		return t.Original
+	}
+	return &t.Committed
 }
 
 // MustLock reports whether the transaction's writer had to take the locks of an index.

@@ -18,6 +18,7 @@ type Writes struct {
 	all    []Write
 	err    error
 	sealed bool
+	also   bool         // the function is the kind's AlsoWrite
 	atOnce func(*Write) // is called for each write, if the function is examined
 }
 
@@ -56,6 +57,10 @@ func (w *Writes) MayChange(t *Table) bool {
 		w.Fail(fmt.Errorf("the kind %q changes the table %s: name the table in its Apply", w.kind.Name, t.Name))
 		return false
 	}
+	if w.also != slices.Contains(w.kind.AlsoChanges, &t.Subject) {
+		w.Fail(followedAndDecided(t))
+		return false
+	}
 	return true
 }
 
@@ -92,6 +97,10 @@ func (k *Kind) writes(value any, atOnce func(*Write)) (all []Write, err error) {
 		}
 	}()
 	k.Write(w, value)
+	if k.AlsoWrite != nil {
+		w.also = true
+		k.AlsoWrite(w, value)
+	}
 	if n := int32(min(len(w.all), roomMax)); n > k.room.Load() {
 		k.room.Store(n)
 	}

@@ -93,6 +93,25 @@ func unpack(to []schema.Value, row Row) []schema.Value {
 	return to
 }
 
+// Changed appends the names of the columns in which two rows differ. If a row has no values, that is all columns.
+func (t *Type) Changed(to []string, before, after Row) []string {
+	whole := len(before) <= 1 || len(after) <= 1
+	before = before[min(1, len(before)):]
+	after = after[min(1, len(after)):]
+
+	for i := range t.Columns {
+		var was, is schema.Value
+		if !whole && i >= t.Keys {
+			was, before = next(before)
+			is, after = next(after)
+		}
+		if whole || was != is {
+			to = append(to, t.Columns[i].Name)
+		}
+	}
+	return to
+}
+
 // OfCells is the reverse of Cells.
 func (t *Type) OfCells(cells []schema.Value) (key string, row Row) {
 	return t.keyOf(cells), pack(cells[t.Keys:])

@@ -80,7 +80,7 @@ func (d *deployment) describeKind(k *model.Kind, was *registry.Kind) {
 		if !k.JSON {
 			remedy = "to avoid that, add a new kind instead"
 		}
-		const text = "the new field %s is written even if it is zero, so the first transaction of the kind %q stops all instances and services that lack the field, and ends the way back: %s"
+		const text = "the new field %s is written even if it is zero, so the first transaction of the kind %q stops all instances that lack the field, and ends the way back: %s"
 		found.Add(findings.Warning, findings.Field, name, fmt.Sprintf(text, f.Path, k.Name, remedy))
 	}
 }

@@ -39,6 +39,8 @@ func declaredKind(k *model.Kind) *registry.Declared {
 		subject := declaredSubject(s)
 		if k.Follows {
 			subject.Placement = registry.Followed
+		} else if k.FollowsInto(s) {
+			subject.Placement = registry.AlsoFollowed
 		}
 		d.Changes = append(d.Changes, subject)
 	}

@@ -9,10 +9,12 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/reactioncheck"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/waltz"
@@ -28,6 +30,7 @@ type Candidate struct {
 	Signature model.Signature
 	Reactions []Reaction
 	Metadata  *deploy.Metadata // keeps what the checks have learnt for the start
+	Peers     peers.Seen       // likewise
 	Decoding  project.DecoderOptions
 
 	Log            *waltz.Client
@@ -79,6 +82,16 @@ func (c *Candidate) Site(decoder *project.Decoder) deploy.Site {
 // Functions returns what is needed to take and to compare samples of the candidate's functions.
 func (c *Candidate) Functions() samples.Release {
 	return samples.Release{Program: c.Program, Fence: c.Terms.Number, Build: samples.ThisBuild(), Log: c.Log}
+}
+
+// Contract returns what the candidate publishes for other services.
+func (c *Candidate) Contract() *contract.Build {
+	return peers.Describe(c.Name, c.Program, c.Metadata.Release(c.Terms), c.Decoding.BlockUnknownKinds)
+}
+
+// NewSampler returns what computes the samples for that. termsOf returns the terms under which a transaction was committed.
+func (c *Candidate) NewSampler(termsOf func(context.Context, *waltz.Committed) (*fence.Terms, error)) *samples.Sampler {
+	return &samples.Sampler{Release: c.Functions(), Set: c.partitions(), TermsOf: termsOf}
 }
 
 func (c *Candidate) partitions() []waltz.Partition { return c.Set.In(c.Log.Partitions()) }

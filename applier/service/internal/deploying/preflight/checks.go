@@ -62,10 +62,12 @@ func checksFor(now occasion) []check {
 		{name: "routes", when: inPlan | atOpen, stored: checkObserved},
 		{name: "reports", when: inPlan | atOpen, stored: checkReports},
 		{name: "functions", when: inPlan | atOpen, stored: checkFunctions},
+		{name: "other services", when: inPlan | atOpen, stored: checkOtherServices},
 		{name: "withdrawn releases", when: inPlan, stored: checkWithdrawn},
 		{name: "restore", when: inPlan, stored: checkRestore},
 		{name: "subjects", when: inPlan | atOpen, stored: checkSubjects},
 		{name: "other sets", when: inPlan, stored: checkOtherSets},
+		{name: "rebuild", when: inPlan, stored: checkRebuild},
 		{name: "limits", when: inPlan, stored: nameLimits},
 
 		{name: "retention", when: beforeTakeover, running: checkRetention, needsLog: true},

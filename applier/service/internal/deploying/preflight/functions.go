@@ -103,6 +103,7 @@ func (f *inspection) compareFunctions(ctx context.Context, v *survey.Version) er
 	if f.planning || len(e.Samples.Edited)+len(e.Samples.Corrected) > 0 {
 		e.History = f.highestHistory(ctx, v)
 	}
+	f.corrected = len(e.Samples.Edited)+len(e.Samples.Corrected) > 0
 	e.Report(f.found)
 	return nil
 }

@@ -32,6 +32,7 @@ type inspection struct {
 
 	found       *findings.List
 	archiveAway bool // a check has waited for the archive without success
+	corrected   bool // a sample shows that a new version gets other rows
 	needsOwner  bool // the start creates or changes tables
 }
 

@@ -153,11 +153,16 @@ func checkEmptyDatabase(ctx context.Context, f *inspection) error {
 }
 
 // nameLimits names what no check can see.
-func nameLimits(_ context.Context, f *inspection) error {
+func nameLimits(ctx context.Context, f *inspection) error {
+	const unpublished = "what sinks, low-level programs and services before Waltz 0.6.0 need"
 	if f.serving == nil {
-		return nil
+		kinds, err := f.Log.Kinds(ctx)
+		if len(kinds) > 0 {
+			f.found.Add(findings.Unchecked, findings.Service, f.Name, unpublished)
+		}
+		return err
 	}
-	f.found.Add(findings.Unchecked, findings.Service, f.Name, "whether a field has changed its meaning, and what other services and sinks need")
+	f.found.Add(findings.Unchecked, findings.Service, f.Name, "whether a field has changed its meaning, and "+unpublished)
 	if slices.ContainsFunc(f.found.All, func(c findings.Finding) bool { return c.Part == findings.Report && c.Level == findings.Change }) {
 		f.found.Add(findings.Unchecked, findings.Service, f.Name, "whether a report's SELECT fails for some rows, which shows when the report is filled")
 	}

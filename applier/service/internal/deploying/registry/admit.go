@@ -231,7 +231,7 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 			if a.Phase == Deferring && k.FromNowOn && s.Sort == Kept {
 				part.State = withdrawn
 			}
-		case (part.Type == Followed) != (s.Placement == Followed) && past():
+		case strings.HasPrefix(part.Type, Followed) != strings.HasPrefix(s.Placement, Followed) && past():
 			a.refuse("the %s has transactions of the kind %q, and would change between Apply and Follow: %s", s.ID(), k.Name, a.rebuild())
 		case part.Type != s.Placement && a.program.Partitions > 1 && past():
 			a.refuse("the %s was placed %s, and would now be placed %s. It has transactions, and those can't move to other partitions: keep its placement", s.ID(), part.Type, s.Placement)

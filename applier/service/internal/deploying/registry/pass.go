@@ -2,6 +2,7 @@ package registry
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -16,6 +17,8 @@ type Seen struct {
 	// Has reports whether one has the field with this index in Declared.Fields.
 	Has     func(field int) bool
 	Unknown []string // fields that the program lacks
+	// Skippable has those of Unknown that are the own fields of their writer.
+	Skippable []string
 	// Unsure means that they may have any field, because their data is not JSON.
 	Unsure bool
 	// Horizon means that one is a record with which the service's idempotency keys expire.
@@ -137,7 +140,7 @@ func (p *Passage) fields(k *Declared, was *Kind, s *Seen) error {
 		case part == nil:
 			put(&was.Fields, path, &Part{State: skipped})
 			p.Changed = true
-			if !k.Ignores(path) && !k.Follows {
+			if !k.Ignores(path) && !k.Follows && !slices.Contains(s.Skippable, path) {
 				p.Warnings = append(p.Warnings, fmt.Sprintf("transactions of the kind %q have the field %q, which this service leaves out: if it was renamed, keep its old name in a json tag; if that is right, declare the kind with Ignoring(%[2]q)", k.Name, path))
 			}
 		case part.State == skipped:

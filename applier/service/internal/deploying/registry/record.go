@@ -186,6 +186,9 @@ const (
 // Followed is the placement of a table whose rows all partitions share.
 const Followed = "followed"
 
+// AlsoFollowed is like Followed, for a kind that has an Apply, too.
+const AlsoFollowed = Followed + " beside Apply"
+
 // ID identifies the subject in a record, and names it in messages.
 func (s Subject) ID() string { return s.Sort + " " + s.Name }
 

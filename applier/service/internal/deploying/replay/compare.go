@@ -31,13 +31,18 @@ func (p *pass) compareAll(ctx context.Context, v model.View) error {
 			continue
 		}
 		unused, fits := columnlist.Added(was.Columns, table.Rows.String())
+		if p.Rewrite != nil {
+			unused, fits = otherColumns(was.Columns, table.Rows.String())
+		}
 		if !fits {
 			continue
 		}
 		t := xslices.Find(p.Tables, func(t *Table) bool { return t.Table == table })
 		var indexes []*Entries // they need no replay, so one pass checks all rows
 		if t == nil {
-			indexes = completeIndexes(table, p.state.record)
+			if p.Rewrite == nil {
+				indexes = completeIndexes(table, p.state.record)
+			}
 			t = &Table{Table: table, Wrong: map[Mismatch]int64{}, Excused: map[Excuse]int64{}, Shares: map[Function]*Share{}, Entries: indexes}
 			p.Tables = append(p.Tables, t)
 		}
@@ -47,6 +52,16 @@ func (p *pass) compareAll(ctx context.Context, v model.View) error {
 		}
 	}
 	return nil
+}
+
+// otherColumns returns the columns that are new or have another type, and whether the key is the same.
+func otherColumns(was, now string) (names []string, sameKey bool) {
+	for _, c := range columnlist.Parse(now) {
+		if !slices.Contains(columnlist.Parse(was), c) {
+			names = append(names, c.Name)
+		}
+	}
+	return names, slices.Equal(columnlist.Key(was), columnlist.Key(now))
 }
 
 // compare reads a table, and removes its rows from the replay. The unused columns may not exist yet, and
@@ -112,6 +127,14 @@ func (p *pass) judge(t *Table, id model.RowID, stored rowtype.Row, unused []stri
 	}
 	example := t.difference(id.Key, e.row, stored, unused)
 	if example.Mismatch == "" {
+		return
+	}
+	if p.Rewrite != nil {
+		for _, name := range t.Rows.Changed(nil, e.row, stored) {
+			if !slices.Contains(unused, name) {
+				p.Rewritten = xslices.AppendNew(p.Rewritten, string(t.Subject.LockName)+"."+name)
+			}
+		}
 		return
 	}
 	if excuse := cmp.Or(e.excuse, t.excuse); excuse != "" {

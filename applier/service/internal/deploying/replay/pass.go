@@ -96,6 +96,9 @@ func (p *pass) apply(c *waltz.Committed, terms *fence.Terms) {
 		return
 	}
 	by := writer{Function{k, terms.Number}, Position{c.Partition, c.ID}}
+	if p.Rewrite != nil && k.Under(by.Fence) == k.Under(p.Rewrite.Highest()) {
+		by.Fence = p.Fence
+	}
 	calls := valueOf(p.calls, by.Function)
 	calls.Transactions++
 	parsed, err := Parse(by.Function, c)
@@ -121,7 +124,7 @@ func (p *pass) write(by writer, parsed *model.Parsed, excuse Excuse) {
 	if e.Failed != nil {
 		excuse = cmp.Or(excuse, p.rows.all[e.Failed.ID()].excuse, p.excuses[e.Failed.Of.Table])
 	}
-	if e.Declined && by.Kind.Follows && len(p.state.marks) > 1 {
+	if e.Declined && by.Kind.FollowsInto(e.Failed.Of) && len(p.state.marks) > 1 {
 		excuse = unordered
 	}
 	if e.Failed != nil || parsed.Err != nil {
@@ -196,7 +199,7 @@ func Parse(f Function, c *waltz.Committed) (*model.Parsed, error) {
 // A decision locks each row that it changes, and marks each table.
 func OtherKeys(c *waltz.Committed, parsed *model.Parsed) bool {
 	for _, s := range parsed.Kind.Subjects {
-		if s.Table == nil || parsed.Err != nil || parsed.Kind.Unlocked || !c.Took(model.Marker(s.LockName)) {
+		if s.Table == nil || parsed.Err != nil || parsed.Kind.Unlocked || parsed.Kind.FollowsInto(s) || !c.Took(model.Marker(s.LockName)) {
 			continue
 		}
 		named := false

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -26,7 +27,9 @@ type Options struct {
 	Fence   int // of the program
 	Version int // of the tables
 	// Rebuild says that the program will build tables of its own. Then no row is compared or excused.
-	Rebuild  bool
+	Rebuild bool
+	// Rewrite asks only for Result.Rewritten. It has the fence's history, and each Before above that is disregarded.
+	Rewrite  *fence.History
 	Sampled  map[Position]bool // transactions for which the program is known to give the same rows as before
 	Log      Log
 	Snapshot func(ctx context.Context, read func(context.Context, model.View) error) error

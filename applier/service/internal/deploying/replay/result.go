@@ -150,9 +150,11 @@ func (t *Table) Suspects(edited func(*model.Kind) bool) (best []Function) {
 
 // Result is what a replay has found.
 type Result struct {
-	Calls   map[Function]*Calls
-	Tables  []*Table // that were compared
-	Letters int      // transactions that the tables lack, so that the replay has skipped them
+	Calls  map[Function]*Calls
+	Tables []*Table // that were compared
+	// Rewritten has the columns that differ in any row, as package contract names them.
+	Rewritten []string
+	Letters   int // transactions that the tables lack, so that the replay has skipped them
 }
 
 // Of returns the sum of the calls of a kind.

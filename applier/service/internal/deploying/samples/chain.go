@@ -140,21 +140,24 @@ const digestFormat = "1"
 
 // digest hashes an outcome of the chain.
 func (c chain) digest(o *outcome) (d digests) {
+	common := append([]string{digestFormat, runtime.GOARCH, registry.ZoneName(time.Local)}, o.unknown...)
+	for a := range aspects {
+		copy(d.declared(a), c.hash(slices.Concat(common, c.declarations(a))))
+		copy(d.result(a), c.hash(o.results(a)))
+	}
+	return d
+}
+
+// hash sorts some lines, and hashes them with a salt that only the log has.
+func (c chain) hash(lines []string) []byte {
 	var salt []byte
 	for _, l := range c {
 		salt = fmt.Appendf(salt, "%x %d ", l.request[:], l.time.UnixMicro())
 	}
-	hash := func(to []byte, lines []string) {
-		slices.Sort(lines)
-		sum := sha256.Sum256(slices.Concat(salt, []byte(strings.Join(lines, "\n"))))
-		copy(to, sum[:])
-	}
-	common := append([]string{digestFormat, runtime.GOARCH, registry.ZoneName(time.Local)}, o.unknown...)
-	for a := range aspects {
-		hash(d.declared(a), slices.Concat(common, c.declarations(a)))
-		hash(d.result(a), o.results(a))
-	}
-	return d
+
+	slices.Sort(lines)
+	sum := sha256.Sum256(slices.Concat(salt, []byte(strings.Join(lines, "\n"))))
+	return sum[:hashBytes]
 }
 
 // declarations lists what may change a result although no function was edited.

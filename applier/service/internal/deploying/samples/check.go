@@ -30,6 +30,8 @@ type Release struct {
 	Fence   int
 	Build   string // see ThisBuild
 	Log     Log
+
+	cold bool // it may read the log's archive
 }
 
 // Edit is a function that contradicts a sample.
@@ -203,7 +205,7 @@ func (r *Release) fetchLocal(ctx context.Context, p waltz.Partition, ids []waltz
 	if err != nil {
 		return nil, err
 	}
-	ids = slices.DeleteFunc(ids, func(id waltz.ID) bool { return id < bounds.LocalStart || id > bounds.HighWaterMark })
+	ids = slices.DeleteFunc(ids, func(id waltz.ID) bool { return id < bounds.LocalStart && !r.cold || id > bounds.HighWaterMark })
 	slices.Sort(ids)
 	return r.Log.Fetch(ctx, p, slices.Compact(ids))
 }

@@ -43,6 +43,7 @@ type Options struct {
 	Tables    Tables
 	Metadata  Metadata
 	Fences    Fences
+	Sampled   func(chain string) // gets each sample for a [Sampler], and must not wait
 	Logger    *slog.Logger
 }
 
@@ -162,6 +163,7 @@ func (k *Keeper) lookLocked(u *update, c chain, b *budget) {
 
 func (k *Keeper) addLocked(u *update, c chain, d digests) {
 	k.agreed[d] = true
+	k.Sampled(c.String())
 	s := &sample{fence: k.Fence, build: k.Build, digests: d, steps: xslices.Map(c, func(l *link) step { return l.step })}
 	u.added = append(u.added, &checked{sample: s, header: c.last().kind.Header})
 }

@@ -86,6 +86,7 @@ func (k *Keeper) adopt(report *Report) *update {
 		k.coverage = nil
 		return nil
 	}
+	first := k.coverage == nil
 	k.coverage = newCoverage()
 	clear(k.agreed)
 	for _, b := range k.budgets {
@@ -99,6 +100,9 @@ func (k *Keeper) adopt(report *Report) *update {
 		if c.now != c.digests && c.fence == k.Fence { // the declarations have changed
 			u.removed = append(u.removed, c)
 			k.addLocked(u, c.chain, c.now)
+		}
+		if first {
+			k.Sampled(c.chain.String())
 		}
 		k.agreed[c.digests] = true
 		k.budgetLocked(c.chain.last().function()).samples++

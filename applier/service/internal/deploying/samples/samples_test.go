@@ -52,7 +52,7 @@ func (f *fixture) start(build string, amount func(int64) int64) (*Keeper, *Repor
 	kind := modeltest.Kind("added", func(w *model.Writes, a added) { modeltest.Add(w, table, "a", model.NeedsAny, amount(a.N)) }, table)
 	program, err := model.NewProgram([]model.Declaration{kind})
 	require.NoError(f.t, err)
-	k := NewKeeper(Options{Release: Release{Program: program, Build: build, Log: &f.log}})
+	k := NewKeeper(Options{Release: Release{Program: program, Build: build, Log: &f.log}, Sampled: func(string) {}})
 	return k, f.refresh(k)
 }
 

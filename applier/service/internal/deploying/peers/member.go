@@ -1,0 +1,236 @@
+// Package peers connects an instance with the other services of its log. A [Member] publishes the instance's build
+// and samples, and asks before the first use of each part. Package contract has the rules.
+//
+// A log works without its metadata, and so does a service as far as that is safe: only a new build, or a first use,
+// that concerns a known service waits for it. If the log can't keep the declarations at all, nothing is checked.
+package peers
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
+	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Options describe an instance.
+type Options struct {
+	Build   *contract.Build
+	Log     contract.Log
+	Sampler *samples.Sampler
+	Fenced  func() bool
+	Logger  *warnings.Log
+}
+
+// Member is an instance in the catalog of its log. All methods may be called concurrently.
+type Member struct {
+	Options
+	instance string
+	wake     chan struct{}
+	offers   chan string
+
+	build  atomic.Pointer[contract.Build] // with its samples; Join sets it, and from then on Run
+	joined atomic.Bool
+	served atomic.Bool
+	away   atomic.Bool // the last attempt has not reached the catalog
+
+	mu     sync.Mutex // for those who replace known
+	known  atomic.Pointer[knowledge]
+	claims chan *refusing // has a value while no claim runs
+}
+
+const (
+	// metadataWait is how long a start, a stop or a decision waits for the catalog.
+	metadataWait = 2 * time.Second
+	// samplesWait is how long a new build and the background work wait for the transactions of samples.
+	samplesWait = 5 * time.Second
+	offersMax   = 1024
+)
+
+// NewMember returns a member that has not joined yet.
+func NewMember(o Options) *Member {
+	m := &Member{
+		Options: o, instance: rand.Text()[:8],
+		wake: make(chan struct{}, 1), offers: make(chan string, offersMax), claims: make(chan *refusing, 1),
+	}
+	m.build.Store(o.Build)
+	m.known.Store(&knowledge{})
+	m.claims <- nil
+	return m
+}
+
+// Seen is what the checks of Open have learnt.
+type Seen struct {
+	Catalog *contract.Catalog // nil if it could not be read
+	Veteran bool              // see contract.Candidate
+}
+
+// NeedsCheck reports whether a build is new, and not alone on its log. c may be nil.
+func NeedsCheck(c *contract.Catalog, b *contract.Build) bool {
+	return c != nil && c.Listed(b) == nil && len(c.Others(b.Service)) > 0
+}
+
+// Unusable reports whether an error of the catalog will stay, as with old servers or a missing permission.
+func Unusable(err error) bool {
+	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, waltz.ErrInvalid)
+}
+
+// Join publishes the build, or returns a *model.Stop if it contradicts another service. Of two builds that join at the
+// same moment, the later one is checked against the earlier one.
+func (m *Member) Join(ctx context.Context, seen Seen) error {
+	if m.joined.Load() {
+		return nil
+	}
+	if seen.Catalog != nil {
+		m.learn(seen.Catalog, nil)
+	}
+
+	checked := NeedsCheck(seen.Catalog, m.Build)
+	wait := metadataWait
+	if checked {
+		wait += 2 * samplesWait
+	}
+
+	err := m.update(ctx, wait, func(ctx context.Context, c *contract.Catalog) error {
+		if NeedsCheck(c, m.Build) {
+			checked = true
+			m.sample(ctx, c, samplesWait)
+			verdict := c.Admit(contract.Candidate{Build: m.build.Load(), Veteran: seen.Veteran})
+			if len(verdict.Refused) > 0 {
+				return &model.Stop{Text: xslices.Join(verdict.Refused, "\n", contract.Conflict.String)}
+			}
+		}
+		m.signOn(c)
+		return nil
+	})
+	if err != nil && checked && !Unusable(err) {
+		return err
+	}
+
+	m.joined.Store(true)
+	m.Wake()
+	return nil
+}
+
+// Begin records that the build serves. From then on it counts even while it is stopped.
+func (m *Member) Begin(ctx context.Context) {
+	m.served.Store(true)
+	if !m.away.Load() {
+		_ = m.update(ctx, metadataWait, func(_ context.Context, c *contract.Catalog) error { // Run tries again
+			m.signOn(c)
+			return nil
+		})
+	}
+}
+
+// Offer proposes the chain of a sample for publication.
+func (m *Member) Offer(chain string) {
+	m.keep(chain)
+	m.Wake()
+}
+
+func (m *Member) keep(chain string) {
+	select {
+	case m.offers <- chain:
+	default:
+	}
+}
+
+// Wake makes Run look at the catalog now.
+func (m *Member) Wake() { parallel.Wake(m.wake) }
+
+// Run keeps the instance's entry current until ctx ends, and then signs off. It also repairs what a failover or a
+// restore of the log has lost.
+func (m *Member) Run(ctx context.Context) {
+	ticker := time.NewTicker(contract.RenewEvery)
+	defer ticker.Stop()
+
+	for {
+		select {
+		case <-ticker.C:
+		case <-m.wake:
+		case <-ctx.Done():
+			m.renew(context.WithoutCancel(ctx), metadataWait, false)
+			return
+		}
+		m.renew(ctx, 2*samplesWait, !m.Fenced())
+	}
+}
+
+func (m *Member) renew(ctx context.Context, wait time.Duration, serving bool) {
+	if !m.joined.Load() {
+		return
+	}
+
+	_ = m.update(ctx, wait, func(ctx context.Context, c *contract.Catalog) error { // the status shows unreachable metadata
+		if serving || c.Listed(m.Build) != nil {
+			m.sample(ctx, c, wait/2)
+			m.signOn(c)
+		}
+		if !serving {
+			c.SignOff(m.Build, m.instance)
+		}
+		return nil
+	})
+}
+
+// update changes the catalog within a time limit, and learns from it.
+func (m *Member) update(ctx context.Context, wait time.Duration, change func(context.Context, *contract.Catalog) error) error {
+	limited, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+
+	c, err := contract.Update(limited, m.Log, func(c *contract.Catalog) error { return change(limited, c) })
+	if ctx.Err() == nil {
+		m.away.Store(err != nil && !Unusable(err))
+	}
+	if Unusable(err) {
+		m.Logger.Once("declarations", "", "the service can't publish its declarations, so other services on the log don't take it into account", "error", err)
+	}
+	if c != nil && (err == nil || Unusable(err)) {
+		m.learn(c, nil)
+	}
+	return err
+}
+
+// signOn adds the instance to a catalog, with all uses that it has been allowed.
+func (m *Member) signOn(c *contract.Catalog) {
+	b := *m.build.Load()
+	b.Served = m.served.Load()
+	c.SignOn(&b, m.instance, time.Now())
+
+	s := c.Service(b.Service)
+	s.Writes = xslices.AppendNew(s.Writes, slices.Collect(maps.Keys(m.known.Load().allowed))...)
+}
+
+// sample adds the samples of new chains to the build. What it can't read is left for the next call.
+func (m *Member) sample(ctx context.Context, c *contract.Catalog, wait time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+
+	var offered []string
+	for len(m.offers) > 0 {
+		offered = append(offered, <-m.offers)
+	}
+
+	// Only a comparison with another service is worth a read of the archive.
+	added, err := m.Sampler.Sample(ctx, c.Chains(), offered, len(c.Others(m.Build.Service)) > 0)
+	for i := 0; err != nil && i < len(offered); i++ {
+		m.keep(offered[i])
+	}
+
+	b := *m.build.Load()
+	maps.Copy(added, b.Samples)
+	b.Samples = added
+	m.build.Store(&b)
+}

@@ -1,0 +1,69 @@
+package preflight
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// checkRebuild applies, in memory, the transactions that the release's tables still lack.
+func checkRebuild(ctx context.Context, f *inspection) (err error) {
+	if refused := f.found.Err() != nil; refused { // that refusal names the cause better
+		return nil
+	}
+
+	r := replay.Rebuild{Log: f.Log, Decoder: f.decoder, Ends: map[waltz.Partition]waltz.ID{}, BytesMax: f.ReplayBytesMax, Logger: f.Logger.Logger}
+	for _, p := range f.partitions() {
+		if r.Ends[p], err = f.Log.HighWaterMark(ctx, p); err != nil {
+			return err
+		}
+	}
+	if f.own.Opened() && !f.own.Record.Building {
+		r.Marks = f.own.Marks
+	} else if r.Letters, err = f.knownLetters(ctx); err != nil {
+		return err
+	}
+
+	obstacle, err := r.Run(ctx)
+	switch {
+	case errors.Is(err, waltz.ErrTrimmed):
+		f.found.Add(findings.Unchecked, findings.Service, f.Name, "whether the tables can apply the log: "+err.Error())
+		return nil
+	case obstacle != nil:
+		f.found.Refuse(findings.Kind, f.decoder.KindName(obstacle.Header), f.explain(obstacle))
+	case r.Repeated != nil:
+		f.found.Add(findings.Warning, findings.Kind, f.decoder.KindName(r.Repeated.Header), f.explain(r.Repeated).Error())
+	}
+	return err
+}
+
+// knownLetters returns the dead letters that an operator has met already.
+func (f *inspection) knownLetters(ctx context.Context) (map[replay.Position]bool, error) {
+	all := map[replay.Position]bool{}
+	for _, v := range []*survey.Version{f.own, f.serving} {
+		if v == nil || f.replayable(v) != nil {
+			continue
+		}
+		err := v.State().EachLetter(ctx, viewstate.Service(f.Name), func(l viewstate.Letter) {
+			all[replay.Position{Partition: l.Partition, ID: l.ID}] = true
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+func (f *inspection) explain(o *replay.Obstacle) error {
+	if reason, stops := errors.AsType[*model.Stop](o.Reason); stops {
+		return f.decoder.Named(reason)
+	}
+	return fmt.Errorf("transaction %s would become a dead letter, and new tables are not ready until it is applied or discarded: %w", o.At, o.Reason)
+}

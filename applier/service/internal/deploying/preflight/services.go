@@ -1,0 +1,135 @@
+package preflight
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// checkOtherServices compares the release with what the other services of the log have published. The instance
+// repeats that atomically when it publishes its own build.
+func checkOtherServices(ctx context.Context, f *inspection) error {
+	f.Peers.Veteran = f.serving != nil && !f.serving.Record.Building
+	err := f.soon(ctx, func(ctx context.Context) (err error) {
+		f.Peers.Catalog, err = contract.Load(ctx, f.Log)
+		return err
+	})
+	if peers.Unusable(err) {
+		f.found.Add(findings.Unchecked, findings.Service, f.Name, "what other services need: "+err.Error())
+		return nil
+	}
+	catalog := f.Peers.Catalog
+	if err != nil || len(catalog.Others(f.Name)) == 0 {
+		return err
+	}
+
+	candidate := contract.Candidate{Build: f.Contract(), Veteran: f.Peers.Veteran}
+	if listed := catalog.Listed(candidate.Build); listed != nil {
+		candidate.Build = listed
+	} else if err := f.addEvidence(ctx, &candidate); err != nil {
+		return err
+	}
+
+	f.reportVerdict(catalog.Admit(candidate))
+	for _, text := range catalog.Unchecked(candidate.Build) {
+		f.found.Add(findings.Unchecked, findings.Service, f.Name, text)
+	}
+	return nil
+}
+
+// addEvidence finds out what the functions of a new build do: in the samples, and if need be in a replay.
+func (f *inspection) addEvidence(ctx context.Context, c *contract.Candidate) error {
+	catalog := f.Peers.Catalog
+	own := samples.Chains(&cmp.Or(f.serving, f.own).Record.Functions)
+	err := f.soon(ctx, func(ctx context.Context) (err error) {
+		c.Samples, err = f.NewSampler(f.termsOf).Sample(ctx, catalog.Chains(), own, true)
+		return err
+	})
+
+	shares := slices.ContainsFunc(catalog.Others(f.Name), func(other *contract.Build) bool {
+		return slices.ContainsFunc(c.Tables, func(t *contract.Table) bool { return len(c.Shared(other, t.Lock)) > 0 })
+	})
+	if err != nil || !shares || f.serving == nil || len(catalog.Admit(*c).Refused) > 0 {
+		return err
+	}
+	return f.addRewritten(ctx, c)
+}
+
+// addRewritten compares the serving tables with what the release's present functions make of the whole log. Rows that
+// were changed by hand differ too, and a new Version must be able to repair those. So it needs a sign of an edit.
+func (f *inspection) addRewritten(ctx context.Context, c *contract.Candidate) error {
+	o := f.replayOf(f.serving)
+	o.Rebuild = false
+	o.Rewrite = f.highestHistory(ctx, f.serving)
+
+	edited := f.seemsEdited(c.Build, o.Rewrite.Highest())
+	wanted := edited || f.planning && f.isNewVersion()
+	possible := f.replayable(f.serving) == nil && !slices.ContainsFunc(f.found.All, refusesDeclaration)
+	if !wanted || !possible {
+		return nil
+	}
+
+	result, err := replay.Run(ctx, o)
+	if err != nil {
+		return err
+	}
+	c.Rewritten = slices.Sorted(slices.Values(result.Rewritten))
+	if edited {
+		return nil
+	}
+
+	for _, conflict := range f.Peers.Catalog.Admit(*c).Refused {
+		const text = "the new tables differ from version %d in the column %s, which the service %q has too: that is right only if it repairs rows that were changed by hand"
+		f.found.Add(findings.Warning, findings.Column, conflict.Column, fmt.Sprintf(text, f.serving.Number, conflict.Column, conflict.Reader))
+	}
+	c.Rewritten = nil
+	return nil
+}
+
+func (f *inspection) seemsEdited(b *contract.Build, highestFence int) bool {
+	newBefore := slices.ContainsFunc(b.Kinds, func(k *contract.Kind) bool { return k.Before > highestFence })
+	dropsKind := slices.ContainsFunc(b.Ignored, func(h waltz.Header) bool {
+		s := f.Peers.Catalog.Service(f.Name)
+		return s != nil && slices.ContainsFunc(s.Builds, func(old *contract.Build) bool { return old.Kind(h) != nil })
+	})
+	return newBefore || dropsKind || f.isNewVersion() && (f.corrected || f.Terms.Number > highestFence)
+}
+
+func (f *inspection) reportVerdict(v contract.Verdict) {
+	for _, conflict := range v.Refused {
+		// The remedies for an edited function of a lone service would be refused next.
+		f.found.All = slices.DeleteFunc(f.found.All, func(one findings.Finding) bool {
+			return one.Part == findings.Function && one.Name == conflict.Kind && conflict.Column != ""
+		})
+		f.found.Refuse(findings.Service, f.other(conflict), errors.New(conflict.String()))
+	}
+
+	if !f.planning { // the status has its own findings for these, and they may end while the instance runs
+		for _, conflict := range v.Existing {
+			f.Logger.Once("conflict", conflict.Text(), conflict.String())
+		}
+		return
+	}
+	for _, conflict := range v.Existing {
+		f.found.Add(findings.Warning, findings.Service, f.other(conflict), conflict.String())
+	}
+	for _, conflict := range v.Waits {
+		f.found.Add(findings.Warning, findings.Service, f.other(conflict), "a transaction will be refused if "+conflict.String())
+	}
+}
+
+func (f *inspection) other(c contract.Conflict) string {
+	if c.Writer == f.Name {
+		return c.Reader
+	}
+	return c.Writer
+}

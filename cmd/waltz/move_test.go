@@ -33,7 +33,9 @@ func TestMoveRefusesToLoseAnything(t *testing.T) {
 	dir := t.TempDir()
 	old := "file://" + dir + "/old"
 	other := (&payouts{t: t}).serveLog(t.TempDir())
-	require.NoError(t, dialFolder(t, dir+"/old").Close())
+	client := dialFolder(t, dir+"/old")
+	publish(t, client, seatsBuild("booth"))
+	require.NoError(t, client.Close())
 	backUp := func() { commandSays(t, 0, "", "backup", "run", "--log", old, "--to", dir+"/backup") }
 	move := []string{"--from", dir + "/backup", "--dir", dir + "/new", "--move-from", old}
 
@@ -51,6 +53,7 @@ func TestMoveRefusesToLoseAnything(t *testing.T) {
 	require.NoDirExists(t, dir+"/new")
 	backUp()
 	require.Equal(t, []waltz.ID{0, waltz.None}, restored(t, move...).Cuts)
+	commandSays(t, 0, "booth: build", "service", "list", "--log", "file://"+dir+"/new")
 }
 
 func TestMoveKeepsTheHoldOfARestore(t *testing.T) {
@@ -109,6 +112,7 @@ func TestServiceMovesInEveryDirection(t *testing.T) {
 		require.NoError(t, err)
 
 		log = payoutLog{address: moveTo(t, log.address, place)}
+		commandSays(t, 0, "dunned (bills)", "service", "list", "--log", log.address)
 		require.ErrorIs(t, forgotten.Check(ctx), waltz.ErrSealed)
 		_, err = forgotten.Decide(ctx, "", func(d *service.Decision) error { return d.Put(payoutAsked{}) })
 		require.ErrorIs(t, err, waltz.ErrSealed)

@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/metadata"
@@ -83,6 +84,7 @@ func TestRestoreKeepsTheLog(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
 	old := dialFolder(t, dir+"/old")
 	require.NoError(t, old.DeclareKinds(ctx, "sold"))
+	publish(t, old, seatsBuild("booth"))
 	for i := range 6 {
 		_, err := old.Append(ctx, waltz.Partition(i%2), waltz.Transaction{Header: 7, Key: fmt.Sprint("key ", i), Data: []byte{byte(i)}})
 		require.NoError(t, err)
@@ -104,6 +106,9 @@ func TestRestoreKeepsTheLog(t *testing.T) {
 	kinds, err := c.Kinds(ctx)
 	require.NoError(t, err)
 	require.Equal(t, map[waltz.Header]string{txn.HeaderOf("sold"): "sold"}, kinds)
+	catalog, err := contract.Load(ctx, c)
+	require.NoError(t, err)
+	require.NotNil(t, catalog.Service("booth"))
 	_, err = c.Append(ctx, 1, waltz.Transaction{Key: "key 3"})
 	require.Equal(t, &waltz.LockConflictError{Partition: 1, TransactionID: 1}, err)
 	_, err = c.Append(ctx, 1, waltz.Transaction{})

@@ -16,12 +16,12 @@ import (
 func newService() *command {
 	return newGroup(&cobra.Command{
 		Use:   "service",
-		Short: "List, verify and remove the versions of services, and roll a deploy back",
+		Short: "List, verify, compare and remove services, and roll a deploy back",
 		Long: `Each Version of a service has tables of its own: the first in the database that the
 service names, the later ones in a schema, database or file whose name ends in _v2, _v3
 and so on. Give --db the address that the service has, and the commands find them all.`,
 		Example: "  waltz service status --db postgres://app@localhost/app",
-	}, newServiceStatus(), newServiceVerify(), newServiceFence(), newServiceForget(), newServiceDrop())
+	}, newServiceList(), newServiceStatus(), newServiceVerify(), newServiceCompare(), newServiceFence(), newServiceRetire(), newServiceForget(), newServiceDrop())
 }
 
 // findServices returns the services of the database that --db names.

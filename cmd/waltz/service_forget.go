@@ -13,7 +13,7 @@ func newServiceForget() *command {
 		Use:   "forget NAME",
 		Short: "Stop expecting heartbeats from a service",
 		Long: `Delete the heartbeats of a service, so that waltz status no longer misses its instances.
-Use it after you have retired the service, or rolled it back to a release before 0.5.0.
+Use it after you have removed the service, or rolled it back to a release before 0.5.0.
 Its tables stay. An instance that runs, or starts later, reports again.`,
 		Example: "  waltz service forget seats --db postgres://app@localhost/app",
 		Args:    cobra.ExactArgs(1),

@@ -95,7 +95,7 @@ func loadAddress(cmd *invocation, name string) error {
 
 // announceVariable says where a command acts that deletes something, or gives something up for good.
 func announceVariable(cmd *invocation, name, address string) {
-	destructive := []string{"drop", "discard", "dead-letter", "fence", "force-recover", "retention", "remove", "forget-server", "rebuild-metadata"}
+	destructive := []string{"drop", "discard", "dead-letter", "fence", "retire", "force-recover", "retention", "remove", "forget-server", "rebuild-metadata"}
 	if slices.Contains(destructive, cmd.name) || cmd.given("replace") || cmd.given("force") {
 		fmt.Fprintf(cmd.stderr, "using %s, from %s\n", safeurl.Show(address), config.Variable(name))
 	}

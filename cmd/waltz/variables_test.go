@@ -64,8 +64,8 @@ func TestEveryCommandTakesItsAddressesFromVariables(t *testing.T) {
 	eachCommand(newRoot(), func(cmd *command) {
 		path := cmd.CommandPath()
 		var wantLog, wantDB string
-		// These work without an address, and must go on doing the same. Benchmarks write too much.
-		if !slices.Contains([]string{"waltz sink test", "waltz sink lint"}, path) && !strings.HasPrefix(path, "waltz bench") {
+		// These work without an address, and must go on doing the same. Benchmarks write too much, and compare needs two databases.
+		if !slices.Contains([]string{"waltz sink test", "waltz sink lint", "waltz service compare"}, path) && !strings.HasPrefix(path, "waltz bench") {
 			if cmd.Flag("log") != nil {
 				wantLog = variableLog
 			}

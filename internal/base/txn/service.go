@@ -11,3 +11,6 @@ const ServiceLock = "waltz.service"
 // The tools don't sign as a service that changes nothing. A service that applies an imported kind would
 // then refuse all decisions on the entities which the kind changes.
 const BookkeepingLock = "waltz.bookkeeping"
+
+// ChangesLock names the locks with which a service says which tables and entities a transaction changes.
+const ChangesLock = "waltz.changes"

@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/webdriver"
 	"github.com/waltz-log/waltz/waltz"
@@ -316,6 +317,23 @@ func TestBrowserViews(t *testing.T) {
 	b.See(".view:has(.active)", "version 2")
 	sh(t, b.Text(".view code", "sink drop"))
 	b.SeeNo(".chip.retired")
+
+	// One service waits for another, which lacks a field.
+	_, err := contract.Update(t.Context(), c, func(all *contract.Catalog) error {
+		for name, fields := range map[string][]contract.Field{"ledger": {{Path: "Fee"}}, markup: nil} {
+			all.SignOn(&contract.Build{
+				Service: name, ID: "5f1c", Served: true, Tables: []*contract.Table{{Lock: "accounts", Columns: "key (id int64)"}},
+				Kinds: []*contract.Kind{{Name: "paid", Header: 1, Fields: fields, Changes: []string{"accounts"}}},
+			}, "instance", time.Now())
+		}
+		all.Claim("ledger", []contract.Use{{Kind: 1, Field: "Fee"}})
+		return nil
+	})
+	require.NoError(t, err)
+	b.See(".services h2", markup)
+	b.See(".services dd", "paid (accounts)")
+	b.See(".services .advice.warn", "lacks the field Fee")
+	b.Look("views-services")
 
 	b.Expect = append(b.Expect, "status of 503")
 	b.Base = startGateway(t, dev.Address, "--db", "postgres://app:Tr0ub4dor@"+dbtest.FreeAddress(t)+"/app", "--db", db).URL

@@ -42,6 +42,7 @@ func New(o Options) http.Handler {
 	mux.Handle("GET /console/overview", reader(c.overview))
 	mux.Handle("GET /console/traffic", share(500*time.Millisecond, c.traffic))
 	mux.Handle("GET /console/views", reader(c.sources))
+	mux.Handle("GET /console/views/services", reader(c.services))
 	mux.Handle("GET /console/views/{source}", reader(c.views))
 	mux.Handle("GET /console/views/{source}/rows", share(2*time.Second, c.rows))
 	return mux

@@ -19,6 +19,10 @@ func (c *console) sources(context.Context, *http.Request) (any, error) {
 	return xslices.Map(c.Monitor.Sources(), func(s health.Source) sourceJSON { return sourceJSON{s.Kind(), s.Title()} }), nil
 }
 
+func (c *console) services(ctx context.Context, _ *http.Request) (any, error) {
+	return c.Monitor.Declarations(ctx, checkPatience)
+}
+
 // source returns the source that the path of a request names.
 func (c *console) source(r *http.Request) (health.Source, error) {
 	all := c.Monitor.Sources()

@@ -61,6 +61,8 @@ type Monitor struct {
 	archive probe[archiveState]
 	backups probe[[]Finding]
 
+	declarations probe[Declarations]
+
 	mu      sync.Mutex
 	watches map[sourceKey]*watch
 }
@@ -136,12 +138,15 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 	log := result[*Log]{err: errNotWanted}
 	archived := result[archiveState]{err: errNotWanted}
 	var backups result[[]Finding]
+	var declared result[Declarations]
 	if len(m.o.Backups) > 0 {
 		asking.Go(func() { backups.value, backups.err = m.backups.get(ctx, m.runner, patience, m.checkBackups) })
 	}
 	if m.o.Client != nil && slices.ContainsFunc([]string{PartLog, PartArchive, PartBackup}, m.wants) {
 		asking.Go(func() { log.value, log.err = m.Log(ctx, patience) })
 		asking.Go(func() { archived.value, archived.err = m.archive.get(ctx, m.runner, patience, m.checkArchive) })
+		// If the metadata is unreachable, the archive's check waits longer than this one, and has the finding.
+		asking.Go(func() { declared.value, declared.err = m.Declarations(ctx, patience) })
 	}
 	sources := m.Sources()
 	seen := make([]sourceResult, len(sources))
@@ -158,9 +163,9 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 		}
 	}
 	asking.Wait()
-	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen), m.backupPart(backups, archived))
+	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen, declared.value.Findings), m.backupPart(backups, archived))
 	v = newVerdict(slices.DeleteFunc(v.Parts, func(p Part) bool { return !m.wants(p.Name) })...)
-	v.Provisional = log.pending() || archived.pending() || backups.pending() || slices.ContainsFunc(seen, sourceResult.provisional)
+	v.Provisional = log.pending() || archived.pending() || backups.pending() || declared.pending() || slices.ContainsFunc(seen, sourceResult.provisional)
 	return v
 }
 

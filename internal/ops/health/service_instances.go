@@ -48,8 +48,8 @@ func (in *inspector) addFleet(ctx context.Context, versions []servicedb.Version)
 	in.fleets = append(in.fleets, f)
 }
 
-func servicesPart(seen []sourceResult) Part {
-	if len(seen) == 0 {
+func servicesPart(seen []sourceResult, conflicts []Finding) Part {
+	if len(seen) == 0 && len(conflicts) == 0 {
 		return notGiven(PartServices, "--db")
 	}
 	var fleets []fleet
@@ -61,7 +61,7 @@ func servicesPart(seen []sourceResult) Part {
 			unread++
 		}
 	}
-	var findings []Finding
+	findings := slices.Clone(conflicts)
 	deciding := 0
 	for _, f := range fleets {
 		deciding += len(f.deciding())
@@ -74,6 +74,8 @@ func servicesPart(seen []sourceResult) Part {
 		p.Summary = counted(len(fleets), "service") + ", " + counted(deciding, "instance") + " known to be ready"
 	} else if unread > 0 {
 		p.Summary = "not checked"
+	} else if len(conflicts) > 0 {
+		p.Summary = "only their declarations were checked"
 	}
 	if unread > 0 {
 		p.Summary += "; " + counted(unread, "database") + " not read"

@@ -93,7 +93,7 @@ func TestVerdictsOnInstances(t *testing.T) {
 		f := fleet{name: "shop", served: true, logID: c.logID}
 		f.Beats = c.beats
 		f.Writes = []viewstate.Write{{Instance: c.writer, Age: c.written}}
-		p := servicesPart([]sourceResult{{inspection: result[*Inspection]{value: &Inspection{fleets: []fleet{f}}}}})
+		p := servicesPart([]sourceResult{{inspection: result[*Inspection]{value: &Inspection{fleets: []fleet{f}}}}}, nil)
 		require.Equal(t, c.level, p.Level, c.name)
 		require.Len(t, p.Findings, 1, c.name)
 		require.Contains(t, p.Findings[0].Text, c.text, c.name)

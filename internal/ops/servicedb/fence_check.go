@@ -2,6 +2,7 @@ package servicedb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
@@ -117,6 +119,19 @@ type admission struct {
 	moved    bool
 
 	versions versionStates
+	others   verdict // on the agreement with the log's other services
+}
+
+// askOthers sets a.others. Unreachable metadata must not prevent a rollback.
+func (a *admission) askOthers(ctx context.Context) {
+	ctx, cancel := a.Limit(ctx)
+	defer cancel()
+
+	if catalog, err := contract.Load(ctx, a.Log); err == nil {
+		a.others.obstacles = xslices.Map(catalog.Rollback(a.Versions[0].Service, &a.to), contract.Conflict.String)
+	} else if !errors.Is(err, errors.ErrUnsupported) {
+		a.others.warnings = []string{"the release was not checked against the other services: " + err.Error()}
+	}
 }
 
 // verdict is what an admission has found out about one release.
@@ -146,6 +161,8 @@ func (a *admission) run(ctx context.Context) ([]string, error) {
 }
 
 func (a *admission) conclude(v verdict) ([]string, error) {
+	v.obstacles = append(v.obstacles, a.others.obstacles...)
+	v.warnings = append(v.warnings, a.others.warnings...)
 	if a.strict && len(v.obstacles) > 0 {
 		return nil, &RefusedError{Obstacles: v.obstacles, NextFence: a.nextFence()}
 	}

@@ -59,6 +59,7 @@ func (f *Fence) Move(ctx context.Context, m Move) (*Outcome, error) {
 	from := f.departure(&to)
 	strict := !m.Force && (m.Back || versions.refuse(&from, &to))
 	check := admission{Fence: f, from: from, to: to, strict: strict}
+	check.askOthers(ctx)
 	out := &Outcome{Terms: to}
 	if !from.Same(&to) {
 		out.Undo = f.undo(&from, &to)

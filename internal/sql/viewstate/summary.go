@@ -1,6 +1,7 @@
 package viewstate
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -28,6 +29,14 @@ type Summary struct {
 	// Kinds has the kinds that the service has ever declared. Those that it still applies are true.
 	Kinds   map[txn.Header]bool
 	Partial bool // the tables are older than the metadata, or there were too many kinds to record
+	// Locked has the tables and entities that locks protect, by the names of those locks.
+	Locked map[string]Locked
+}
+
+// Locked is a table or an entity.
+type Locked struct {
+	Table string       // empty for an entity
+	Kinds []txn.Header // that change it
 }
 
 // Summarize reads deploy metadata.
@@ -43,7 +52,7 @@ func Summarize(metadata string) (Summary, error) {
 		Releases []struct{ Edition int }
 		Kinds    map[txn.Header]struct {
 			Name, State string
-			Changes     map[string]struct{}
+			Changes     map[string]struct{ State, Type, Lock string }
 		}
 	}
 	if err := json.Unmarshal([]byte(metadata), &stored); err != nil {
@@ -52,13 +61,20 @@ func Summarize(metadata string) (Summary, error) {
 	entities := map[string]bool{}
 	indexes := slices.Collect(maps.Keys(stored.Indexes))
 	kinds := map[txn.Header]bool{}
+	locked := map[string]Locked{}
 	for header, k := range stored.Kinds {
 		if k.Name != "" {
 			kinds[header] = k.State != "skipped" && k.State != "withdrawn"
 		}
-		for id := range k.Changes {
+		for id, part := range k.Changes {
+			kept := kinds[header] && part.State != "skipped" && part.State != "withdrawn" && part.Type != "followed"
+			if name, is := strings.CutPrefix(id, "table "); is && kept {
+				lock := cmp.Or(part.Lock, name)
+				locked[lock] = Locked{name, append(locked[lock].Kinds, header)}
+			}
 			if name, is := strings.CutPrefix(id, "entity "); is {
 				entities[name] = true
+				locked[name] = Locked{locked[name].Table, append(locked[name].Kinds, header)}
 			}
 			if name, is := strings.CutPrefix(id, indexPart); is {
 				indexes = append(indexes, name)
@@ -76,7 +92,7 @@ func Summarize(metadata string) (Summary, error) {
 		declared.Tables[name] = columnlist.Parse(table.Columns)
 	}
 	return Summary{
-		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted, Columns: columns, Kinds: kinds, Partial: stored.Partial,
+		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted, Columns: columns, Kinds: kinds, Partial: stored.Partial, Locked: locked,
 		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)), Indexes: slices.Compact(indexes), Declared: declared,
 	}, nil
 }

@@ -24,6 +24,8 @@ const (
 	Capture      Page = "capture"
 	Retrying     Page = "retrying"
 
+	ServicesDisagree Page = "services-disagree"
+
 	BackupBehind       Page = "backup-behind"
 	ArchiveUnreachable Page = "archive-unreachable"
 	ArchiveDamaged     Page = "archive-damaged"
@@ -34,7 +36,7 @@ const (
 func All() []Page {
 	return []Page{
 		LogLost, Metadata, DiskFull, ReplicaDamaged, LogUnavailable, LogDegraded, Database, SecondWriter, ArchiveUnreachable, ArchiveDamaged,
-		LostTail, ViewMisfit, DeadLetters, ServiceDown, Capture, Retrying, ViewBehind, ReportBroken, Reactions, BackupBehind,
+		LostTail, ViewMisfit, ServicesDisagree, DeadLetters, ServiceDown, Capture, Retrying, ViewBehind, ReportBroken, Reactions, BackupBehind,
 	}
 }
 

@@ -1,4 +1,4 @@
-// The page Views: one section for each database and each sink file.
+// The page Views: one section for each database and each sink file, and one for the services of the log.
 
 import { h, update } from "./dom.js";
 import { visible } from "./format.js";
@@ -7,6 +7,7 @@ import { poll } from "./net.js";
 import { advice, command, empty, failed, loading } from "./parts.js";
 import { reactions } from "./reactions.js";
 import { openReports } from "./reports.js";
+import { services } from "./services.js";
 import { observe, view } from "./view.js";
 
 /** @typedef {{kind: "database" | "sink", title: string}} Source */
@@ -23,7 +24,11 @@ import { observe, view } from "./view.js";
  */
 
 /** @type {import("./main.js").Page} */
-export function openViews(root, _about, signal) {
+export function openViews(page, _about, signal) {
+  const [root, declared] = [h("div.stack"), h("div.stack")];
+  page.append(root, h("section.source.services", null, declared));
+  poll("console/views/services", 2000, signal, (answer, failure) => update(declared, failure ? failed(failure) : services(answer)));
+
   /** @type {(() => void)[]} */
   let draws = [];
   let shown = "";

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func newServiceList() *command {
+	list := func(ctx context.Context, cmd *invocation, _ []string) error {
+		return listServices(ctx, cmd, func(*contract.Catalog) error { return nil })
+	}
+	cmd := newCommand(list, &cobra.Command{
+		Use:     "list",
+		Short:   "Print what the services of a log declare, and who waits for whom",
+		Example: "  waltz service list --log waltz://127.0.0.1:7171",
+		Args:    cobra.NoArgs,
+	})
+	logFlags(cmd)
+	return cmd
+}
+
+func newServiceRetire() *command {
+	var force bool
+	retire := func(ctx context.Context, cmd *invocation, args []string) error {
+		return listServices(ctx, cmd, func(c *contract.Catalog) error { return retireService(c, args[0], force) })
+	}
+	cmd := newCommand(retire, &cobra.Command{
+		Use:   "retire NAME",
+		Short: "Let the other services of a log disregard a stopped service",
+		Long: `A stopped service keeps the others from committing what it could not apply. Retire it to
+end that. Its tables stay. If it starts again, it must agree with the others.`,
+		Example: "  waltz service retire cards --log waltz://127.0.0.1:7171",
+		Args:    cobra.ExactArgs(1),
+	})
+	logFlags(cmd)
+	cmd.Flags().BoolVar(&force, "force", false, "retire it even if instances have not signed off")
+	return cmd
+}
+
+func retireService(c *contract.Catalog, name string, force bool) error {
+	s := c.Service(name)
+	if s == nil {
+		known := xslices.Map(c.Services, func(s *contract.Service) string { return s.Name })
+		return fmt.Errorf("the log has no declarations of a service %q; it has those of %q", safeurl.Show(name), known)
+	}
+	if !force && slices.ContainsFunc(s.Builds, func(b *contract.Build) bool { return len(b.Instances) > 0 }) {
+		return fmt.Errorf("instances of %q have not signed off: stop them, or add --force if they were killed; "+
+			"a running instance publishes again within %s", name, contract.RenewEvery)
+	}
+
+	s.Retire()
+	return nil
+}
+
+// listServices prints the catalog after a change.
+func listServices(ctx context.Context, cmd *invocation, change func(*contract.Catalog) error) error {
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		ctx, cancel := cmd.withTimeout(ctx)
+		defer cancel()
+		catalog, err := contract.Update(ctx, c, change)
+		if err != nil {
+			return err
+		}
+
+		d := health.Describe(catalog)
+		return printResult(cmd, d, func(w io.Writer) error { return printDeclarations(w, d) })
+	})
+}
+
+func printDeclarations(w io.Writer, d health.Declarations) error {
+	for _, b := range d.Builds {
+		fmt.Fprintf(w, "%s: build %.12s, fence %d, %s\n", oneLine(b.Service), oneLine(b.ID), b.Fence, counted(b.Instances, "instance"))
+		for _, what := range slices.Sorted(maps.Keys(b.Declares)) {
+			fmt.Fprintf(w, "  %-8s %s\n", what, oneLine(strings.Join(b.Declares[what], ", ")))
+		}
+	}
+	for _, name := range d.Retired {
+		fmt.Fprintf(w, "%s: retired\n", oneLine(name))
+	}
+	for _, f := range d.Findings {
+		fmt.Fprintf(w, "\n%s  %s\n", f.Level, oneLine(f.String()))
+	}
+
+	_, err := fmt.Fprintln(w, "\nOnly services that have run with Waltz 0.6.0 or later are listed.")
+	return err
+}

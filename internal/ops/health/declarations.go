@@ -1,0 +1,110 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Declarations is what the services of a log have published, as waltz service list and the console show it.
+type Declarations struct {
+	Builds   []Build   `json:"builds"`
+	Retired  []string  `json:"retired,omitempty"`
+	Findings []Finding `json:"findings,omitempty"`
+}
+
+// Build is a build with which the other services must agree.
+type Build struct {
+	Service   string `json:"service"`
+	ID        string `json:"id"`
+	Fence     int    `json:"fence"`
+	Instances int    `json:"instances"` // that have not signed off
+	// Declares has the names of "tables", and of the kinds that it "applies", "follows", "ignores" and "wrote".
+	Declares map[string][]string `json:"declares"`
+}
+
+// Describe sums up a catalog.
+func Describe(c *contract.Catalog) Declarations {
+	d := Declarations{Builds: []Build{}}
+	for _, s := range c.Services {
+		if s.Retired {
+			d.Retired = append(d.Retired, s.Name)
+		}
+		for _, b := range s.Builds {
+			d.Builds = append(d.Builds, Build{s.Name, b.ID, b.Terms.Number, len(b.Instances), declaredBy(c, b)})
+		}
+	}
+
+	add := func(level Level, conflict contract.Conflict, lead string) {
+		text := fmt.Sprintf("%s %q: %s. Remedy: %s.", lead, conflict.Reader, conflict.Text(), conflict.Remedy())
+		d.Findings = append(d.Findings, Finding{Level: level, About: "service " + conflict.Writer, Text: text, Runbook: runbook.ServicesDisagree})
+	}
+	for _, wait := range c.Waits() {
+		add(Warn, wait, "Some of its transactions are refused, and it waits for")
+	}
+	for _, conflict := range c.Conflicts() {
+		if conflict.Proven() {
+			add(Warn, conflict, "It disagrees with")
+		} else {
+			add(Note, conflict, "It may disagree with")
+		}
+	}
+	return d
+}
+
+func declaredBy(c *contract.Catalog, b *contract.Build) map[string][]string {
+	all := map[string][]string{}
+	for _, t := range b.Tables {
+		all["tables"] = append(all["tables"], t.Lock)
+	}
+	for _, k := range b.Kinds {
+		if len(k.Changes) > 0 || len(k.Followed) == 0 {
+			all["applies"] = append(all["applies"], withTables(k.Name, k.Changes))
+		}
+		if len(k.Followed) > 0 {
+			all["follows"] = append(all["follows"], withTables(k.Name, k.Followed))
+		}
+		if slices.ContainsFunc(c.Service(b.Service).Writes, func(u contract.Use) bool { return u.Kind == k.Header }) {
+			all["wrote"] = append(all["wrote"], k.Name)
+		}
+	}
+	for _, h := range b.Ignored {
+		all["ignores"] = append(all["ignores"], kindName(c, h))
+	}
+	return all
+}
+
+func withTables(kind string, tables []string) string {
+	return strings.TrimSuffix(kind+" ("+strings.Join(tables, ", ")+")", " ()")
+}
+
+func kindName(c *contract.Catalog, h waltz.Header) string {
+	if b := xslices.Find(c.Others(""), func(b *contract.Build) bool { return b.Kind(h) != nil }); b != nil {
+		return b.Kind(h).Name
+	}
+	return fmt.Sprint(h)
+}
+
+// Declarations describes the services of the log. Old servers have none. It waits as [Monitor.Log] does.
+func (m *Monitor) Declarations(ctx context.Context, patience time.Duration) (Declarations, error) {
+	return m.declarations.get(ctx, m.runner, patience, func(ctx context.Context) (Declarations, error) {
+		ctx, cancel := context.WithTimeout(ctx, m.o.Timeout/2)
+		defer cancel()
+
+		c, err := contract.Load(ctx, m.o.Client)
+		if errors.Is(err, errors.ErrUnsupported) {
+			return Declarations{}, nil
+		} else if err != nil {
+			return Declarations{}, err
+		}
+		return Describe(c), nil
+	})
+}

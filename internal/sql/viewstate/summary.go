@@ -67,7 +67,7 @@ func Summarize(metadata string) (Summary, error) {
 			kinds[header] = k.State != "skipped" && k.State != "withdrawn"
 		}
 		for id, part := range k.Changes {
-			kept := kinds[header] && part.State != "skipped" && part.State != "withdrawn" && part.Type != "followed"
+			kept := kinds[header] && part.State != "skipped" && part.State != "withdrawn" && !strings.HasPrefix(part.Type, "followed")
 			if name, is := strings.CutPrefix(id, "table "); is && kept {
 				lock := cmp.Or(part.Lock, name)
 				locked[lock] = Locked{name, append(locked[lock].Kinds, header)}

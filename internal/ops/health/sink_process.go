@@ -18,24 +18,27 @@ import (
 // notRunning is a result of [Freshness.Stale].
 const notRunning = "it is not running"
 
-// judgeProcesses judges the heartbeats of a sink.
+// judgeProcesses judges the heartbeats of a sink, or of a view of the low-level API.
 func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) (err error) {
-	if v.kind != "sink" {
+	if v.kind == "service" {
 		return nil
 	}
-	if v.captured, err = db.Catalog().Readable(ctx, viewstate.CaptureTable(v.Name)); err != nil {
-		return err
+	subject := heartbeat.Subject{Kind: heartbeat.View, Name: v.Name}
+	if v.kind == "sink" {
+		subject.Kind = heartbeat.Sink
+		if v.captured, err = db.Catalog().Readable(ctx, viewstate.CaptureTable(v.Name)); err != nil {
+			return err
+		}
 	}
-	subject := heartbeat.Subject{Kind: heartbeat.Sink, Name: v.Name}
 	if !v.captured {
 		subject.Version = v.Version
 	}
 	beats, err := heartbeat.Read(ctx, sqltable.Standard(db.Pool), db.Dialect, subject)
-	if err != nil {
+	if err != nil || v.kind == "view" && len(beats) == 0 { // the heartbeats of a view are optional
 		return err
 	}
 	v.addRunning(beats)
-	if cmp.Or(v.process.Edition, in.edition) == edition.First {
+	if v.kind == "sink" && cmp.Or(v.process.Edition, in.edition) == edition.First {
 		v.risk("It has edition 1. Write edition: 2 in its file. Its log output says what that changes.")
 	}
 	switch {
@@ -68,19 +71,21 @@ func (v *View) addRunning(beats []heartbeat.Beat) {
 	}
 }
 
-// addEnded judges a sink of which no process reports. If that has a harmless reason, only the lag decides.
+// addEnded judges a sink or view of which no process reports. If that has a harmless reason, only the lag decides.
 func (v *View) addEnded(beats []heartbeat.Beat, writes []viewstate.Write) {
 	// Skip the heartbeats of refused starts and of rebuilds: they don't tell how the sink has ended.
 	last := xslices.Find(beats, func(b heartbeat.Beat) bool { return !b.Starting || !b.Stopped && !b.Filling })
 	writtenSince := func(w viewstate.Write) bool { return w.Age+2*heartbeat.Interval < last.Age }
 	switch {
+	case v.kind == "view" && slices.ContainsFunc(writes, writtenSince):
+		v.notice("", "No heartbeat shows that it runs. The program that has applied its last transactions writes none.")
 	case last.Instance == "" || slices.ContainsFunc(writes, writtenSince):
 		v.notice("", "No heartbeat shows that it runs. waltz sink run and Sink.Run write them from release 0.5.0 on, if they may use the table "+heartbeat.Table+".")
 	case last.Stopped && last.Error == "":
 		v.notice("", "Its process "+Obstacle(last, "")+". Unless an older release has taken over, it applies no new transactions.")
 	default:
 		v.stale = notRunning
-		v.add(v.outage(), fmt.Sprintf("Its process %q %s. If it runs, check that this address leads to the primary. Otherwise start it:", last.Instance, Obstacle(last, "")), v.start)
+		v.add(v.outage(), fmt.Sprintf("Its process %q %s. If it runs, check that this address leads to the primary. Otherwise start it:", last.Instance, Obstacle(last, "")), cmp.Or(v.start, "PROGRAM"))
 		return
 	}
 	v.risk("No process is known to run it, so an outage shows only when a transaction waits.")

@@ -38,6 +38,7 @@ type Kind string
 const (
 	Service Kind = "service"
 	Sink    Kind = "sink"
+	View    Kind = "view" // of the low-level API
 )
 
 // Subject is what a process runs.

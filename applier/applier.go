@@ -92,6 +92,11 @@ func open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o 
 	if err := a.checkSet(rows); err != nil {
 		return nil, err
 	}
+	if o.Heartbeat != nil {
+		if err := a.prepareHeartbeat(ctx); err != nil {
+			return nil, fmt.Errorf("view %s: Options.Heartbeat: %w", o.Name, err)
+		}
+	}
 	a.byNumber = make([]*partition[Tx, S], log.Partitions())
 	for _, row := range rows {
 		p := newPartition(a, row)
@@ -157,6 +162,14 @@ func (a *Applier[Tx, S]) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { a.end(r, err) }()
+
+	if a.o.Heartbeat != nil {
+		return a.runWithHeartbeat(ctx)
+	}
+	return a.runPartitions(ctx)
+}
+
+func (a *Applier[Tx, S]) runPartitions(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, p := range a.partitions {
 		g.Go(func() error { return p.run(ctx) })

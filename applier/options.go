@@ -161,6 +161,9 @@ type Options struct {
 	// Hooks are functions that the applier calls when something happens, for metrics and
 	// alarms.
 	Hooks Hooks
+	// Heartbeat lets waltz status notice that no instance runs, even while the log is idle. With
+	// [MigrateAuto], Open creates the table. Services and sinks don't need this. Default nil: none.
+	Heartbeat *Heartbeat
 	// Retired is called before an error stops a partition. It reports whether the view was
 	// removed on purpose. Run then returns the error, but no stop is logged or stored.
 	// Partitions may call it concurrently. Default: the view is never retired.
@@ -192,6 +195,7 @@ func (o Options) filled() (Options, error) {
 	m.Want(o.Policy != PolicySkip || o.IKnowThisLosesData, "Policy is PolicySkip, which loses data for good: set IKnowThisLosesData, too, or use PolicyDeadLetter")
 	m.Want(o.UnknownHeaders == SkipUnknown || o.UnknownHeaders == StopUnknown, "UnknownHeaders is %d: want SkipUnknown or StopUnknown", o.UnknownHeaders)
 	m.Want(o.Mode == ModeRace || o.Mode == ModeLease, "Mode is %d: want ModeRace or ModeLease", o.Mode)
+	m.Want(o.Heartbeat == nil || o.Heartbeat.OpenDB != nil, "Heartbeat.OpenDB is nil: want a function that opens the view's database")
 	m.Want(len(o.Release) <= 100, "Release has %d bytes: want at most 100", len(o.Release))
 	options.AtLeast(&m, "DeadMax", &o.DeadMax, 100, 1)
 	options.AtLeast(&m, "DeadWindow", &o.DeadWindow, time.Hour, 1)

@@ -116,6 +116,7 @@ func serve(c *cobra.Command, f serveFlags) (err error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	o.Metrics = registry
+	o.Heartbeat = o.Database.Heartbeat()
 	s, err := service.New(c.Context(), o)
 	if err != nil {
 		return err

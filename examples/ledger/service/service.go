@@ -33,6 +33,8 @@ type Options struct {
 	Runner   txcontext.Options     // limits and hooks of the transaction contexts
 	Policy   applier.Policy        // for transactions that can't be applied
 	Metrics  prometheus.Registerer // gets the metrics of client, runner and applier; nil: no metrics
+
+	Heartbeat *applier.Heartbeat // for a process that should always run; nil: none
 }
 
 // Service is the ledger in one process. All methods may be called concurrently.
@@ -75,7 +77,7 @@ func (s *Service) open(ctx context.Context, o Options) (err error) {
 	if s.Client, err = Dial(ctx, o.LogOptions); err != nil {
 		return err
 	}
-	if s.View, err = o.Database.Open(ctx, applier.FromClient(s.Client), applier.Options{Logger: o.Logger, Policy: o.Policy}); err != nil {
+	if s.View, err = o.Database.Open(ctx, applier.FromClient(s.Client), applier.Options{Logger: o.Logger, Policy: o.Policy, Heartbeat: o.Heartbeat}); err != nil {
 		return err
 	}
 	if o.Metrics != nil {

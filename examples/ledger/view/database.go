@@ -122,6 +122,14 @@ func (d Database) Open(ctx context.Context, log applier.Log, o applier.Options) 
 	return v, nil
 }
 
+// Heartbeat returns the option with which waltz status sees whether the view is running.
+func (d Database) Heartbeat() *applier.Heartbeat {
+	return &applier.Heartbeat{
+		Dialect: d.kind.framework,
+		OpenDB:  func() (*sql.DB, error) { return d.kind.openDB(d.address) },
+	}
+}
+
 // ErrNoView means that there is no view in the database, or only a part of it.
 var ErrNoView = errors.New("there is no view")
 

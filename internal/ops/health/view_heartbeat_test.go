@@ -1,0 +1,49 @@
+package health
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/migrations"
+)
+
+func TestALowLevelViewMayLeaveHeartbeats(t *testing.T) {
+	t.Parallel()
+	db := "sqlite://" + filepath.Join(t.TempDir(), "stock.db")
+	w := newWorld(t, embedded.Options{}, Source{DB: db})
+	beats := &applier.Heartbeat{Dialect: migrations.SQLite, OpenDB: func() (*sql.DB, error) { return sqldb.Open(db) }}
+	start := func(o applier.Options) (stop func()) {
+		o.Name = "stock"
+		view, err := sqlite.Open(t.Context(), w.client, db, o)
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, view.Close()) })
+		return background(t, func(ctx context.Context) { _ = view.Run(ctx) })
+	}
+	crash := func() error {
+		return sqldb.Exec(t.Context(), db, "UPDATE waltz_heartbeats SET state = '{}', beat_at = beat_at - 60000")
+	}
+
+	// Neither of these creates the table.
+	start(applier.Options{})()
+	start(applier.Options{Heartbeat: beats, Migrate: applier.MigrateCheck})()
+	require.ErrorContains(t, crash(), "no such table")
+	require.Empty(t, partOf(w.now(), PartViews).Findings)
+
+	start(applier.Options{Heartbeat: beats})()
+	require.Contains(t, fmt.Sprint(w.now().Risks), "No process is known")
+
+	require.NoError(t, crash())
+	w.await(PartViews, Bad, "has not reported for")
+
+	defer start(applier.Options{Heartbeat: beats})()
+	require.Eventually(t, func() bool { return len(partOf(w.now(), PartViews).Findings) == 0 }, patience, often)
+}

@@ -72,7 +72,7 @@ linters:
       - linters: [revive]
         text: comment on exported var Err
       # This example has one comment for a group of types.
-      - path: examples/subscriptions/subscriptions\.go
+      - path: examples/payments/books/kinds\.go
         linters: [revive]
         text: comment on exported type
       - path: (cmd|examples|bench|scripts|internal/test/compat)/

@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -11,6 +13,9 @@ import (
 
 	"github.com/waltz-log/waltz/app"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
 const day = 24 * time.Hour
@@ -69,4 +74,27 @@ func TestAnUnpaidInvoiceEndsTheSubscription(t *testing.T) {
 		return subscribe(d, order{"basic", box.Now})
 	}))
 	require.ErrorContains(t, err, "pay your last invoice first")
+}
+
+func TestATimerChangesTheLiveReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := waltztest.New(t, 1)
+		s, err := service.Open(t.Context(), service.Options{
+			Name: "billing", Edition: 2, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()},
+			Database: sqlite.At(filepath.Join(t.TempDir(), "billing.db")),
+		}, events(logCharge)...)
+		require.NoError(t, err)
+		ended := make(chan error)
+		go func() { ended <- s.Run(t.Context()) }()
+		t.Cleanup(func() { require.NoError(t, <-ended) })
+
+		_, err = s.Decide(t.Context(), "", func(d *service.Decision) error { return d.Put(Subscribed{d.NewID(), "c17", "pro", d.Now()}) })
+		require.NoError(t, err)
+		time.Sleep(10 * time.Second) // of virtual time, in which the timer fires
+
+		rows, err := revenue.Get(t.Context(), s, "WHERE plan = $1", "pro")
+		require.NoError(t, err)
+		require.Equal(t, []Revenue{{"2000-01", "pro", 1, 2900}}, rows)
+		require.NoError(t, revenue.Verify(t.Context(), s))
+	})
 }

@@ -273,6 +273,8 @@ func TestADeadLetterIsAppliedDuringAFill(t *testing.T) {
 	refused.awaitDuplicates()
 	require.NoError(t, refused.stop())
 
+	require.NoError(t, old.stop())
+	old = s.start(newRoster().kind().AcceptUnlocked())
 	s.retry(2)
 	s.eventually(func() bool { return len(s.sql(`SELECT nick FROM players`)) == 3 })
 	old.put(enrol(2, "bob", "t0"))

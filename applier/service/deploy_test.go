@@ -186,6 +186,10 @@ func TestAKindThatComesTooLate(t *testing.T) {
 func TestAnotherServiceChangesATableWithAnUnknownKind(t *testing.T) {
 	s := onSQLite(t, 1)
 	s.emptied().named("other").after(bank, funded{"a", 100}, sent{"a", "a", 100})
+	s.refuses(`"test" lacks the kind "sent"`, onFunded)
+
+	s.retire("other")
+	require.Contains(t, s.findingsAt("refusal", onFunded), `kind "sent", transaction 1 of partition 0`)
 	require.ErrorContains(t, s.start(onFunded).ends(), `kind "sent", transaction 1 of partition 0: another service changes the table wallets`)
 	s.start(onFunded, service.Ignore("sent")).put()
 }

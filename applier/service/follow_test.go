@@ -211,7 +211,8 @@ func TestFollowRefusesDeclarations(t *testing.T) {
 	}{
 		{"named in both Apply and Follow", []service.Event{followOrders, service.Apply("funded", nothing, planTotals)}},
 		{"named in both Apply and Follow", []service.Event{service.Apply("funded", nothing, planTotals), followOrders}},
-		{"is declared twice", []service.Event{onFunded, service.Follow("funded", nothing, planTotals)}},
+		{"is declared twice", []service.Event{service.Follow("funded", nothing), service.Follow("funded", nothing, planTotals)}},
+		{"named in both Apply and Follow", []service.Event{onFunded, service.Follow("funded", nothing, wallets)}},
 		{"is declared twice", []service.Event{onSent, service.Follow("funded", nothing, service.NewTable[int, count]("wallets"))}},
 		{"declare it with NewGroup", []service.Event{service.Follow("funded", nothing, names)}},
 	} {

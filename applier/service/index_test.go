@@ -360,12 +360,21 @@ func TestAnotherProgramMustTakeTheLocksOfIndexes(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, page.Entries, 1, "all others go on")
 
-		for _, text := range letters {
-			var id waltz.ID
-			require.NoError(t, json.Unmarshal([]byte(text), &id))
-			s.retry(id)
+		retry := func() {
+			for _, text := range letters {
+				var id waltz.ID
+				require.NoError(t, json.Unmarshal([]byte(text), &id))
+				s.retry(id)
+			}
+			settle()
 		}
-		settle()
+		retry()
+		require.Equal(t, letters, s.sql(`SELECT transaction_id FROM waltz_dead_letters WHERE state = 'dead' ORDER BY 1`), "nothing was repaired")
+
+		require.NoError(t, r.stop())
+		r = s.start(onTagged.AcceptUnlocked())
+		retry()
+		require.Contains(t, s.version(2).findingsAt("refusal", onTagged), "without the lock of tags.box")
 		r.requireBox("a", 1)
 		r.requireBox("b", 2)
 	})

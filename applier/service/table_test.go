@@ -246,6 +246,8 @@ func TestAsManyRowsAsLocks(t *testing.T) {
 	require.ErrorIs(t, err, waltz.ErrTooManyLocks)
 	require.Equal(t, service.CodeInvalid, r.CodeOf(err))
 	require.Equal(t, []string{fmt.Sprint(most, "|", 2*most-2)}, r.rows(2, `SELECT count(*), sum(balance) FROM wallets`))
+	require.NoError(t, r.stop())
+	s.retire("test")
 	for _, unaware := range []site{s.emptied(), s.emptied().named("other")} {
 		require.ErrorContains(t, unaware.start(onFunded).ends(), "transaction 0 of partition 0")
 	}

@@ -59,10 +59,10 @@ func (s Sort) templates() (text, remedy string) {
 		return "{reader} has the index {part}, whose locks {writer} does not take for {kind}",
 			"to list rows, use Table.Index and a query instead; otherwise {writer} must add the index first, and drop it last; if both write the table, " + lockstep
 	case TableName:
-		return "{writer} and {reader} both have a table {part}, and no common kind changes it, so each would stop the other",
+		return "{writer} and the service {reader} both have a table {part}, and no common kind changes it, so each would stop the other",
 			"give the new table another name; or, to share the table, declare the other service's kinds"
 	case KindName:
-		return "{writer} and {reader} both have {kind}, and apply it to different tables, so each would give the other dead letters",
+		return "{writer} and the service {reader} both have {kind}, and apply it to different tables, so each would give the other dead letters",
 			"give the new kind another name; or, to read the other service's kind, declare it with Follow"
 	case SkippedKind:
 		return "{reader} skips {kind}, with which {writer} changes {column}", "{reader} must apply the kind to the table {part}; " + intended
@@ -72,7 +72,7 @@ func (s Sort) templates() (text, remedy string) {
 		return "{writer} has a Before({part}) for {kind} that concerns {column}, and {reader} can't change its function at the same transaction",
 			"a shared rule can't have a Before; " + safeWays
 	}
-	return "{writer} and {reader} compute {column} in different ways, for {kind}", safeWays
+	return "{writer} and the service {reader} compute {column} in different ways, for {kind}", safeWays
 }
 
 const lockstep = "stop the other services that have the table, run waltz service retire for them, and deploy the change in each service"

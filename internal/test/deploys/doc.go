@@ -15,4 +15,6 @@
 //
 // TestSeriesOfReleases runs a second service, a club, as real processes of package app. A seed draws edits and
 // mistakes. The test sets only the numbers that plan prints, and then deploys, kills, abandons or rolls back each release.
+//
+// TestSeriesOfTeams does that for three services that share a table, on a log in PostgreSQL and on a cluster.
 package deploys

@@ -154,17 +154,22 @@ func (c *Cluster) Front() *Server {
 	return c.front
 }
 
+// Scheme lets the address test:// lead to the front server.
+func (c *Cluster) Scheme() waltz.Scheme {
+	return waltz.Scheme{Name: "test", Open: func(context.Context, *url.URL) (waltz.Transport, error) {
+		return waltz.Transport{Addresses: []string{"front:1"}, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			return c.Front().Clients.Dial(ctx, addr)
+		}}, nil
+	}}
+}
+
 // Dial returns a new client. Each time it connects, it connects to the present front
 // server. It is closed after the test.
 func (c *Cluster) Dial() *waltz.Client {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
 	defer cancel()
-	client, err := waltz.Dial(ctx, "test://", waltz.Options{Schemes: []waltz.Scheme{{Name: "test", Open: func(context.Context, *url.URL) (waltz.Transport, error) {
-		return waltz.Transport{Addresses: []string{"front:1"}, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			return c.Front().Clients.Dial(ctx, addr)
-		}}, nil
-	}}}})
+	client, err := waltz.Dial(ctx, "test://", waltz.Options{Schemes: []waltz.Scheme{c.Scheme()}})
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = client.Close() })
 	return client

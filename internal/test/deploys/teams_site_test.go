@@ -1,0 +1,197 @@
+package deploys
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
+	"github.com/waltz-log/waltz/pglog"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// bank is a log with three teams, and their callers' receipts.
+type bank struct {
+	t       *testing.T
+	random  *rand.Rand
+	options service.Options
+	cluster *cluster.Cluster // nil if the log is in PostgreSQL
+	teams   []*team
+
+	fee      int64 // on which all teams have agreed
+	receipts []any
+}
+
+type team struct {
+	name              string
+	database          *database
+	current, previous bankSource // zero until it has joined
+	versions          int        // that it has used
+	running           *teamInstance
+}
+
+type teamInstance struct {
+	*service.Service
+	stop  func()
+	ended chan struct{}
+	err   error
+}
+
+func newBank(t *testing.T, seed uint64, log string, systems ...string) *bank {
+	b := &bank{t: t, random: rand.New(rand.NewPCG(seed, 4))}
+	b.options = service.Options{Edition: 2, Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))}
+
+	if log == "cluster" {
+		b.cluster = cluster.New(t, cluster.Options{Partitions: 2, Storage: cluster.Small})
+		b.cluster.StartServer()
+		b.options.Log = "test://"
+		b.options.Schemes = []waltz.Scheme{b.cluster.Scheme()}
+	} else {
+		b.options.Log = servers.PostgreSQL(t).NewDatabase(t)
+		b.options.Schemes = []waltz.Scheme{pglog.NewScheme(pglog.Options{Logger: b.options.Logger})}
+	}
+
+	for i, name := range []string{"accounts", "cards", "risk"} {
+		b.teams = append(b.teams, &team{name: name, database: newDatabase(t, systems[i%len(systems)]), versions: 1})
+	}
+	return b
+}
+
+func (b *bank) optionsOf(who *team, code bankSource) service.Options {
+	o := b.options
+	o.Name = who.name
+	o.Database = who.database.Database
+	o.Version = code.Version
+	o.Fence = code.Fence
+	return o
+}
+
+// start returns an instance that is ready, or why it has ended.
+func (b *bank) start(who *team, code bankSource) (*teamInstance, error) {
+	opened, err := service.Open(b.t.Context(), b.optionsOf(who, code), code.events(who.name)...)
+	if err != nil {
+		return nil, err
+	}
+
+	in := &teamInstance{Service: opened, ended: make(chan struct{})}
+	in.stop = parallel.Start(b.t.Context(), func(ctx context.Context) {
+		defer close(in.ended)
+		in.err = in.Run(ctx)
+	})
+	b.t.Cleanup(in.stop)
+
+	await(b.t, who.name+" is ready", func() error {
+		if parallel.Closed(in.ended) {
+			return nil
+		}
+		return in.Check(b.t.Context())
+	})
+	return in, in.failure()
+}
+
+func (in *teamInstance) failure() error {
+	if parallel.Closed(in.ended) {
+		return fmt.Errorf("the instance has ended: %w", in.err)
+	}
+	return nil
+}
+
+func (in *teamInstance) put(ctx context.Context, value any) error {
+	ctx, cancel := context.WithTimeout(ctx, waitMax)
+	defer cancel()
+	_, err := in.Decide(ctx, "", func(d *service.Decision) error { return d.Put(value) })
+	return err
+}
+
+func (who *team) stop() {
+	if who.running != nil {
+		who.running.stop()
+		who.running = nil
+	}
+}
+
+func (who *team) serve(code bankSource, in *teamInstance) {
+	who.stop()
+	who.running = in
+	who.previous = cmp.Or(who.current, code)
+	who.current = code
+	who.versions = max(who.versions, code.Version)
+}
+
+// trade lets all running teams but one append their transactions, and returns how many were refused.
+func (b *bank) trade(except *team) (refused int) {
+	for _, who := range b.teams {
+		if who.running == nil || who == except {
+			continue
+		}
+
+		usual, optional := who.current.transactions(who.name, movement{b.random.Int64N(4), 1 + b.random.Int64N(100)})
+		for i, value := range slices.Concat(usual, optional) {
+			err := who.running.put(b.t.Context(), value)
+			if i >= len(usual) && errors.Is(err, service.ErrIncompatible) {
+				refused++
+				continue
+			}
+			require.NoError(b.t, err, "%s puts %#v", who.name, value)
+			b.receipts = append(b.receipts, value)
+		}
+	}
+	return refused
+}
+
+// audit compares the tables of the running teams with the receipts, by plain SQL.
+func (b *bank) audit() {
+	balances := map[int64]int64{}
+	for _, receipt := range b.receipts {
+		switch r := receipt.(type) {
+		case deposit:
+			balances[r.Account] += r.Cents
+		case fine:
+			balances[r.Account] -= r.Cents
+		case withdrawal:
+			balances[r.Account] -= r.Cents
+		case withdrawalWithTip:
+			balances[r.Account] -= r.Cents + r.Tip
+		case cardUse:
+			balances[r.Account] -= r.Cents + b.fee
+		case cardUseAtMerchant:
+			balances[r.Account] -= r.Cents + b.fee
+		}
+	}
+	var want []row
+	for id, balance := range balances {
+		want = append(want, row{"id": fmt.Sprint(id), "balance": fmt.Sprint(balance)})
+	}
+
+	for _, who := range b.teams {
+		if who.running == nil {
+			continue
+		}
+		require.NoError(b.t, errors.Join(who.running.CatchUp(b.t.Context()), who.running.failure()), who.name)
+		tables := who.database.dump(who.current.Version, "accounts", "waltz_dead_letters")
+		require.Empty(b.t, tables["waltz_dead_letters"], who.name)
+		require.ElementsMatch(b.t, want, tables["accounts"], who.name)
+	}
+}
+
+func (b *bank) retire(who *team) {
+	log, err := waltz.Dial(b.t.Context(), b.options.Log, waltz.Options{Schemes: b.options.Schemes, Logger: b.options.Logger})
+	require.NoError(b.t, err)
+	defer log.Close()
+
+	_, err = contract.Update(b.t.Context(), log, func(c *contract.Catalog) error {
+		c.Service(who.name).Retire()
+		return nil
+	})
+	require.NoError(b.t, err)
+}

@@ -1,6 +1,7 @@
 package service_test
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -37,7 +38,7 @@ func (s site) catalog() *contract.Catalog {
 
 func (s site) retire(name string) {
 	_, err := contract.Update(s.t.Context(), s.log.Client(), func(c *contract.Catalog) error {
-		c.Service(name).Retire()
+		c.Retire(name)
 		return nil
 	})
 	require.NoError(s.t, err)
@@ -168,6 +169,9 @@ func TestColumnsThatHaveAlwaysDifferedOnlyWarn(t *testing.T) {
 		ours.version(2).after(bank, sent{"a", "b", 1})
 		they.put(sent{"a", "b", 1})
 		require.NotEmpty(t, ours.catalog().Conflicts())
+
+		third.retire("third")
+		third.version(2).fenced(1).after(odd, funded{"a", 1})
 
 		intended := notedBank(notedWallets().OwnColumns("balance"), func(r *notedWallet) { r.Balance *= 2 })
 		third.version(3).fenced(2).after(intended, funded{"a", 1})
@@ -312,6 +316,10 @@ func TestOfTwoNewcomersWithOneNameTheSecondIsRefused(t *testing.T) {
 		loans := service.NewTable[string, wallet]("loans")
 		homonym := service.Apply("funded", func(w *service.Writes, f funded) { loans.Put(w, f.Wallet, wallet{f.Amount}) }, loans)
 		first.emptied().named("third").planAndStartRefuse(`both have the kind "funded"`, homonym)
+
+		numbered := service.NewTable[int32, wallet]("wallets")
+		otherKey := service.Apply("funded", func(w *service.Writes, f funded) { numbered.Put(w, f.Amount, wallet{}) }, numbered)
+		first.emptied().named("fourth").planAndStartRefuse("lock or place the rows of wallets in different ways", otherKey)
 	})
 }
 
@@ -330,5 +338,43 @@ func TestARetryDoesNotWaiveALock(t *testing.T) {
 		require.Equal(t, []string{"dead"}, s.sql(`SELECT state FROM waltz_dead_letters`))
 		require.Contains(t, s.version(2).findingsAt("warning", onFunded), "0:1 would become a dead letter")
 		require.Contains(t, s.emptied().named("new").findingsAt("refusal", onFunded), "0:1 would become a dead letter")
+	})
+}
+
+func TestTwoOwnFieldsDecideNoSharedColumnTogether(t *testing.T) {
+	teams(t, func(t *testing.T, ours, _ site, _ *running) {
+		either := service.Apply("funded", func(w *service.Writes, f fundedNoted) {
+			if f.Bonus != 0 || f.Note != "" {
+				f.Amount++
+			}
+			plainFunding(w, funded{f.Wallet, f.Amount})
+		}, wallets)
+		we := ours.start(either.OwnFields("Bonus", "Note"), onSent)
+
+		require.ErrorIs(t, we.tryPut(fundedNoted{"a", 1, 1, "hi"}), service.ErrIncompatible)
+	})
+}
+
+func TestAnOwnFieldDoesNotStopAServiceThatHasDeclaredItOnce(t *testing.T) {
+	teams(t, func(t *testing.T, ours, theirs site, they *running) {
+		require.NoError(t, theirs.start(onBonus, onSent).stop())
+
+		ours.after([]service.Event{onBonus.OwnFields("Note"), onSent}, fundedNoted{"a", 1, 0, "hi"})
+
+		require.NoError(t, they.CatchUp(t.Context()))
+	})
+}
+
+func TestServicesThatFitInUnusualWaysWorkTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		type loose struct{ Amount json.Number }
+		s := onSQLite(t, 2)
+		s.emptied().named("reader").start(service.Follow("funded", func(*service.Writes, loose) {}))
+		s.emptied().named("elsewhere").only(1).start(onPenalized)
+		settle()
+
+		s.only(0).after(bank, funded{"a", 1})
+
+		require.Len(t, s.catalog().Services, 3)
 	})
 }

@@ -60,7 +60,7 @@ func retireService(c *contract.Catalog, name string, force bool) error {
 			"a running instance publishes again within %s", name, contract.RenewEvery)
 	}
 
-	s.Retire()
+	c.Retire(name)
 	return nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/text/runbook"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // Declarations is what the services of a log have published, as waltz service list and the console show it.
@@ -77,20 +76,15 @@ func declaredBy(c *contract.Catalog, b *contract.Build) map[string][]string {
 		}
 	}
 	for _, h := range b.Ignored {
-		all["ignores"] = append(all["ignores"], kindName(c, h))
+		if other := xslices.Find(c.Others(""), func(other *contract.Build) bool { return other.Kind(h) != nil }); other != nil {
+			all["ignores"] = append(all["ignores"], other.Kind(h).Name)
+		}
 	}
 	return all
 }
 
 func withTables(kind string, tables []string) string {
 	return strings.TrimSuffix(kind+" ("+strings.Join(tables, ", ")+")", " ()")
-}
-
-func kindName(c *contract.Catalog, h waltz.Header) string {
-	if b := xslices.Find(c.Others(""), func(b *contract.Build) bool { return b.Kind(h) != nil }); b != nil {
-		return b.Kind(h).Name
-	}
-	return fmt.Sprint(h)
 }
 
 // Declarations describes the services of the log. Old servers have none. It waits as [Monitor.Log] does.

@@ -27,6 +27,7 @@ func (p pair) ofDeclarations() (all []Conflict) {
 		}
 		for _, table := range k.Changes {
 			if p.reader.applies(k.Header, table) {
+				all = append(all, p.ofKeys(k, table)...)
 				all = append(all, p.ofSamples(k, table, first)...)
 			} else if p.reader.knows(k.Header) && p.writer.sharesAll(p.reader, table) {
 				all = append(all, p.conflict(SkippedKind, k, table, false))
@@ -48,6 +49,16 @@ func (p pair) strangeKind(h txn.Header) bool {
 	return unlocked > 0 && unlocked == len(p.reader.Kind(h).Changes)
 }
 
+// ofKeys compares how two tables find the lock and the partition of a row.
+func (p pair) ofKeys(k *Kind, table string) []Conflict {
+	ours := p.writer.Table(table).Key
+	theirs := p.reader.Table(table).Key
+	if ours == "" || ours >= theirs || k.Unlocked || p.reader.Kind(k.Header).Unlocked { // the reverse pair has the other order
+		return nil
+	}
+	return []Conflict{p.conflict(OtherKey, &Kind{}, table, true)}
+}
+
 // ofSamples compares what the functions of a kind do to the shared columns of a table.
 func (p pair) ofSamples(k *Kind, table string, compare bool) (all []Conflict) {
 	chains := slices.Sorted(maps.Keys(p.writer.Samples))
@@ -63,9 +74,7 @@ func (p pair) ofSamples(k *Kind, table string, compare bool) (all []Conflict) {
 				all = append(all, p.drift(p.conflict(Earlier, k, strconv.Itoa(k.Before), true), table, name)...)
 			}
 			if compare && sameType && sample.contradicts(p.reader.Samples[chain], column) {
-				c := p.conflict(OtherResult, k, column, false)
-				c.chain = chain
-				all = append(all, p.drift(c, table, name)...)
+				all = append(all, p.drift(p.conflict(OtherResult, k, column, false), table, name)...)
 			}
 		}
 	}
@@ -98,7 +107,7 @@ func (p pair) ofNewBefore(k *Kind) []Conflict {
 
 // Unchecked says what a build has in common with other services, and nobody can compare.
 func (c *Catalog) Unchecked(b *Build) (all []string) {
-	for _, other := range c.Others(b.Service) {
+	for _, other := range c.peers(b) {
 		note := func(format string, args ...any) {
 			all = xslices.AppendNew(all, fmt.Sprintf("whether the service %q agrees on ", other.Service)+fmt.Sprintf(format, args...))
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
@@ -18,6 +19,8 @@ type Build struct {
 	Service string      `json:"service"`
 	ID      string      `json:"id"` // a hash of the executable and its declarations
 	Terms   fence.Terms `json:"terms"`
+	// Partitions are those of all its databases, and no part of its ID. nil stands for the whole log.
+	Partitions partset.Set `json:"partitions,omitempty"`
 
 	Kinds         []*Kind      `json:"kinds"`
 	Tables        []*Table     `json:"tables,omitempty"` // without those that Follow changes
@@ -60,6 +63,7 @@ type Field struct {
 type Table struct {
 	Name       string   `json:"name"`
 	Lock       string   `json:"lock"`
+	Key        string   `json:"key,omitempty"`     // says how a row's lock and partition are found
 	Columns    string   `json:"columns,omitempty"` // in the format of package columnlist; an entity has none
 	OwnColumns []string `json:"own_columns,omitempty"`
 	Indexes    []Index  `json:"indexes,omitempty"`
@@ -112,6 +116,17 @@ func (b *Build) applies(h txn.Header, lock string) bool {
 }
 
 func (b *Build) knows(h txn.Header) bool { return b.Kind(h) != nil || slices.Contains(b.Ignored, h) }
+
+// SkipsPartOf reports whether the build skips on purpose what an earlier build may have applied.
+func (b *Build) SkipsPartOf(old *Build) bool {
+	return slices.ContainsFunc(old.Kinds, func(was *Kind) bool {
+		k := b.Kind(was.Header)
+		if k == nil {
+			return b.knows(was.Header)
+		}
+		return len(k.Ignoring) > 0 && (!slices.Equal(k.Fields, was.Fields) || !slices.Equal(k.Changes, was.Changes))
+	})
+}
 
 // Shared returns the names of the columns of a table that must be equal in two builds.
 func (b *Build) Shared(other *Build, lock string) (names []string) {

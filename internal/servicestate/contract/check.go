@@ -9,22 +9,29 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
-// pairs returns a build with each build of another service, in both roles.
+// peers returns the builds of the other services that have a partition in common with a build.
+func (c *Catalog) peers(b *Build) []*Build {
+	return slices.DeleteFunc(c.Others(b.Service), func(other *Build) bool {
+		return b.Partitions != nil && !slices.ContainsFunc(b.Partitions, other.Partitions.Has)
+	})
+}
+
+// pairs returns a build with each of its peers, in both roles.
 func (c *Catalog) pairs(b *Build) (all []pair) {
-	for _, other := range c.Others(b.Service) {
+	for _, other := range c.peers(b) {
 		all = append(all, pair{b, other}, pair{other, b})
 	}
 	return all
 }
 
-// entry returns a service, or an empty entry.
-func (c *Catalog) entry(name string) *Service { return cmp.Or(c.Service(name), &Service{}) }
+// Entry returns a service, or an empty entry.
+func (c *Catalog) Entry(name string) *Service { return cmp.Or(c.Service(name), &Service{}) }
 
 // conflictsOf returns the conflicts of some builds with the other services, given the recorded uses.
 func (c *Catalog) conflictsOf(builds ...*Build) (all []Conflict) {
 	for _, b := range builds {
 		for _, p := range c.pairs(b) {
-			all = slices.Concat(all, p.ofDeclarations(), p.ofUses(c.entry(p.writer.Service).Writes))
+			all = slices.Concat(all, p.ofDeclarations(), p.ofUses(c.Entry(p.writer.Service).Writes))
 		}
 	}
 	return all
@@ -47,7 +54,7 @@ func (c *Catalog) tolerable(b *Build) (keys []string) {
 
 // tolerates reports whether two services have had a conflict since they met, or its column differs already.
 func (c *Catalog) tolerates(conflict Conflict, existing []Conflict) bool {
-	tolerated := slices.Concat(c.entry(conflict.Writer).Tolerated, c.entry(conflict.Reader).Tolerated)
+	tolerated := slices.Concat(c.Entry(conflict.Writer).Tolerated, c.Entry(conflict.Reader).Tolerated)
 	if !conflict.Certain && slices.Contains(tolerated, conflict.key()) {
 		return true
 	}
@@ -78,14 +85,15 @@ type Candidate struct {
 // Admit judges a candidate. It changes nothing, so call [Catalog.SignOn] in the same [Update].
 func (c *Catalog) Admit(b Candidate) (v Verdict) {
 	s := c.Service(b.Service)
-	existing := c.conflictsOf(c.entry(b.Service).Builds...)
+	existing := c.conflictsOf(c.Entry(b.Service).Builds...)
 
 	accepts := func(conflict Conflict) bool {
 		if s == nil {
 			return b.Veteran || !conflict.Certain
 		}
 		exists := slices.ContainsFunc(existing, func(old Conflict) bool { return old.key() == conflict.key() })
-		return c.Listed(b.Build) != nil || exists || c.tolerates(conflict, existing) || s.mayHaveHad(conflict)
+		returns := s.Retired && slices.Contains(s.Suspended, conflict.key())
+		return c.Listed(b.Build) != nil || exists || returns || c.tolerates(conflict, existing) || s.mayHaveHad(conflict)
 	}
 	for _, conflict := range c.conflictsOf(b.Build) {
 		if accepts(conflict) {
@@ -103,8 +111,11 @@ func (c *Catalog) Admit(b Candidate) (v Verdict) {
 	for _, p := range c.pairs(b.Build) {
 		for _, conflict := range p.possible() {
 			named := slices.ContainsFunc(slices.Concat(v.Refused, v.Existing), func(o Conflict) bool { return o.key() == conflict.key() })
-			ownField := conflict.Sort == SkippedField && conflict.Certain
-			if !named && !ownField && (conflict.Certain || s != nil && !c.tolerates(conflict, nil)) {
+			switch {
+			case named, conflict.Sort == SkippedField: // skipping a field is deliberate
+			case s == nil && !conflict.Certain:
+				v.Existing = append(v.Existing, conflict)
+			case !c.tolerates(conflict, nil):
 				v.Waits = append(v.Waits, conflict)
 			}
 		}
@@ -112,23 +123,20 @@ func (c *Catalog) Admit(b Candidate) (v Verdict) {
 	return Verdict{distinct(v.Refused), distinct(v.Existing), distinct(v.Waits)}
 }
 
-// mayHaveHad reports whether only a sample shows a conflict, and the service was stopped before it could see that sample.
+// mayHaveHad reports whether only samples show a conflict, and the service was stopped before it had any.
 func (s *Service) mayHaveHad(conflict Conflict) bool {
-	sampled := func(b *Build) bool { return b.Samples[conflict.chain] != nil }
-	declares := func(b *Build) bool {
-		return slices.ContainsFunc(b.Kinds, func(k *Kind) bool { return k.Name == conflict.Kind && len(k.Changes) > 0 })
-	}
-	return conflict.chain != "" && slices.ContainsFunc(s.Builds, declares) && !slices.ContainsFunc(s.Builds, sampled)
+	unsampled := func(b *Build) bool { return len(b.Samples) == 0 && len(b.Instances) == 0 }
+	return conflict.Sort == OtherResult && !conflict.Certain && slices.ContainsFunc(s.Builds, unsampled)
 }
 
 // ofEdits returns the conflicts that follow from what a candidate changes: a new Before, other values for the past,
 // and the skipping of a transaction that another service waits to commit.
 func (c *Catalog) ofEdits(b Candidate) (all []Conflict) {
-	for _, other := range c.Others(b.Service) {
+	for _, other := range c.peers(b.Build) {
 		p := pair{b.Build, other}
 		for _, k := range b.Kinds {
 			had := func(old *Build) bool { return old.Kind(k.Header) != nil && old.Kind(k.Header).Before >= k.Before }
-			if k.Before > 0 && !slices.ContainsFunc(c.entry(b.Service).Builds, had) {
+			if k.Before > 0 && !slices.ContainsFunc(c.Entry(b.Service).Builds, had) {
 				all = append(all, p.ofNewBefore(k)...)
 			}
 		}
@@ -138,10 +146,10 @@ func (c *Catalog) ofEdits(b Candidate) (all []Conflict) {
 			all = append(all, p.drift(p.conflict(OtherResult, &Kind{}, column, true), column[:dot], column[dot+1:])...)
 		}
 
-		waits := c.entry(other.Service).Waits
+		waits := c.Entry(other.Service).Waits
 		for _, conflict := range (pair{other, b.Build}).ofUses(waits) {
 			blocks := func(old *Build) bool { return slices.Contains(pair{other, old}.ofUses(waits), conflict) }
-			if conflict.Column != "" && !slices.ContainsFunc(c.entry(b.Service).Builds, blocks) {
+			if conflict.Column != "" && !slices.ContainsFunc(c.Entry(b.Service).Builds, blocks) {
 				all = append(all, conflict)
 			}
 		}
@@ -151,7 +159,7 @@ func (c *Catalog) ofEdits(b Candidate) (all []Conflict) {
 
 // Rollback returns why the last build with some terms of the fence would be refused, if that build is known.
 func (c *Catalog) Rollback(service string, to *fence.Terms) []Conflict {
-	b := xslices.Find(c.entry(service).Former, func(b *Build) bool { return b.Terms.Same(to) })
+	b := xslices.Find(c.Entry(service).Former, func(b *Build) bool { return b.Terms.Same(to) })
 	if b == nil {
 		return nil
 	}

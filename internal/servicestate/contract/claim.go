@@ -25,7 +25,7 @@ func (c *Catalog) Claim(service string, uses []Use) []Conflict {
 // obstacles judges new uses for all builds of a service, because a recorded use is open to each of them.
 func (c *Catalog) obstacles(s *Service, uses []Use) (all []Conflict) {
 	for _, b := range s.Builds {
-		for _, other := range c.Others(s.Name) {
+		for _, other := range c.peers(b) {
 			all = append(all, pair{b, other}.ofUses(uses)...)
 		}
 	}
@@ -52,7 +52,7 @@ func (c *Catalog) SkippedFields(b *Build) map[string][]string {
 		all[k.Name] = slices.Clone(k.OwnFields) // a service that joins later may lack them
 	}
 
-	for _, other := range c.Others(b.Service) {
+	for _, other := range c.peers(b) {
 		for _, conflict := range (pair{b, other}).possible() {
 			if conflict.Sort == SkippedField && !c.tolerates(conflict, nil) {
 				all[conflict.Kind] = xslices.AppendNew(all[conflict.Kind], conflict.Part)

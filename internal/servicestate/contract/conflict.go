@@ -17,8 +17,6 @@ type Conflict struct {
 
 	// Certain means that the two services can't have worked together.
 	Certain bool
-
-	chain string // of the sample that shows it
 }
 
 // Sort is the type of a [Conflict]. The values are part of the stored keys.
@@ -31,6 +29,7 @@ const (
 	OtherType    Sort = "other_type"
 	MissingTable Sort = "missing_table"
 	MissingIndex Sort = "missing_index"
+	OtherKey     Sort = "other_key"
 	TableName    Sort = "table_name"
 	KindName     Sort = "kind_name"
 	SkippedKind  Sort = "skipped_kind"
@@ -58,6 +57,8 @@ func (s Sort) templates() (text, remedy string) {
 	case MissingIndex:
 		return "{reader} has the index {part}, whose locks {writer} does not take for {kind}",
 			"to list rows, use Table.Index and a query instead; otherwise {writer} must add the index first, and drop it last; if both write the table, " + lockstep
+	case OtherKey:
+		return "{writer} and the service {reader} lock or place the rows of {part} in different ways", "give the table the same key and PartitionBy in both"
 	case TableName:
 		return "{writer} and the service {reader} both have a table {part}, and no common kind changes it, so each would stop the other",
 			"give the new table another name; or, to share the table, declare the other service's kinds"

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Service is the entry of one service.
@@ -20,6 +21,7 @@ type Service struct {
 	Writes    []Use    `json:"writes,omitempty"`
 	Waits     []Use    `json:"waits,omitempty"`     // of transactions that were refused
 	Tolerated []string `json:"tolerated,omitempty"` // the keys of the conflicts that it has had since it joined
+	Suspended []string `json:"suspended,omitempty"` // the keys of the conflicts that a retirement has ended
 }
 
 // Use is a part of a transaction: its kind, a field, a changed table, or a changed column of that table.
@@ -54,7 +56,15 @@ func (c *Catalog) SignOn(b *Build, instance string, now time.Time) {
 		listed = s.add(*b, now)
 	}
 	listed.Served = listed.Served || b.Served
-	s.Retired = s.Retired && !b.Served
+	if s.Retired && b.Served {
+		s.Retired = false
+		s.Suspended = nil
+	}
+	if listed.Partitions == nil || b.Partitions == nil {
+		listed.Partitions = nil
+	} else {
+		listed.Partitions = slices.Compact(slices.Sorted(slices.Values(slices.Concat(listed.Partitions, b.Partitions))))
+	}
 	listed.Samples = merged(listed.Samples, b.Samples)
 
 	last, has := listed.Instances[instance]
@@ -81,8 +91,16 @@ func (c *Catalog) SignOff(b *Build, instance string) {
 	}
 }
 
-// Retire makes the other services disregard a service. If it returns, it must agree with them.
-func (s *Service) Retire() { *s = Service{Name: s.Name, Retired: true, Tolerated: s.Tolerated} }
+// Retire makes the other services disregard a listed service. If it returns, it must bring no new conflict.
+func (c *Catalog) Retire(name string) {
+	s := c.Service(name)
+	for _, conflict := range c.conflictsOf(s.Builds...) {
+		for _, party := range []*Service{c.Service(conflict.Writer), c.Service(conflict.Reader)} {
+			party.Suspended = xslices.AppendNew(party.Suspended, conflict.key())
+		}
+	}
+	*s = Service{Name: name, Retired: true, Tolerated: s.Tolerated, Suspended: s.Suspended}
+}
 
 func (s *Service) deploying() bool { return len(s.Builds) != 1 || !s.Builds[0].Served }
 

@@ -2,6 +2,7 @@ package contract
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
@@ -62,7 +63,10 @@ func (p pair) ofField(k *Kind, u Use) []Conflict {
 		return nil
 	}
 	if f := read.field(u.Field); f != nil && gotype.JSONDiffers(f.Type, k.field(u.Field).Type) {
-		return []Conflict{p.conflict(OtherType, k, u.Field, true)}
+		// A map can hold a struct's fields, and a json.Number counts as text.
+		types := f.Type + " " + k.field(u.Field).Type
+		mayDecode := strings.Contains(types, "map") || strings.Contains(f.GoType+k.field(u.Field).GoType, "json.Number")
+		return []Conflict{p.conflict(OtherType, k, u.Field, !mayDecode)}
 	}
 	if !read.lacks(u.Field) || !slices.ContainsFunc(read.Changes, p.reader.keeps) {
 		return nil
@@ -94,10 +98,11 @@ func (p pair) ofChange(k *Kind, u Use) (all []Conflict) {
 }
 
 // needsIndex judges by the samples whether a change needs the lock of an index. Each change of a group's member
-// does, but a unique index is locked only when its value changes.
+// does, but a unique index is locked only when its value changes, as it does when a row is added or removed.
 func (b *Build) needsIndex(ix Index, u Use) (possible, certain bool) {
 	sometimes, always := needs(b.samplesOf(u.Kind), ix.Feature)
-	if !ix.Unique {
+	inKey := slices.ContainsFunc(columnlist.Key(b.Table(u.Table).Columns), func(c columnlist.Column) bool { return c.Name == u.Column })
+	if !ix.Unique || inKey && len(b.samplesOf(u.Kind)) == 0 {
 		ofTable := b.samplesWith(func(s *Sample) bool { return slices.Contains(s.Locks, u.Table) })
 		partial := slices.ContainsFunc(ofTable, func(s *Sample) bool { return slices.Contains(s.Outside, ix.Feature) })
 		return true, always || len(ofTable) > 0 && !partial

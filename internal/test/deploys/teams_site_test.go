@@ -190,7 +190,7 @@ func (b *bank) retire(who *team) {
 	defer log.Close()
 
 	_, err = contract.Update(b.t.Context(), log, func(c *contract.Catalog) error {
-		c.Service(who.name).Retire()
+		c.Retire(who.name)
 		return nil
 	})
 	require.NoError(b.t, err)

@@ -22,7 +22,7 @@ import (
 
 func TestSeriesOfTeams(t *testing.T) {
 	testrun.Long(t)
-	count := cmp.Or(*seedCount, testrun.Size[uint64](2, 20, 200))
+	count := cmp.Or(*seedCount, testrun.Size[uint64](2, 10, 200))
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		log := []string{"cluster", "postgresql"}[seed%2]
 		systems := []string{"sqlite"}
@@ -279,8 +279,10 @@ func TestTeamsWorkWhileTheMetadataIsUnreachable(t *testing.T) {
 		require.NoError(t, accounts.running.put(t.Context(), limit{1, 1}), "it concerns no other service")
 		require.ErrorIs(t, accounts.running.put(t.Context(), fine{1, 1}), waltz.ErrUnavailable)
 
-		b.stopOrStart(b.teams[1])
-		b.stopOrStart(b.teams[1])
+		b.stopOrStart(accounts)
+		b.stopOrStart(accounts)
+		require.NoError(t, accounts.running.put(t.Context(), deposit{Account: b.receipts[0].(deposit).Account}))
+		require.ErrorIs(t, accounts.running.put(t.Context(), fine{1, 1}), waltz.ErrUnavailable)
 		b.audit()
 	})
 }

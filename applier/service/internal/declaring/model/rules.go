@@ -30,6 +30,9 @@ func (p *Program) addRules(earlier []Declaration) error {
 			return fmt.Errorf("Before(%d) is for a %s, and the service has no such kind of transaction: declare it with Apply", d.Before, d.Type)
 		}
 		for _, s := range d.Subjects {
+			if slices.Contains(k.AlsoChanges, s) {
+				return fmt.Errorf("Before(%d) is for the Apply of the kind %q, and names the table %s of its Follow: after an edit of that Follow, raise Options.Version instead", d.Before, k.Name, s.Name())
+			}
 			if !slices.Contains(k.Subjects, s) {
 				k.Subjects = append(slices.Clip(k.Subjects), s) // other programs share the slice
 			}

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Without returns some JSON without the field that has a path.
-func Without(data []byte, path string) ([]byte, error) {
+// Without returns some JSON without the fields that have some paths.
+func Without(data []byte, paths ...string) ([]byte, error) {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
 
@@ -17,7 +17,9 @@ func Without(data []byte, path string) ([]byte, error) {
 	if err := decoder.Decode(&value); err != nil {
 		return nil, err
 	}
-	remove(value, path)
+	for _, path := range paths {
+		remove(value, path)
+	}
 	return json.Marshal(value)
 }
 

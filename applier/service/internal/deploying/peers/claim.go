@@ -26,7 +26,7 @@ func (r *Refusal) Unwrap() error { return ErrIncompatible }
 // knowledge is what decisions need of the catalog. Nobody changes it.
 type knowledge struct {
 	allowed map[contract.Use]bool
-	skipped map[string][]string // see contract.Catalog.SkippedFields
+	skipped map[string][]string // see contract.Catalog.SkippedFields; nil until the catalog was read
 	others  []*contract.Build
 }
 
@@ -92,7 +92,7 @@ func (m *Member) Claim(ctx context.Context, p *model.Put) error {
 // ask claims new uses in the catalog.
 func (m *Member) ask(ctx context.Context, p *model.Put, uses []contract.Use) (*refusing, error) {
 	m.served.Store(true)
-	concerned := m.known.Load().concernsOthers(p.Kind)
+	concerned := m.concernsOthers(p.Kind, uses)
 	if m.away.Load() && !concerned {
 		m.learn(nil, uses)
 		return nil, nil
@@ -103,7 +103,7 @@ func (m *Member) ask(ctx context.Context, p *model.Put, uses []contract.Use) (*r
 	err := m.update(ctx, metadataWait, func(_ context.Context, c *contract.Catalog) (err error) {
 		m.signOn(c)
 		m.learn(c, nil) // another service may have joined, or may skip a field by now
-		concerned = m.known.Load().concernsOthers(p.Kind)
+		concerned = m.concernsOthers(p.Kind, uses)
 		uses, err = m.known.Load().newUses(p)
 
 		result.Catalog = c
@@ -123,7 +123,17 @@ func (m *Member) ask(ctx context.Context, p *model.Put, uses []contract.Use) (*r
 	return nil, nil
 }
 
-func (k *knowledge) concernsOthers(kind *model.Kind) bool {
+// concernsOthers reports whether new uses must wait for the catalog. An instance that has never read the catalog
+// commits only the kinds and fields that its tables have applied before.
+func (m *Member) concernsOthers(kind *model.Kind, uses []contract.Use) bool {
+	k := m.known.Load()
+	if k.skipped == nil {
+		return slices.ContainsFunc(uses, func(u contract.Use) bool {
+			_, applied := m.record.Has(u.Kind, u.Field)
+			return !applied
+		})
+	}
+
 	return slices.ContainsFunc(k.others, func(b *contract.Build) bool {
 		has := func(s *model.Subject) bool { return b.Table(string(s.LockName)) != nil }
 		return b.Kind(kind.Header) != nil || slices.ContainsFunc(kind.Subjects, has)
@@ -159,15 +169,6 @@ func (k *knowledge) newUses(p *model.Put) (all []contract.Use, _ error) {
 	}
 	addRows("", p.Rows)
 
-	for _, path := range k.skipped[p.Kind.Name] {
-		if !p.HasField(path) {
-			continue
-		}
-		rows, err := p.DependingOn(path)
-		if err != nil {
-			return nil, err
-		}
-		addRows(path, rows)
-	}
-	return all, nil
+	err := p.Influences(k.skipped[p.Kind.Name], addRows)
+	return all, err
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -17,14 +18,14 @@ import (
 )
 
 // Describe returns what a release publishes, without samples.
-func Describe(service string, p *model.Program, r *release.Release, blocksUnknown bool) *contract.Build {
+func Describe(service string, p *model.Program, r *release.Release, partitions int, blocksUnknown bool) *contract.Build {
 	b := &contract.Build{
 		Service: service, ID: r.Build, Terms: r.Terms, BlocksUnknown: blocksUnknown,
 		Kinds: xslices.Map(p.Kinds, describeKind), Ignored: slices.Sorted(maps.Keys(p.Ignored)),
 	}
 	slices.SortFunc(b.Kinds, func(a, b *contract.Kind) int { return cmp.Compare(a.Name, b.Name) })
 	for _, lock := range slices.Sorted(maps.Keys(p.Subjects)) {
-		b.Tables = append(b.Tables, describeTable(p.Subjects[lock][0]))
+		b.Tables = append(b.Tables, describeTable(p.Subjects[lock][0], partitions))
 	}
 
 	text, _ := json.Marshal(b) // its types can't fail
@@ -54,10 +55,18 @@ func describeKind(k *model.Kind) *contract.Kind {
 	return d
 }
 
-func describeTable(s *model.Subject) *contract.Table {
+func describeTable(s *model.Subject, partitions int) *contract.Table {
 	d := &contract.Table{Name: s.Name(), Lock: string(s.LockName)}
 	if s.Table == nil {
 		return d
+	}
+
+	d.Key = "text"
+	if zero := reflect.Zero(s.Table.KeyType); zero.CanInt() || zero.CanUint() {
+		d.Key = "integer"
+	}
+	if partitions > 1 {
+		d.Key += ", " + string(s.Placement)
 	}
 
 	d.Columns = s.Table.Rows.String()

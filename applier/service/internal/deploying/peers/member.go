@@ -2,10 +2,11 @@
 // and samples, and asks before the first use of each part. Package contract has the rules.
 //
 // A log works without its metadata, and so does a service as far as that is safe: only a new build, or a first use,
-// that concerns a known service waits for it. If the log can't keep the declarations at all, nothing is checked.
+// that may concern another service waits for it. If the log can't keep the declarations at all, nothing is checked.
 package peers
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/parallel"
@@ -39,6 +41,7 @@ type Member struct {
 	instance string
 	wake     chan struct{}
 	offers   chan string
+	record   *registry.Record // Join sets it, before the first claim
 
 	build  atomic.Pointer[contract.Build] // with its samples; Join sets it, and from then on Run
 	joined atomic.Bool
@@ -73,6 +76,7 @@ func NewMember(o Options) *Member {
 // Seen is what the checks of Open have learnt.
 type Seen struct {
 	Catalog *contract.Catalog // nil if it could not be read
+	Record  *registry.Record  // of the serving tables
 	Veteran bool              // see contract.Candidate
 }
 
@@ -92,6 +96,7 @@ func (m *Member) Join(ctx context.Context, seen Seen) error {
 	if m.joined.Load() {
 		return nil
 	}
+	m.record = cmp.Or(seen.Record, &registry.Record{})
 	if seen.Catalog != nil {
 		m.learn(seen.Catalog, nil)
 	}

@@ -86,7 +86,9 @@ func (c *Candidate) Functions() samples.Release {
 
 // Contract returns what the candidate publishes for other services.
 func (c *Candidate) Contract() *contract.Build {
-	return peers.Describe(c.Name, c.Program, c.Metadata.Release(c.Terms), c.Decoding.BlockUnknownKinds)
+	b := peers.Describe(c.Name, c.Program, c.Metadata.Release(c.Terms), c.Log.Partitions(), c.Decoding.BlockUnknownKinds)
+	b.Partitions = c.Set
+	return b
 }
 
 // NewSampler returns what computes the samples for that. termsOf returns the terms under which a transaction was committed.

@@ -12,13 +12,13 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // checkOtherServices compares the release with what the other services of the log have published. The instance
 // repeats that atomically when it publishes its own build.
 func checkOtherServices(ctx context.Context, f *inspection) error {
 	f.Peers.Veteran = f.serving != nil && !f.serving.Record.Building
+	f.Peers.Record = cmp.Or(f.serving, f.own).Record
 	err := f.soon(ctx, func(ctx context.Context) (err error) {
 		f.Peers.Catalog, err = contract.Load(ctx, f.Log)
 		return err
@@ -49,7 +49,7 @@ func checkOtherServices(ctx context.Context, f *inspection) error {
 // addEvidence finds out what the functions of a new build do: in the samples, and if need be in a replay.
 func (f *inspection) addEvidence(ctx context.Context, c *contract.Candidate) error {
 	catalog := f.Peers.Catalog
-	own := samples.Chains(&cmp.Or(f.serving, f.own).Record.Functions)
+	own := samples.Chains(&f.Peers.Record.Functions)
 	err := f.soon(ctx, func(ctx context.Context) (err error) {
 		c.Samples, err = f.NewSampler(f.termsOf).Sample(ctx, catalog.Chains(), own, true)
 		return err
@@ -58,7 +58,10 @@ func (f *inspection) addEvidence(ctx context.Context, c *contract.Candidate) err
 	shares := slices.ContainsFunc(catalog.Others(f.Name), func(other *contract.Build) bool {
 		return slices.ContainsFunc(c.Tables, func(t *contract.Table) bool { return len(c.Shared(other, t.Lock)) > 0 })
 	})
-	if err != nil || !shares || f.serving == nil || len(catalog.Admit(*c).Refused) > 0 {
+
+	// The tables of a retired service don't show what the others have.
+	retired := catalog.Entry(f.Name).Retired
+	if err != nil || !shares || retired || f.serving == nil || len(catalog.Admit(*c).Refused) > 0 {
 		return err
 	}
 	return f.addRewritten(ctx, c)
@@ -97,11 +100,8 @@ func (f *inspection) addRewritten(ctx context.Context, c *contract.Candidate) er
 
 func (f *inspection) seemsEdited(b *contract.Build, highestFence int) bool {
 	newBefore := slices.ContainsFunc(b.Kinds, func(k *contract.Kind) bool { return k.Before > highestFence })
-	dropsKind := slices.ContainsFunc(b.Ignored, func(h waltz.Header) bool {
-		s := f.Peers.Catalog.Service(f.Name)
-		return s != nil && slices.ContainsFunc(s.Builds, func(old *contract.Build) bool { return old.Kind(h) != nil })
-	})
-	return newBefore || dropsKind || f.isNewVersion() && (f.corrected || f.Terms.Number > highestFence)
+	skipsMore := slices.ContainsFunc(f.Peers.Catalog.Entry(f.Name).Builds, b.SkipsPartOf)
+	return newBefore || skipsMore || f.isNewVersion() && (f.corrected || f.Terms.Number > highestFence)
 }
 
 func (f *inspection) reportVerdict(v contract.Verdict) {

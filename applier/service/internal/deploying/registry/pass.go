@@ -144,6 +144,8 @@ func (p *Passage) fields(k *Declared, was *Kind, s *Seen) error {
 				p.Warnings = append(p.Warnings, fmt.Sprintf("transactions of the kind %q have the field %q, which this service leaves out: if it was renamed, keep its old name in a json tag; if that is right, declare the kind with Ignoring(%[2]q)", k.Name, path))
 			}
 		case part.State == skipped:
+		case part.State == declared && slices.Contains(s.Skippable, path): // its writer has asked nobody
+			p.set(&part.State, skipped)
 		case !k.Ignores(path) && part.State != withdrawn:
 			return fmt.Errorf("this instance does not know the field %s of the kind %q: %w", path, k.Name, ErrOutdated)
 		default:

@@ -44,7 +44,7 @@ func (c *Catalog) Conflicts() []Conflict { return distinct(c.conflictsOf(c.Other
 func (c *Catalog) tolerable(b *Build) (keys []string) {
 	for _, p := range c.pairs(b) {
 		for _, conflict := range p.possible() {
-			if !conflict.Certain {
+			if !conflict.Certain || conflict.Sort == MissingIndex { // only some changes certainly need an index
 				keys = xslices.AppendNew(keys, conflict.key())
 			}
 		}

@@ -71,6 +71,7 @@ func (c *Catalog) SignOn(b *Build, instance string, now time.Time) {
 	if !has && len(listed.Instances) < instancesMax || s.deploying() && now.Sub(last) > RenewEvery/2 {
 		listed.Instances = merged(listed.Instances, map[string]time.Time{instance: now.UTC()})
 	}
+	s.prune(now) // a claim may follow, which a stopped predecessor must not hold up
 }
 
 // add adds a build. The instances of the first build get some time to notice the deploy.

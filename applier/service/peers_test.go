@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
 // teams runs a test with two services that have the bank, and have both used it.
@@ -115,7 +116,7 @@ func TestASharedRuleIsNotEdited(t *testing.T) {
 }
 
 func TestAReplayShowsWhichColumnsAnEditConcerns(t *testing.T) {
-	teams(t, func(_ *testing.T, ours, _ site, they *running) {
+	teams(t, func(t *testing.T, ours, _ site, they *running) {
 		for range 40 {
 			they.put(funded{"rich", 100})
 		}
@@ -126,6 +127,8 @@ func TestAReplayShowsWhichColumnsAnEditConcerns(t *testing.T) {
 		capped := notedBank(table, func(r *notedWallet) { r.Balance = min(r.Balance, 3000) }) // no sample gets that far
 		ours.version(2).fenced(1).planAndStartRefuse("wallets.balance in different ways, for transactions that the log has", append(capped, before)...)
 		ours.version(3).fenced(1).planAndStartRefuse("wallets.balance in different ways", capped...)
+
+		require.Contains(t, ours.version(2).fenced(1).findingsAt("refusal", capped...), `only for columns that the service "theirs" lacks`)
 
 		noted := notedBank(table, func(r *notedWallet) { r.Note = "funded" })
 		ours.version(2).fenced(1).after(append(noted, before), funded{"c", 1})
@@ -155,6 +158,11 @@ func TestALateServiceDoesNotShareAColumnWithABefore(t *testing.T) {
 		first.fenced(2).version(2).after(edited[:1], funded{"a", 100})
 		late.after(edited[:1], funded{"a", 100})
 		require.Equal(t, []string{"a|396"}, late.sql(allWallets))
+
+		late.retire("late")
+		first.fenced(3).version(3).after([]service.Event{onFunded}, funded{"a", 100})
+		late.fenced(1).version(2).after([]service.Event{onFunded}, funded{"a", 100})
+		require.NotEmpty(t, late.catalog().Rollback("late", &fence.Terms{}), "the old rule must not return")
 	})
 }
 
@@ -277,6 +285,8 @@ func TestAFollowBesideAnApply(t *testing.T) {
 		require.NoError(t, we.do(func(d *service.Decision) error { return putIf(d, rowOf(d, wallets, "a").Balance == 86, funded{"a", 1}) }))
 		require.ErrorContains(t, we.do(func(d *service.Decision) error { return putIf(d, spent.Has(d, "a"), funded{"a", 1}) }), "without locks")
 		require.ErrorContains(t, we.tryPut(sent{"a", "b", 1}), "has a Follow")
+		own := service.Follow("funded", func(*service.Writes, funded) {})
+		require.Contains(t, ours.version(2).findingsAt("warning", append(events, own)...), `has appended the kind "funded"`)
 		ours.version(2).requireVerified(events...)
 		require.NoError(t, service.NewSandbox(events...).Given(funded{"a", 1}, sent{"a", "a", 1}))
 	})

@@ -29,8 +29,6 @@ func (p pair) ofDeclarations() (all []Conflict) {
 			if p.reader.applies(k.Header, table) {
 				all = append(all, p.ofKeys(k, table)...)
 				all = append(all, p.ofSamples(k, table, first)...)
-			} else if p.reader.knows(k.Header) && p.writer.sharesAll(p.reader, table) {
-				all = append(all, p.conflict(SkippedKind, k, table, false))
 			}
 		}
 	}
@@ -91,15 +89,24 @@ func (s *Sample) contradicts(other *Sample, column string) bool {
 	return has && otherHas && digest.Contradicts(otherDigest)
 }
 
+// skippedKinds returns the kinds that the reader skips, although they can change nothing but shared columns.
+func (p pair) skippedKinds() (all []Conflict) {
+	for _, k := range p.writer.Kinds {
+		for _, table := range k.Changes {
+			if p.reader.knows(k.Header) && !p.reader.applies(k.Header, table) && p.writer.sharesAll(p.reader, table) {
+				all = append(all, p.conflict(SkippedKind, k, table, false))
+			}
+		}
+	}
+	return all
+}
+
 // ofNewBefore judges a new Before for which no sample shows the edit. It must concern a shared column if the kind
 // changes no other, and may concern any column if the kind has no transactions yet.
 func (p pair) ofNewBefore(k *Kind) []Conflict {
-	shared := slices.ContainsFunc(k.Changes, func(table string) bool {
-		return p.reader.applies(k.Header, table) && len(p.writer.Shared(p.reader, table)) > 0
-	})
 	hasOwn := slices.ContainsFunc(k.Changes, func(table string) bool { return !p.writer.sharesAll(p.reader, table) })
 
-	if !shared || hasOwn && len(p.writer.samplesOf(k.Header)) > 0 {
+	if !p.writer.SharesRule(p.reader, k) || hasOwn && len(p.writer.samplesOf(k.Header)) > 0 {
 		return nil
 	}
 	return []Conflict{p.conflict(Earlier, k, strconv.Itoa(k.Before), false)}

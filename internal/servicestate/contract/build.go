@@ -143,6 +143,11 @@ func (b *Build) Shared(other *Build, lock string) (names []string) {
 	return names
 }
 
+// SharesRule reports whether another build, too, applies a kind to a table with shared columns.
+func (b *Build) SharesRule(other *Build, k *Kind) bool {
+	return slices.ContainsFunc(k.Changes, func(table string) bool { return other.applies(k.Header, table) && len(b.Shared(other, table)) > 0 })
+}
+
 // sharesAll reports whether each change of a table concerns another build.
 func (b *Build) sharesAll(other *Build, lock string) bool {
 	return b.keeps(lock) && len(b.Shared(other, lock)) == len(columnlist.Parse(b.Table(lock).Columns))

@@ -112,7 +112,7 @@ func (c *Catalog) Admit(b Candidate) (v Verdict) {
 		for _, conflict := range p.possible() {
 			named := slices.ContainsFunc(slices.Concat(v.Refused, v.Existing), func(o Conflict) bool { return o.key() == conflict.key() })
 			switch {
-			case named, conflict.Sort == SkippedField: // skipping a field is deliberate
+			case named, conflict.Sort == SkippedField && conflict.Certain: // others are meant to skip an own field
 			case s == nil && !conflict.Certain:
 				v.Existing = append(v.Existing, conflict)
 			case !c.tolerates(conflict, nil):
@@ -130,13 +130,19 @@ func (s *Service) mayHaveHad(conflict Conflict) bool {
 }
 
 // ofEdits returns the conflicts that follow from what a candidate changes: a new Before, other values for the past,
-// and the skipping of a transaction that another service waits to commit.
+// and a kind or field that it begins to skip.
 func (c *Catalog) ofEdits(b Candidate) (all []Conflict) {
+	s := c.Entry(b.Service)
+	before := s.Builds
+	if s.Retired {
+		before = s.Former
+	}
+
 	for _, other := range c.peers(b.Build) {
 		p := pair{b.Build, other}
 		for _, k := range b.Kinds {
 			had := func(old *Build) bool { return old.Kind(k.Header) != nil && old.Kind(k.Header).Before >= k.Before }
-			if k.Before > 0 && !slices.ContainsFunc(c.Entry(b.Service).Builds, had) {
+			if k.Before > 0 && !slices.ContainsFunc(before, had) {
 				all = append(all, p.ofNewBefore(k)...)
 			}
 		}
@@ -146,15 +152,20 @@ func (c *Catalog) ofEdits(b Candidate) (all []Conflict) {
 			all = append(all, p.drift(p.conflict(OtherResult, &Kind{}, column, true), column[:dot], column[dot+1:])...)
 		}
 
-		waits := c.Entry(other.Service).Waits
-		for _, conflict := range (pair{other, b.Build}).ofUses(waits) {
-			blocks := func(old *Build) bool { return slices.Contains(pair{other, old}.ofUses(waits), conflict) }
-			if conflict.Column != "" && !slices.ContainsFunc(c.Entry(b.Service).Builds, blocks) {
+		for _, conflict := range c.skips(pair{other, b.Build}) {
+			had := func(old *Build) bool { return slices.Contains(c.skips(pair{other, old}), conflict) }
+			if !slices.ContainsFunc(before, had) {
 				all = append(all, conflict)
 			}
 		}
 	}
 	return all
+}
+
+// skips returns what the reader skips, although it would change a shared column once the writer may use it.
+func (c *Catalog) skips(p pair) []Conflict {
+	refused := p.ofUses(c.Entry(p.writer.Service).Waits)
+	return append(p.skippedKinds(), slices.DeleteFunc(refused, func(conflict Conflict) bool { return conflict.Column == "" })...)
 }
 
 // Rollback returns why the last build with some terms of the fence would be refused, if that build is known.

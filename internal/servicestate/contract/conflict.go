@@ -71,14 +71,16 @@ func (s Sort) templates() (text, remedy string) {
 		return "{reader} skips the field {part} of {kind}, with which {writer} changes {column}", "{reader} must declare and apply the field first; " + intended
 	case Earlier:
 		return "{writer} has a Before({part}) for {kind} that concerns {column}, and {reader} can't change its function at the same transaction",
-			"a shared rule can't have a Before; " + safeWays
+			"a shared rule can't have a Before; " + SafeWays
 	}
-	return "{writer} and the service {reader} compute {column} in different ways, for {kind}", safeWays
+	return "{writer} and the service {reader} compute {column} in different ways, for {kind}",
+		"if one of them is wrong, deploy it with the function of the other, and with a new Version and Fence if it has served; " + SafeWays
 }
 
 const lockstep = "stop the other services that have the table, run waltz service retire for them, and deploy the change in each service"
 
-const safeWays = "to change the rule from now on, keep its function, and let all services declare a new field or kind before one uses it; " +
+// SafeWays is the remedy for an edit of a shared rule.
+const SafeWays = "to change the rule from now on, keep its function, and let all services declare a new field or kind before one uses it; " +
 	"to correct its past, commit correcting transactions, or " + lockstep + ", with a new Version and Fence; " + intended
 
 func (c Conflict) expand(template string) string {

@@ -6,8 +6,8 @@
 //   - [Catalog.Admit] adds a build only if that adds no [Conflict].
 //   - [Catalog.Claim] records a [Use] only if the builds of all other services can apply it.
 //
-// Of a deploy and a first use that contradict each other, the later one therefore fails. A use stays recorded
-// until its service is retired, so an instance asks once, and needs no fresh copy afterwards.
+// Of a deploy and a first use that contradict each other, the later one therefore fails. A use stays
+// recorded, so an instance asks once, and needs no fresh copy afterwards.
 //
 // Services that meet for the first time may have worked together elsewhere. So only a certain conflict refuses a
 // newcomer. The other conflicts that it brings are tolerated from then on.

@@ -100,7 +100,11 @@ func (c *Catalog) Retire(name string) {
 			party.Suspended = xslices.AppendNew(party.Suspended, conflict.key())
 		}
 	}
-	*s = Service{Name: name, Retired: true, Tolerated: s.Tolerated, Suspended: s.Suspended}
+
+	s.Former = append(s.Former, s.Builds...)
+	s.Builds = nil
+	s.Waits = nil
+	s.Retired = true
 }
 
 func (s *Service) deploying() bool { return len(s.Builds) != 1 || !s.Builds[0].Served }

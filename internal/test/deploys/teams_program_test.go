@@ -22,7 +22,7 @@ type bankSource struct {
 
 	Fee    int64 // of each payment
 	Before bool  // earlier payments keep a fee that is lower by one
-	Index  bool
+	Index  int   // how often it was added or dropped
 
 	Charge   stance // a kind that changes the balance
 	Tip      stance // a field that changes the balance
@@ -99,8 +99,8 @@ func cardEvents[T mover](s bankSource, accounts accountTable) (all []service.Eve
 
 func (s bankSource) events(team string) []service.Event {
 	accounts := newAccountTable("accounts")
-	if s.Index {
-		byID := service.NewGroup(accounts, "all", func(id int64, _ account) (int64, bool) { return id, true })
+	if s.Index%2 == 1 {
+		byID := service.NewGroup(accounts, fmt.Sprint("all", s.Index), func(id int64, _ account) (int64, bool) { return id, true })
 		byID.PartitionBy(func(id int64) string { return fmt.Sprint(id) })
 	}
 	debit := debiting[movement](0, accounts)

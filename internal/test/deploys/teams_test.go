@@ -164,7 +164,7 @@ func (b *bank) join(who *team) {
 		func() { code.Charge = absent },
 		func() { code.Tip = absent },
 		func() { code.Merchant = absent },
-		func() { code.Index = true },
+		func() { code.Index |= 1 },
 		func() { code.Spent = declared },
 		func() { code.Limits = declared },
 		func() { code.Before, code.Fence = true, 1 },
@@ -233,11 +233,11 @@ func (b *bank) editFee(who *team) {
 
 func (b *bank) toggleIndex(who *team) {
 	code := who.current
-	code.Index = !code.Index
+	code.Index++
 	code.Fence++
 	require.Contains(b.t, b.deploy(who, code), "waltz service retire")
 
-	b.inLockstep(who, func(_ *team, code *bankSource) { code.Index = !code.Index })
+	b.inLockstep(who, func(_ *team, code *bankSource) { code.Index++ })
 }
 
 // inLockstep is the remedy for a change that all teams must make at once.

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 )
 
@@ -40,6 +41,7 @@ func checkOtherServices(ctx context.Context, f *inspection) error {
 	}
 
 	f.reportVerdict(catalog.Admit(candidate))
+	f.adviseOnKinds(candidate.Build)
 	for _, text := range catalog.Unchecked(candidate.Build) {
 		f.found.Add(findings.Unchecked, findings.Service, f.Name, text)
 	}
@@ -106,9 +108,11 @@ func (f *inspection) seemsEdited(b *contract.Build, highestFence int) bool {
 
 func (f *inspection) reportVerdict(v contract.Verdict) {
 	for _, conflict := range v.Refused {
-		// The remedies for an edited function of a lone service would be refused next.
+		// The remedies for a lone service, such as Before and Ignore, would be refused next.
 		f.found.All = slices.DeleteFunc(f.found.All, func(one findings.Finding) bool {
-			return one.Part == findings.Function && one.Name == conflict.Kind && conflict.Column != ""
+			sameKind := one.Part == findings.Kind && one.Name == conflict.Kind
+			sameField := one.Part == findings.Field && one.Name == conflict.Kind+"."+conflict.Part
+			return one.Part == findings.Function || sameKind || sameField
 		})
 		f.found.Refuse(findings.Service, f.other(conflict), errors.New(conflict.String()))
 	}
@@ -124,6 +128,25 @@ func (f *inspection) reportVerdict(v contract.Verdict) {
 	}
 	for _, conflict := range v.Waits {
 		f.found.Add(findings.Warning, findings.Service, f.other(conflict), "a transaction will be refused if "+conflict.String())
+	}
+}
+
+// adviseOnKinds adds what the checks of a lone service can't know.
+func (f *inspection) adviseOnKinds(b *contract.Build) {
+	catalog := f.Peers.Catalog
+	for _, k := range b.Kinds {
+		sharing := xslices.Find(catalog.Others(f.Name), func(other *contract.Build) bool { return b.SharesRule(other, k) })
+		edit := xslices.FindPointer(f.found.All, func(one findings.Finding) bool {
+			return one.Level == findings.Refusal && one.Part == findings.Function && one.Name == k.Name
+		})
+		if sharing != nil && edit != nil {
+			edit.Text += fmt.Sprintf("\n  those remedies are only for columns that the service %q lacks; for a shared column, %s", sharing.Service, contract.SafeWays)
+		}
+
+		if f.planning && k.ReadOnly && slices.Contains(catalog.Entry(f.Name).Writes, contract.Use{Kind: k.Header}) {
+			const text = "this service has appended the kind %q, and with a Follow each decision that puts it fails: name the new table in the kind's Apply, or declare a report"
+			f.found.Add(findings.Warning, findings.Kind, k.Name, fmt.Sprintf(text, k.Name))
+		}
 	}
 }
 

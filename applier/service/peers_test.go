@@ -262,6 +262,8 @@ func TestAnIgnoredFieldDecidesNoSharedColumn(t *testing.T) {
 		next := theirs.start(onBonus, onSent)
 
 		require.ErrorContains(t, next.tryPut(fundedNoted{"a", 1, 5, ""}), `"ours" skips the field Bonus`)
+		newcomer := ours.emptied().named("third").start(onBonus, onSent)
+		require.ErrorContains(t, newcomer.tryPut(fundedNoted{"a", 1, 5, ""}), `"ours" skips the field Bonus`)
 
 		require.NoError(t, next.stop())
 		they.Service = theirs.start(bank...).Service

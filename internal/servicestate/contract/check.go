@@ -44,12 +44,25 @@ func (c *Catalog) Conflicts() []Conflict { return distinct(c.conflictsOf(c.Other
 func (c *Catalog) tolerable(b *Build) (keys []string) {
 	for _, p := range c.pairs(b) {
 		for _, conflict := range p.possible() {
-			if !conflict.Certain || conflict.Sort == MissingIndex { // only some changes certainly need an index
+			uncertain := !conflict.Certain || conflict.Sort == MissingIndex // only some changes certainly need an index
+			if uncertain && !c.skipsSinceDeploy(p, conflict) {
 				keys = xslices.AppendNew(keys, conflict.key())
 			}
 		}
 	}
 	return keys
+}
+
+// skipsSinceDeploy reports whether the reader has begun to skip a part on this log, so that it has not always done so.
+func (c *Catalog) skipsSinceDeploy(p pair, conflict Conflict) bool {
+	s := c.Service(conflict.Reader)
+	if s == nil {
+		return false
+	}
+
+	k := xslices.Find(p.writer.Kinds, func(k *Kind) bool { return k.Name == conflict.Kind })
+	fields, known := s.FirstSkips[k.Header]
+	return conflict.Sort == SkippedKind && !known || conflict.Sort == SkippedField && !Covers(fields, conflict.Part)
 }
 
 // tolerates reports whether two services have had a conflict since they met, or its column differs already.

@@ -22,6 +22,9 @@ type Service struct {
 	Waits     []Use    `json:"waits,omitempty"`     // of transactions that were refused
 	Tolerated []string `json:"tolerated,omitempty"` // the keys of the conflicts that it has had since it joined
 	Suspended []string `json:"suspended,omitempty"` // the keys of the conflicts that a retirement has ended
+
+	// FirstSkips has the kinds that its first build has known, each with the fields that it has ignored.
+	FirstSkips map[txn.Header][]string `json:"first_skips,omitempty"`
 }
 
 // Use is a part of a transaction: its kind, a field, a changed table, or a changed column of that table.
@@ -47,7 +50,7 @@ const (
 func (c *Catalog) SignOn(b *Build, instance string, now time.Time) {
 	s := c.Service(b.Service)
 	if s == nil {
-		s = &Service{Name: b.Service, Tolerated: c.tolerable(b)}
+		s = &Service{Name: b.Service, Tolerated: c.tolerable(b), FirstSkips: b.skips()}
 		c.Services = append(c.Services, s)
 	}
 
@@ -72,6 +75,17 @@ func (c *Catalog) SignOn(b *Build, instance string, now time.Time) {
 		listed.Instances = merged(listed.Instances, map[string]time.Time{instance: now.UTC()})
 	}
 	s.prune(now) // a claim may follow, which a stopped predecessor must not hold up
+}
+
+func (b *Build) skips() map[txn.Header][]string {
+	all := map[txn.Header][]string{}
+	for _, h := range b.Ignored {
+		all[h] = nil
+	}
+	for _, k := range b.Kinds {
+		all[k.Header] = k.Ignoring
+	}
+	return all
 }
 
 // add adds a build. The instances of the first build get some time to notice the deploy.

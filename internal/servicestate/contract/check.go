@@ -178,7 +178,8 @@ func (c *Catalog) ofEdits(b Candidate) (all []Conflict) {
 // skips returns what the reader skips, although it would change a shared column once the writer may use it.
 func (c *Catalog) skips(p pair) []Conflict {
 	refused := p.ofUses(c.Entry(p.writer.Service).Waits)
-	return append(p.skippedKinds(), slices.DeleteFunc(refused, func(conflict Conflict) bool { return conflict.Column == "" })...)
+	deliberate := slices.DeleteFunc(refused, func(conflict Conflict) bool { return conflict.Column == "" || conflict.Certain })
+	return append(p.skippedKinds(), deliberate...)
 }
 
 // Rollback returns why the last build with some terms of the fence would be refused, if that build is known.

@@ -200,7 +200,7 @@ func TestAFirstUseDuringARollbackReturnsTheFence(t *testing.T) {
 	f := s.operatorsFence()
 	requests := 0
 	f.Limit = func(ctx context.Context) (context.Context, context.CancelFunc) {
-		if requests++; requests == 3 { // the append, after the target and the check
+		if requests++; requests == 4 { // the append, after the target, the other services and the check
 			next.put(sent{"a", "a", 1})
 		}
 		return context.WithCancel(ctx)

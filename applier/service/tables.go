@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
@@ -89,6 +90,9 @@ func openTables(ctx context.Context, c candidate, checked *preflight.Candidate) 
 			return t.fences.History(c.Partition).At(c.ID), nil
 		}),
 		Fenced: func() bool { return c.owner.Status().Fenced },
+		Note: func(ctx context.Context, change func(*registry.Observed)) error {
+			return t.metadata.Note(ctx, t.Store, change)
+		},
 	})
 	t.samples = samples.NewKeeper(samples.Options{
 		Release: checked.Functions(), Service: o.Name, Signature: c.signature,

@@ -302,7 +302,7 @@ var wireFiles = []string{
 	"server/*.go", // the package server is the gRPC service; the rest is below server/internal
 	"storage/host/*.go",
 	"internal/rpc/storageclient/*.go",
-	"waltz/dial.go", "waltz/link.go", "waltz/ask.go", "waltz/ancestors.go", "waltz/reserve.go", "waltz/retention.go", "waltz/seal.go", // each makes one kind of call
+	"waltz/dial.go", "waltz/declarations.go", "waltz/link.go", "waltz/ask.go", "waltz/ancestors.go", "waltz/reserve.go", "waltz/retention.go", "waltz/seal.go", // each makes one kind of call
 	"internal/ops/admin/adminrpc/*.go", // both ends of proto/adminpb
 	"waltz/internal/codec/*.go",
 	"waltz/waltztest/proxy.go", // a proxy that causes faults between client and server

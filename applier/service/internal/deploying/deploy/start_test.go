@@ -194,5 +194,8 @@ func TestOperatorsReadTheStoredFormat(t *testing.T) {
 	summary.Kinds = nil
 	require.Contains(t, summary.Declared.Tables, "seats")
 	summary.Declared = viewstate.Declarations{}
+	kinds := []waltz.Header{sold.Header}
+	require.Equal(t, map[string]viewstate.Locked{"hall": {Kinds: kinds}, "seats": {Table: "seats", Kinds: kinds}}, summary.Locked)
+	summary.Locked = nil
 	require.Equal(t, viewstate.Summary{Version: 1, Served: true, Tables: []string{"seats"}, Entities: []string{"hall"}}, summary)
 }

@@ -123,12 +123,12 @@ func (m *Member) ask(ctx context.Context, p *model.Put, uses []contract.Use) (*r
 	return nil, nil
 }
 
-// concernsOthers reports whether new uses must wait for the catalog. An instance that has never read the catalog
-// commits only the kinds and fields that its tables have applied before.
+// concernsOthers reports whether new uses must wait for the catalog. If an instance has never read the catalog,
+// and its service was not alone, it commits only the kinds and fields that its tables have applied before.
 func (m *Member) concernsOthers(kind *model.Kind, uses []contract.Use) bool {
 	k := m.known.Load()
 	if k.skipped == nil {
-		return slices.ContainsFunc(uses, func(u contract.Use) bool {
+		return m.record.HasPeers && slices.ContainsFunc(uses, func(u contract.Use) bool {
 			_, applied := m.record.Has(u.Kind, u.Field)
 			return !applied
 		})

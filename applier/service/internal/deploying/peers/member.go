@@ -32,6 +32,7 @@ type Options struct {
 	Log     contract.Log
 	Sampler *samples.Sampler
 	Fenced  func() bool
+	Note    func(context.Context, func(*registry.Observed)) error // changes the deploy metadata
 	Logger  *warnings.Log
 }
 
@@ -42,6 +43,7 @@ type Member struct {
 	wake     chan struct{}
 	offers   chan string
 	record   *registry.Record // Join sets it, before the first claim
+	noted    bool             // the deploy metadata has HasPeers; only Run uses it
 
 	build  atomic.Pointer[contract.Build] // with its samples; Join sets it, and from then on Run
 	joined atomic.Bool
@@ -188,6 +190,12 @@ func (m *Member) renew(ctx context.Context, wait time.Duration, serving bool) {
 		}
 		return nil
 	})
+
+	if !m.noted && len(m.known.Load().others) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		m.noted = m.Note(ctx, func(o *registry.Observed) { o.HasPeers = true }) == nil
+	}
 }
 
 // update changes the catalog within a time limit, and learns from it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
@@ -19,7 +20,10 @@ func checkRebuild(ctx context.Context, f *inspection) (err error) {
 		return nil
 	}
 
-	r := replay.Rebuild{Log: f.Log, Decoder: f.decoder, Ends: map[waltz.Partition]waltz.ID{}, BytesMax: f.ReplayBytesMax, Logger: f.Logger.Logger}
+	r := replay.Rebuild{
+		Log: f.Log, Ends: map[waltz.Partition]waltz.ID{}, BytesMax: f.ReplayBytesMax, Logger: f.Logger.Logger,
+		Understand: f.decoder.Understand, CheckIndexLocks: project.CheckIndexLocks,
+	}
 	for _, p := range f.partitions() {
 		if r.Ends[p], err = f.Log.HighWaterMark(ctx, p); err != nil {
 			return err

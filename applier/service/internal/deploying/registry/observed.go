@@ -16,6 +16,8 @@ type Observed struct {
 	Violations map[string]string `json:"violations,omitempty"`
 	// KindsChecked means that a start in edition 2 has found no skipped kind that would block a rebuild.
 	KindsChecked bool `json:"kinds_checked,omitempty"`
+	// HasPeers means that another service has published its declarations on the log.
+	HasPeers bool `json:"has_peers,omitempty"`
 }
 
 // violationsMax keeps the record small, because each batch reads it.

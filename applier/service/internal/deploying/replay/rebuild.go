@@ -9,19 +9,22 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // Rebuild applies the log in memory, with all checks that new tables would make.
 type Rebuild struct {
 	Log      Log
-	Decoder  *project.Decoder
 	Ends     map[waltz.Partition]waltz.ID
 	Letters  map[Position]bool // these may fail
 	BytesMax int
 	Logger   *slog.Logger
+
+	// These are the functions of package project.
+	Understand      func(waltz.Committed) (*model.Transaction, error)
+	CheckIndexLocks func(t *model.Transaction, row *model.Use, before, after rowtype.Row) error
 
 	// Marks is nil for new tables. Otherwise only the later transactions are read, and no rows are computed.
 	Marks []waltz.ID
@@ -65,7 +68,7 @@ func (r *Rebuild) partition(ctx context.Context, p waltz.Partition, rows *Rows) 
 		}
 
 		at := Position{p, c.ID}
-		t, err := r.Decoder.Understand(c)
+		t, err := r.Understand(c)
 		if _, stops := errors.AsType[*model.Stop](err); stops {
 			return &Obstacle{at, c.Header, err}, nil
 		}
@@ -97,7 +100,7 @@ func (r *Rebuild) apply(t *model.Transaction, rows *Rows) error {
 	e := rows.Evaluate(t.Writes, func(table *model.Table) bool { return len(r.Ends) == 1 || !t.Kind.FollowsInto(&table.Subject) })
 	for _, changed := range e.Rows {
 		if !t.Own && rows.inRange(changed.ID()) {
-			if err := project.CheckIndexLocks(t, &changed.Use, rows.all[changed.ID()].row, changed.After); err != nil {
+			if err := r.CheckIndexLocks(t, &changed.Use, rows.all[changed.ID()].row, changed.After); err != nil {
 				return err
 			}
 		}

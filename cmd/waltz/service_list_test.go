@@ -60,7 +60,12 @@ func TestAWaitIsShownUntilTheOtherServiceIsRetired(t *testing.T) {
 	deaf.Ignored = []waltz.Header{1}
 	publish(t, b.client, deaf)
 	says(0, "ignores  sold", "service", "list")
-	says(0, `may disagree with "deaf"`, "status")
+
+	indexed := seatsBuild("indexed")
+	indexed.Tables[0].Indexes = []contract.Index{{Name: "seats.buyer", Feature: "buyer"}}
+	publish(t, b.client, indexed)
+	publish(t, b.client, web, contract.Use{Kind: 1, Table: "seats"})
+	says(0, `may disagree with "indexed"`, "status")
 
 	publish(t, b.client, web, contract.Use{Kind: 1, Table: "seats", Column: "buyer"})
 	says(1, `disagrees with "deaf"`, "status")

@@ -95,6 +95,7 @@ func TestInterruptedCreation(t *testing.T) {
 			})
 			t.Cleanup(stop)
 			require.NoError(t, write(t, open(t, proxy)))
+			once.Do(func() { t.Error("the creation was not interrupted") }) // it also waits for the second Open
 		})
 	}
 }

@@ -61,7 +61,7 @@ func TestAWaitIsShownUntilTheOtherServiceIsRetired(t *testing.T) {
 	publish(t, b.client, deaf)
 	says(0, "ignores  sold", "service", "list")
 
-	indexed := seatsBuild("indexed")
+	indexed := seatsBuild("indexed", contract.Field{Path: "Fee"})
 	indexed.Tables[0].Indexes = []contract.Index{{Name: "seats.buyer", Feature: "buyer"}}
 	publish(t, b.client, indexed)
 	publish(t, b.client, web, contract.Use{Kind: 1, Table: "seats"})

@@ -94,8 +94,8 @@ func TestCapturerOfARelease(t *testing.T) {
 			execute(t, source, "INSERT INTO orders VALUES (3, 2, 1)")
 			awaitRows(t, sink, db, revenue, "DE|1", "PT|7")
 			s.show("sink status", file)
-			s.show("sink verify", file)
 			s.show("source status", file)
+			s.show("sink verify", file) // it holds the sink for a moment, which a later status might show
 			s.scrape()
 			sink.stop(t)
 			capturer.stop(t)

@@ -17,7 +17,7 @@ import (
 // checkRebuild applies, in memory, the transactions that the release's tables still lack.
 func checkRebuild(ctx context.Context, f *inspection) (err error) {
 	if refused := f.found.Err() != nil; refused { // that refusal names the cause better
-		return nil
+		return nil //nolint:nilerr // the findings have the refusal
 	}
 
 	r := replay.Rebuild{

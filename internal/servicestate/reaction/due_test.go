@@ -1,20 +1,22 @@
-package reaction
+package reaction_test
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 func TestKeysOfDueTasksAreStored(t *testing.T) {
-	l := Lane{Service: "s", Reaction: "r"}
-	require.Equal(t, l.prefix(duePrefix)+digest("%s", `"\u00e4" -62135596800000000`)+":0", l.TimerKey(&Due{Row: "ä"}))
+	l := reaction.Lane{Service: "s", Reaction: "r"}
+	require.Equal(t, "waltz.due:s:r:0:f7665f3497d396791b18d3635789f68f:0", l.TimerKey(&reaction.Due{Row: "ä"}))
 
-	first := FanOut{Position: Position{ID: 7}, Stamp: 1, Key: "k"}
+	first := reaction.FanOut{Position: reaction.Position{ID: 7}, Stamp: 1, Key: "k"}
 	again := first // its cause was lost in a restore, and is committed again
 	again.Stamp = 2
-	require.Equal(t, l.FanOutKey(&Due{Row: "a", FanOut: &first}), l.FanOutKey(&Due{Row: "a", FanOut: &again}))
+	require.Equal(t, l.FanOutKey(&reaction.Due{Row: "a", FanOut: &first}), l.FanOutKey(&reaction.Due{Row: "a", FanOut: &again}))
 	first.Page = 1
 	again.Page = 1
-	require.NotEqual(t, l.FanOutKey(&Due{FanOut: &first}), l.FanOutKey(&Due{FanOut: &again}))
+	require.NotEqual(t, l.FanOutKey(&reaction.Due{FanOut: &first}), l.FanOutKey(&reaction.Due{FanOut: &again}))
 }

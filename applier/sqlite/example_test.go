@@ -1,4 +1,4 @@
-package applier_test
+package sqlite_test
 
 import (
 	"context"

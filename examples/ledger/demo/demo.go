@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -217,6 +218,11 @@ The console shows the log and the view. There, the lock debits:%d gives the paym
 Run this, and open http://127.0.0.1:7180/ in a browser:
   %s gateway --log %s --db %s --http-kinds %s
 `, w.base+1, word(waltz), word(view.Redacted(f.log)), word(shown), kindNames())
+
+	// make demo builds only the ledger.
+	if _, missing := exec.LookPath(waltz); missing != nil && err == nil {
+		_, err = fmt.Fprintf(c.OutOrStdout(), "\n%s is not built yet. In a clone, run make build first.\n", waltz)
+	}
 	return err
 }
 

@@ -2,11 +2,8 @@
 
 SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
-# Unlike go tool, go run obeys the build flags in GOFLAGS, so the tools share compiled packages with the tests.
-TOOL := go run -modfile=tools/go.mod
-# The tools take longer to compile than to run, so buf is not optimized, and the linters are not inlined.
-BUF := $(TOOL) $(foreach host,github.com buf.build,'-gcflags=$(host)/...=-dwarf=false -N -l') github.com/bufbuild/buf/cmd/buf
-LINTER := '-gcflags=github.com/...=-dwarf=false -l' github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+BUF := scripts/linter.sh buf
+LINTER := GOMEMLIMIT=6GiB "$(CURDIR)/scripts/linter.sh" golangci-lint
 PKGS ?= ./...
 BIN ?= bin
 TEST_TIMEOUT ?= 40m
@@ -21,14 +18,17 @@ MAINS := ./cmd/waltz ./examples/ledger
 help: ## list the targets
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z0-9-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
+# The compiler has a small heap, which it would collect all the time without GOGC.
 .PHONY: build
 build: ## build bin/waltz and bin/ledger
-	@echo "building (the first time takes two to five minutes: SQLite is compiled from source)"
+	@echo "building (the first time takes several minutes)"
 	@go mod download
-	@go build -o $(BIN)/ $(MAINS)
+	@GOGC=400 go build -o $(BIN)/ $(MAINS)
 
 .PHONY: demo
-demo: build ## build, then run the ledger demo on an embedded log and SQLite; LOG=zk://... takes a cluster's log
+demo: ## build bin/ledger, and run its demo on an embedded log and SQLite; LOG=zk://... takes a cluster's log
+	@echo "building the ledger (the first time takes a few minutes)"
+	@GOGC=400 go build -o $(BIN)/ ./examples/ledger
 	@$(BIN)/ledger demo $(if $(LOG),--log "$(LOG)")
 
 .PHONY: dist
@@ -53,36 +53,27 @@ install-deps: ## install what the tests need, or tell what to install
 GO_TEST_FLAGS = -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
 
 .PHONY: test
-test: ## the quick tests, and the main job on real servers; PKGS=./sinks tests packages with their servers; LONG=1 adds the long tests, RACE=1 the race detector
+test: ## the quick tests, and the main job on real servers; PKGS=./sinks or ALL=1 tests packages with their servers; LONG=1 adds the long tests, RACE=1 the race detector
 ifneq ($(origin PKGS),file)
 	@scripts/install-deps.sh
-	@scripts/timed.sh "make test" $(MAKE) test-some
-else ifeq ($(LONG),1)
-	@$(MAKE) test-all
+	@WALTZ_SKIP_LONG=$(if $(filter 1,$(LONG)),,1) scripts/timed.sh "make test" scripts/test.sh $(GO_TEST_FLAGS) $(PKGS)
+else ifneq ($(filter 1,$(ALL) $(LONG)),)
+	@scripts/install-deps.sh
+	@scripts/timed.sh "make test" scripts/test-tier.sh all $(GO_TEST_FLAGS)
 else
 	@scripts/install-deps.sh quick
 	@scripts/test-tier.sh quick $(GO_TEST_FLAGS)
 endif
 
-.PHONY: test-all
-test-all: install-deps ## every test of every package, with all servers; LONG=0 skips the long tests and those that mount
-	@WALTZ_SKIP_LONG=$(if $(filter 0,$(LONG)),1) scripts/timed.sh "make test-all" scripts/test-tier.sh all $(GO_TEST_FLAGS)
-
-.PHONY: test-some
-test-some:
-	@WALTZ_SKIP_LONG=$(if $(filter 1,$(LONG)),,1) scripts/test.sh $(GO_TEST_FLAGS) $(PKGS)
-
 .PHONY: check
-check: install-deps ## what takes longer than make test-all: larger samples, the race detector, the browser, S3 and MySQL; PART=long runs one
-	@scripts/check.sh $(or $(PART),alerts s3 browser race long mysql)
+check: ## what a release must pass beside .ci/run (hours): continues where it was stopped; PART=long runs one suite, PART=list prints the parts that are left
+	@scripts/check.sh $(PART)
 
-.PHONY: nightly
-nightly: install-deps ## every test with the race detector, in its longer form and on every database; the newest dependencies; all platforms; PART=race runs one part
-	@scripts/nightly.sh $(PART)
+RELEASES ?= all
 
 .PHONY: compat
-compat: install-deps ## programs and data of earlier releases still work
-	scripts/test.sh -tags compat -count 1 -timeout $(TEST_TIMEOUT) $(TESTFLAGS) ./internal/test/compat
+compat: install-deps ## programs and data of earlier releases still work; RELEASES=newest or older checks only those
+	scripts/test.sh -tags compat -count 1 -timeout $(TEST_TIMEOUT) $(TESTFLAGS) ./internal/test/compat -releases=$(RELEASES)
 
 .PHONY: check-dist
 check-dist: dist ## compile the examples for PLATFORMS, too, and run a log and a sink from the Debian package
@@ -111,14 +102,14 @@ sim-mutants: ## which seed of the simulator shows each planted protocol bug, as 
 
 .PHONY: lint
 lint: ## formatting, static checks, protobuf lint, generated code up to date
-	GOMEMLIMIT=6GiB $(TOOL) $(LINTER) run
-	cd applier/sqltools && GOMEMLIMIT=6GiB go run -modfile=../../tools/go.mod $(LINTER) run
+	$(LINTER) run
+	cd applier/sqltools && $(LINTER) run
 	$(BUF) lint
 	@$(MAKE) --no-print-directory check-generated
 
 .PHONY: fmt
 fmt: ## rewrite Go files with gofumpt, proto files with buf
-	git ls-files '*.go' | grep -v '\.pb\.go$$' | xargs $(TOOL) mvdan.cc/gofumpt -w
+	$(LINTER) fmt
 	$(BUF) format -w
 
 .PHONY: generate

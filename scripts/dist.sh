@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# .ci/run and docs/install_test.go compile with the same flags, so all share the build cache.
+# scripts/go-flags.sh and docs/install_test.go have the same flags, so all share the build cache.
 build() { CGO_ENABLED=0 GOOS=${platform%/*} GOARCH=${platform#*/} go build -buildvcs=true -trimpath -gcflags=all=-dwarf=false -ldflags='-s -w' "$@"; }
 
 if [ "${1:-}" = -examples ]; then

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs make test or make test-all. Further arguments are for go test. The variable EXCEPT may name
-# packages that the caller tests in another way.
+# Runs make test over the whole project. Further arguments are for go test.
 #
-#   scripts/test-tier.sh quick|all [FLAG...]
+#   scripts/test-tier.sh quick [FLAG...]      a plain make test
+#   scripts/test-tier.sh all [FLAG...]        make test ALL=1, with the variables LONG and SHARD
 #
 # shellcheck disable=SC2086 # lists of packages are split into words
 set -euo pipefail
@@ -22,26 +22,28 @@ only_in_all=(
 # These take longest, so they start first.
 longest=(./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./docs ./internal/test/hosted ./applier/mysql ./applier/postgres)
 
-# packages prints every package but those in the arguments and in EXCEPT.
+# packages prints every package but those in the arguments.
 packages() {
 	local unwanted=
-	set -- "$@" ${EXCEPT:-}
 	[ $# -eq 0 ] || unwanted=$(go list -find "$@") || return
 	go list -e -find "${longest[@]}" ./... | grep -vxF -e "$unwanted"
+}
+
+# essential prints the tests that each change runs even if they are long: the README's commands, the
+# failover drill of its service, and all that catch a mutant.
+essential() {
+	printf '%s\n' TestCommands TestNoSeatIsSoldTwiceWithTheLogInPostgreSQL
+	grep -v '^#' scripts/mutants/mutants.tsv | cut -f 3 | sort -u
 }
 
 quick() {
 	local wanted code=0
 	wanted=$(packages "${only_in_all[@]}")
-	if [ -z "${WALTZ_TEST_RESULTS:-}" ]; then
-		WALTZ_TEST_RESULTS=$(mktemp)
-		trap 'rm -f "$WALTZ_TEST_RESULTS"' EXIT
-	fi
 
-	export WALTZ_TEST_RESULTS WALTZ_TEST_QUICK=1 WALTZ_SKIP_LONG=1
+	export WALTZ_TEST_QUICK=1 WALTZ_SKIP_LONG=1
 	scripts/timed.sh "make test" scripts/test.sh "$@" $wanted || code=$?
 
-	echo "== left to make test-all: these packages"
+	echo "== left to make test ALL=1 and make check: these packages"
 	echo "${only_in_all[*]} ./applier/sqltools" | fold -s -w 100 | sed 's/^/    /'
 	echo "== and this many tests of the others, wholly or in part"
 	go run ./scripts/testreport left "$WALTZ_TEST_RESULTS"
@@ -50,15 +52,27 @@ quick() {
 
 all() {
 	local wanted code=0
-	wanted=$(packages)
+	wanted=$(packages | scripts/shard.sh)
 
-	unset WALTZ_TEST_QUICK
+	export WALTZ_TEST_QUICK='' WALTZ_SKIP_LONG=1 WALTZ_KEEP_LONG=''
+	case ${LONG:-} in
+	'') WALTZ_KEEP_LONG=$(essential) ;;
+	1) WALTZ_SKIP_LONG= ;;
+	esac
+
 	scripts/test.sh "$@" $wanted || code=$?
 	(cd applier/sqltools && ../../scripts/test.sh "$@" .) || code=$?
+
+	# No test may fall between this run and make check.
+	go run ./scripts/findtests Long | go run ./scripts/testreport complete "$WALTZ_TEST_RESULTS" || code=$?
 	return "$code"
 }
 
 [[ ${1:-} =~ ^(quick|all)$ ]] || { echo "usage: $0 quick|all [FLAG...]" >&2; exit 2; }
+if [ -z "${WALTZ_TEST_RESULTS:-}" ]; then
+	WALTZ_TEST_RESULTS=$(mktemp)
+	trap 'rm -f "$WALTZ_TEST_RESULTS"' EXIT
+fi
 WALTZ_TEST_BIN=$(scripts/test-programs.sh)
-export WALTZ_TEST_BIN
+export WALTZ_TEST_BIN WALTZ_TEST_RESULTS
 "$@"

@@ -48,7 +48,7 @@ case ${RACE:-0} in
 	# accesses, which more than doubles the time of all tests that use it, and finds nothing in
 	# it. So SQLite is built without, and so are Go's parser and type checker, with which
 	# internal/test/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
-	flags=(-race -gcflags=go/{types,parser,scanner}'=-race=false' '-gcflags=modernc.org/...=-race=false')
+	flags=(-race -gcflags=go/{types,parser,scanner}'=-race=false' '-gcflags=modernc.org/...=-race=false -dwarf=false')
 	;;
 *) echo "RACE is $RACE: want 1 or 0" >&2; exit 2 ;;
 esac

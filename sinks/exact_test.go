@@ -53,7 +53,7 @@ func onSystems(t *testing.T, systems []string, test func(t *testing.T, db string
 // The tables have the same rows as if each change had been made alone, however the transactions
 // are divided into batches.
 func TestTablesAreExact(t *testing.T) {
-	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
+	testrun.Also(testrun.OnMySQLInCI, testrun.OnPostgreSQL)
 	onDatabases(t, func(t *testing.T, db string) {
 		for _, partitions := range []int{1, 3} {
 			sink, err := Load("testdata/everything.yaml", Options{DB: db})

@@ -28,7 +28,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [test, race, compat, lint, dist, docs, servers]
+        part: [docs, test, mysql, compat, race, lint]
     steps:
       - &checkout
         uses: actions/checkout@v4
@@ -45,25 +45,35 @@ jobs:
             ~/.cache/golangci-lint
           key: go-${{ matrix.part }}-${{ hashFiles('**/go.sum') }}
           restore-keys: go-${{ matrix.part }}-
-      - if: matrix.part == 'servers' || matrix.part == 'docs'
-        uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run ${{ matrix.part }}
 
-  nightly:
+  parts:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-    name: nightly ${{ matrix.part }}
+    runs-on: ubuntu-latest
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - *checkout
+      - id: list
+        shell: bash
+        run: scripts/check.sh list | jq -Rnr '"names=\([inputs])"' >>"$GITHUB_OUTPUT"
+
+  check:
+    needs: parts
+    name: check ${{ matrix.part }}
     runs-on: ubuntu-latest
     container: *debian
-    timeout-minutes: 90
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
-        part: [newest, mysql, versions, dist, s3, race, long-1, long-2, long-3, long-4]
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
     steps:
       - *checkout
       - *trust
       - uses: mamba-org/setup-micromamba@v2
-      - run: make nightly PART=${{ matrix.part }}
+      - run: make check PART=${{ matrix.part }}
 
   vulncheck:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -32,6 +32,7 @@ const patience = 2 * time.Minute
 
 // The tests that every database must pass.
 func TestGuarantees(t *testing.T) {
+	testrun.Also(testrun.OnMySQLInCI)
 	appliertest.Run(t, appliertest.Database[*Tx, *Snapshot]{
 		KeyTypes: keyTypes, Write: writeRows, Snapshots: readsMax,
 		New: func(t *testing.T) appliertest.Empty[*Tx, *Snapshot] {

@@ -77,7 +77,7 @@ func read(root fs.FS) (*graph, error) {
 		if err != nil || !d.IsDir() {
 			return err
 		}
-		if dir == testrun || d.Name() == "testdata" || dir != "." && strings.ContainsAny(d.Name()[:1], "._") {
+		if d.Name() == "testdata" || dir != "." && strings.ContainsAny(d.Name()[:1], "._") {
 			return fs.SkipDir
 		}
 		return g.readPackage(root, dir)
@@ -85,7 +85,11 @@ func read(root fs.FS) (*graph, error) {
 }
 
 func (g *graph) readPackage(root fs.FS, pkg string) error {
-	names, err := fs.Glob(root, path.Join(pkg, "*.go"))
+	pattern := "*.go"
+	if pkg == testrun {
+		pattern = "*_test.go" // its other files declare the marks, and don't use them
+	}
+	names, err := fs.Glob(root, path.Join(pkg, pattern))
 	if err != nil {
 		return err
 	}
@@ -145,19 +149,26 @@ func inOtherModule(root fs.FS, dir string) bool {
 	return dir != "." && (err == nil || inOtherModule(root, path.Dir(dir)))
 }
 
+// implied has the further marks that a test gets by using a name of package testrun.
+var implied = map[symbol][]string{
+	{testrun, "Long"}:        {"InCheck"},
+	{testrun, "NeedsMounts"}: {"InCheck", "Long"},
+	{testrun, "BankDir"}:     {"InCheck", "Long"},
+	{testrun, "Short"}:       {"InCheck"},
+	{testrun, "Size"}:        {"InCheck"},
+	{testrun, "OnMySQLInCI"}: {"OnMySQL"},
+}
+
 // addUses notes everything that the declaration of user names.
 func (g *graph) addUses(user symbol, declaration ast.Node, imports map[string][]string) {
 	use := func(name string, pkgs ...string) {
 		for _, pkg := range pkgs {
 			s := symbol{pkg, name}
-			if pkg == testrun && (name == "Long" || name == "NeedsMounts") { // the same runs skip both
-				long := symbol{testrun, "Long"}
-				g.users[long] = append(g.users[long], user)
-			}
-			if pkg == testrun && slices.Contains([]string{"Long", "NeedsMounts", "Short", "Size"}, name) {
-				s.name = "InCheck"
-			}
 			g.users[s] = append(g.users[s], user)
+			for _, step := range implied[s] {
+				mark := symbol{testrun, step}
+				g.users[mark] = append(g.users[mark], user)
+			}
 		}
 	}
 	ast.Inspect(declaration, func(n ast.Node) bool {

@@ -23,6 +23,7 @@ func TestFindsTestsByWhatTheyUse(t *testing.T) {
 			func (S) Kill() { testrun.Short() }`),
 		"a/a_test.go": source(`
 			func TestLong() { t.Run("", func() { testrun.Long(t) }) }
+			func TestInCI() { testrun.Also(testrun.OnMySQLInCI) }
 			func TestSuite() { shared.Run() }
 			func TestMethod() { s.Kill() }
 			func TestSlices() { testrun.Size([]int{1}, []int{2}, nil) }
@@ -34,16 +35,16 @@ func TestFindsTestsByWhatTheyUse(t *testing.T) {
 			func FuzzTwo() {}`),
 	}
 	for steps, want := range map[string]string{
-		"InCheck":         "-run=^(TestLong|TestMethod|TestSlices|TestSuite|TestOne)$\n./a\n./b\n",
-		"Long":            "-run=^(TestLong)$\n./a\n",
-		"OnMySQL":         "-run=^(FuzzTwo|TestOne)$\n./b\n",
-		"InCheck OnMySQL": "-run=^(TestLong|TestMethod|TestSlices|TestSuite|FuzzTwo|TestOne)$\n./a\n./b\n",
+		"InCheck":             "./a TestLong\n./a TestMethod\n./a TestSlices\n./a TestSuite\n./b TestOne\n",
+		"Long":                "./a TestLong\n",
+		"OnMySQL":             "./b FuzzTwo\n./b TestOne\n./a TestInCI\n",
+		"OnMySQL OnMySQLInCI": "./a TestInCI\n./b FuzzTwo\n./b TestOne\n",
 	} {
 		var out strings.Builder
-		require.NoError(t, run(root, strings.Fields(steps), false, &out))
+		require.NoError(t, run(root, strings.Fields(steps), &out))
 		require.Equal(t, want, out.String())
 	}
-	require.EqualError(t, run(root, []string{"OnMysql"}, false, io.Discard), "no test uses testrun.OnMysql")
+	require.EqualError(t, run(root, []string{"OnMysql"}, io.Discard), "no test uses testrun.OnMysql")
 }
 
 func TestALongFormThatWouldNotRunIsAnError(t *testing.T) {
@@ -51,12 +52,13 @@ func TestALongFormThatWouldNotRunIsAnError(t *testing.T) {
 		".ServeHTTP in a": {"a/a_test.go": source(`func (h) ServeHTTP() { testrun.Short() }; func TestA() {}`)},
 		"TestA in a/b":    {"a/go.mod": {}, "a/b/b_test.go": source(`func TestA() { testrun.Long(t) }`)},
 	} {
-		require.ErrorContains(t, run(root, []string{"InCheck"}, false, io.Discard), want+" asks for the step InCheck")
+		require.ErrorContains(t, run(root, []string{"InCheck"}, io.Discard), want+" asks for the step InCheck")
 	}
 }
 
 func TestEveryLongFormOfTheProjectHasATest(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run(os.DirFS("../.."), []string{"InCheck", "OnMySQL", "OnPostgreSQL", "WithRace"}, true, &out))
+	require.NoError(t, run(os.DirFS("../.."), []string{"InCheck", "OnMySQL", "OnPostgreSQL", "WithRace"}, &out))
 	require.Contains(t, out.String(), " TestTorture")
+	require.Contains(t, out.String(), "./"+testrun+" TestNeedsDecideWhatIsSkipped\n")
 }

@@ -6,7 +6,7 @@
 // is a part.
 //
 // The tests are built without the race detector, which makes some long forms take more than
-// an hour. make nightly runs the shorter forms with it.
+// an hour. make check runs the shorter forms with it.
 //
 //	go run ./scripts/soak                            all parts that have not passed yet
 //	go run ./scripts/soak storage                    the parts of one package

@@ -3,15 +3,16 @@
 //
 //	go test -json ./... | testreport record FILE    prints what go test prints, and appends to FILE
 //	testreport left FILE         counts the tests that were left out, by reason
-//	testreport done FILE DIR     writes what a later run need not repeat into DIR
-//	testreport complete FILE     fails if a test was left out, and no other run has made up for it
+//	findtests Long | testreport complete FILE    fails if a test was left out that make check does not run
 package main
 
 import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
+	"strings"
 )
 
 func main() {
@@ -24,7 +25,7 @@ func main() {
 	}
 }
 
-var errUsage = errors.New("want record FILE, left FILE, done FILE DIR, or complete FILE")
+var errUsage = errors.New("want record FILE, left FILE, or complete FILE")
 
 func run(args []string, format string) error {
 	if len(args) < 2 {
@@ -50,14 +51,16 @@ func run(args []string, format string) error {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
 
-	switch {
-	case command == "left":
+	switch command {
+	case "left":
 		all.printLeft(os.Stdout)
 		return nil
-	case command == "done" && len(args) == 3:
-		return all.writeDone(args[2])
-	case command == "complete":
-		return all.checkComplete()
+	case "complete":
+		later, err := io.ReadAll(os.Stdin)
+		if err != nil {
+			return err
+		}
+		return all.checkComplete(strings.Split(string(later), "\n"))
 	default:
 		return errUsage
 	}

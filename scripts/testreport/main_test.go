@@ -3,8 +3,6 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -39,18 +37,6 @@ func quickRun(t *testing.T) results {
 	return all
 }
 
-func TestOnlyWhatHasPassedWhollyIsDone(t *testing.T) {
-	dir := t.TempDir()
-
-	require.NoError(t, quickRun(t).writeDone(dir))
-
-	for file, want := range map[string]string{"packages": "./b\n", "a/skip": "^(TestPure)$", "c/skip": "^(TestGood)$"} {
-		text, err := os.ReadFile(filepath.Join(dir, file))
-		require.NoError(t, err)
-		require.Equal(t, want, string(text))
-	}
-}
-
 func TestLeftTestsAreCounted(t *testing.T) {
 	var out strings.Builder
 
@@ -60,10 +46,8 @@ func TestLeftTestsAreCounted(t *testing.T) {
 }
 
 func TestASkipIsAnErrorUnlessAnotherRunHasTheTest(t *testing.T) {
-	later, _ := recorded(t, "pass|a|TestViews/postgresql", "pass|a|TestViews", "pass|a")
-
-	require.EqualError(t, quickRun(t).checkComplete(), "a.TestViews was skipped in every run: needs PostgreSQL")
-	require.NoError(t, append(quickRun(t), later...).checkComplete())
+	require.ErrorContains(t, quickRun(t).checkComplete([]string{"./b TestViews"}), "a.TestViews was skipped (needs PostgreSQL)")
+	require.NoError(t, quickRun(t).checkComplete([]string{"./a TestViews"}))
 }
 
 func TestOnlyFailuresArePrintedInFull(t *testing.T) {

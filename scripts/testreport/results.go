@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -22,9 +20,6 @@ type result struct {
 }
 
 func (r result) topLevel() bool { return r.Test != "" && !strings.Contains(r.Test, "/") }
-
-// done reports whether it has passed with nothing left out.
-func (r result) done() bool { return r.Action == "pass" && len(r.Left) == 0 }
 
 type results []result
 
@@ -57,54 +52,15 @@ func (all results) printLeft(out io.Writer) {
 	}
 }
 
-// writeDone lists the packages that are done in dir/packages. For the top-level tests that are done,
-// it writes a pattern for go test -skip into dir/PACKAGE/skip.
-func (all results) writeDone(dir string) error {
-	var packages strings.Builder
-	tests := map[string][]string{}
-	for _, r := range all {
-		if r.done() && r.Test == "" {
-			fmt.Fprintln(&packages, "./"+r.Package)
-		}
-		if r.done() && r.topLevel() {
-			tests[r.Package] = append(tests[r.Package], r.Test)
-		}
-	}
-
-	for pkg, names := range tests {
-		if err := write(filepath.Join(dir, pkg, "skip"), "^("+strings.Join(names, "|")+")$"); err != nil {
-			return err
-		}
-	}
-	return write(filepath.Join(dir, "packages"), packages.String())
-}
-
-func write(file, text string) error {
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return err
-	}
-	return os.WriteFile(file, []byte(text), 0o644)
-}
-
-// checkComplete returns an error for each test of which every run has left something out.
-func (all results) checkComplete() error {
-	left := map[string][]string{}
-	whole := map[string]bool{}
-	for _, r := range all {
-		if !r.topLevel() {
-			continue
-		}
-		if name := r.Package + "." + r.Test; len(r.Left) > 0 {
-			left[name] = r.Left
-		} else {
-			whole[name] = true
-		}
-	}
-
+// checkComplete returns an error for each test that has left something out, unless it runs later.
+// The later tests are lines of scripts/findtests.
+func (all results) checkComplete(later []string) error {
 	var errs []error
-	for _, name := range slices.Sorted(maps.Keys(left)) {
-		if !whole[name] {
-			errs = append(errs, fmt.Errorf("%s was skipped in every run: %s", name, strings.Join(left[name], ", ")))
+	for _, r := range all {
+		skipped := r.topLevel() && len(r.Left) > 0
+		if skipped && !slices.Contains(later, "./"+r.Package+" "+r.Test) {
+			reasons := strings.Join(r.Left, ", ")
+			errs = append(errs, fmt.Errorf("%s.%s was skipped (%s), and make check would not run it: call testrun.Long in the test itself", r.Package, r.Test, reasons))
 		}
 	}
 	return errors.Join(errs...)

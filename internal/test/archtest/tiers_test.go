@@ -1,7 +1,9 @@
 package archtest
 
 import (
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,9 +21,13 @@ func TestTheMainJobNamesItsTests(t *testing.T) {
 	}
 }
 
-func TestTheWorkflowRunsEveryNightlyPart(t *testing.T) {
-	parts := regexp.MustCompile(`(?m)^parts=\((.+)\)$`).FindStringSubmatch(readPage(t, "scripts/nightly.sh"))
-	require.NotNil(t, parts)
+// After a rename, CI would skip such a test like any other long one.
+func TestTheEssentialLongTestsExist(t *testing.T) {
+	tests := strings.Join(slices.Collect(maps.Keys(testFunctions(t))), "\n") + "\n"
+	names := regexp.MustCompile(`\bTest\w+`).FindAllString(readPage(t, "scripts/test-tier.sh"), -1)
+	require.NotEmpty(t, names)
 
-	require.Contains(t, readPage(t, ".github/workflows/ci.yml"), "part: ["+strings.ReplaceAll(parts[1], " ", ", ")+"]")
+	for _, name := range names {
+		require.True(t, strings.Contains(tests, "."+name+"\n"), "scripts/test-tier.sh names %s, which does not exist", name)
+	}
 }

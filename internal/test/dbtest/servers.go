@@ -116,7 +116,7 @@ func AnySystem(t testing.TB) []string {
 	all := allSystems()
 	selected := all[crc32.ChecksumIEEE([]byte(t.Name()))%uint32(len(all))]
 	if selected != "sqlite" && !named && !testrun.HasServers(t) {
-		return []string{"sqlite", selected} // the second is skipped, and so counts as left to make test-all
+		return []string{"sqlite", selected} // the second is skipped, and so counts as left to a longer run
 	}
 	return slices.DeleteFunc(systems, func(system string) bool { return system != selected })
 }

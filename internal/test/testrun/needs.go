@@ -9,7 +9,7 @@ import (
 
 // LeftPrefix begins the line with which a test says that this run has left out all or a part of it.
 // The reason follows. scripts/testreport reads these lines.
-const LeftPrefix = "left to make test-all: "
+const LeftPrefix = "left to a longer run: "
 
 // MainJob returns the tests that keep their servers in make test, as package and name: the applier's
 // suite, one sink, and the README's service on a log in PostgreSQL.

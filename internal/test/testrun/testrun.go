@@ -1,7 +1,7 @@
 // Package testrun tells a test how the tests were started: in which size, and with which
 // flags they were built. It also has contexts for tests of deadlines.
 //
-// What a test needs decides whether make test runs it, or leaves it to make test-all: see [NeedsServer].
+// What a test needs decides whether make test runs it, or leaves it to CI: see [NeedsServer].
 //
 // The same test is short in make test, longer in make check, and as long as it can be in
 // make soak. make check runs every test that uses [Long], [Size] or [Short], directly or through

@@ -19,6 +19,10 @@ func TestServer(t *testing.T) { testrun.NeedsServer(t, "PostgreSQL") }
 func TestMounts(t *testing.T) { testrun.NeedsMounts(t) }
 func TestGit(t *testing.T) { testrun.NeedsBuildTools(t) }
 func TestGuarantees(t *testing.T) { t.Run("case", TestServer) }
+func TestSlow(t *testing.T) {
+	testrun.Long(t)
+	for _, name := range []string{"a", "ab"} { t.Run(name, func(t *testing.T) { testrun.Long(t) }) }
+}
 
 func TestChild(t *testing.T) {
 	var programs testrun.Programs
@@ -64,10 +68,14 @@ func TestNeedsDecideWhatIsSkipped(t *testing.T) {
 
 	for command, want := range map[string][]string{
 		"go test":                   nil,
-		"go test -short":            {"Server", "Mounts", "Git", "Guarantees/case"},
-		"WALTZ_SKIP_LONG=1 go test": {"Mounts"},
+		"go test -short":            {"Server", "Mounts", "Git", "Guarantees/case", "Slow"},
+		"WALTZ_SKIP_LONG=1 go test": {"Mounts", "Slow"},
 
-		"WALTZ_SKIP_LONG=1 WALTZ_TEST_QUICK=1 go test": {"Server", "Mounts"},
+		"WALTZ_SKIP_LONG=1 WALTZ_TEST_QUICK=1 go test": {"Server", "Mounts", "Slow"},
+
+		"WALTZ_SKIP_LONG=1 WALTZ_KEEP_LONG='TestOther TestSlow' go test": {"Mounts"},
+		"WALTZ_SKIP_LONG=1 WALTZ_KEEP_LONG=TestSlow/a go test":           {"Mounts", "Slow/ab"},
+		"WALTZ_SKIP_LONG=1 WALTZ_KEEP_LONG=TestSlower go test":           {"Mounts", "Slow"},
 	} {
 		out := outputOf(t, command+" -vet=off -v -skip Child ./sample")
 

@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# Runs a linter in its pinned version. It takes conda-forge's build if it can, because compiling takes minutes.
+#
+#   scripts/linter.sh golangci-lint|buf [ARGUMENT...]
+set -euo pipefail
+
+case ${1:-} in
+golangci-lint) version=2.12.2 package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
+buf) version=1.66.0 package=github.com/bufbuild/buf/cmd/buf ;;
+*) echo "usage: $0 golangci-lint|buf [ARGUMENT...]" >&2; exit 2 ;;
+esac
+
+if bin=$("$(dirname "$0")/get-conda.sh" "$1=$version"); then
+	exec "$bin/$1" "${@:2}"
+fi
+
+echo "compiling $1 instead" >&2
+exec go run "$package@v$version" "${@:2}"

@@ -67,7 +67,7 @@ func (u *Upsert) update(literals []string) string {
 			return "CAST(" + literal + " AS DECIMAL(65,30))" // a text would be added as a float
 		}
 		return literal
-	})
+	}, nil)
 	key := make([]string, len(u.Key))
 	for i, c := range u.Key {
 		literal := literals[i]

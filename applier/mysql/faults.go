@@ -15,6 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // commitError is an error of COMMIT. Unless the server says whether it has committed,
@@ -154,6 +155,9 @@ var driverErrors = []struct {
 func (s server) numbered(e *mysql.MySQLError) applier.Fault {
 	if e.Number == 1105 && strings.Contains(e.Message, "max_allowed_packet") { // one argument is too large; 1105 alone has no meaning
 		return applier.Fault{Class: applier.ClassData, Code: "1105 ER_UNKNOWN_ERROR", Text: e.Message}
+	}
+	if e.Number == 1292 && strings.Contains(e.Message, sqldialect.OtherRow) { // a plain INSERT has this code for the same cause
+		return applier.Fault{Class: applier.ClassData, Code: "1062 ER_DUP_ENTRY", Text: sqldialect.OtherRow}
 	}
 	n, known := s.numbers()[e.Number]
 	if !known {

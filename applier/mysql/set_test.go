@@ -62,11 +62,13 @@ func TestSetsAsSQL(t *testing.T) {
 		want   string
 	}{
 		{mariaDB, newSet(upsert.shape(mariaDB), 1<<20, rows...), "INSERT INTO `shop`.`stock` (`id`, `name`, `n`, `first`) VALUES (2,'z',-2,'new'),(10,'y',1,'new')" +
-			" ON DUPLICATE KEY UPDATE `name` = VALUES(`name`), `n` = `shop`.`stock`.`n` + VALUES(`n`)"},
+			" ON DUPLICATE KEY UPDATE `name` = IF(CAST(IF(`shop`.`stock`.`id` <=> VALUES(`id`), '1', 'another row has the same value in a unique index') AS SIGNED), VALUES(`name`), NULL), `n` = `shop`.`stock`.`n` + VALUES(`n`)"},
 		{mySQL, newSet(upsert.shape(mySQL), 1<<20, rows...), "INSERT INTO `shop`.`stock` (`id`, `name`, `n`, `first`) VALUES (2,'z',-2,'new'),(10,'y',1,'new')" +
-			" AS new ON DUPLICATE KEY UPDATE `name` = new.`name`, `n` = `shop`.`stock`.`n` + new.`n`"},
-		{mariaDB, newSet(keep.shape(mariaDB), 1<<20, []any{1, []byte{255}, 3}), "INSERT INTO `waltz_keys` (`number`, `k`, `id`) VALUES (1,_binary'\xff',3) ON DUPLICATE KEY UPDATE `number` = `waltz_keys`.`number`"},
-		{mySQL, newSet(keep.shape(mySQL), 1<<20, []any{1, []byte("k"), 3}), "INSERT INTO `waltz_keys` (`number`, `k`, `id`) VALUES (1,_binary'k',3) AS new ON DUPLICATE KEY UPDATE `number` = `waltz_keys`.`number`"},
+			" AS new ON DUPLICATE KEY UPDATE `name` = IF(CAST(IF(`shop`.`stock`.`id` <=> new.`id`, '1', 'another row has the same value in a unique index') AS SIGNED), new.`name`, NULL), `n` = `shop`.`stock`.`n` + new.`n`"},
+		{mariaDB, newSet(keep.shape(mariaDB), 1<<20, []any{1, []byte{255}, 3}), "INSERT INTO `waltz_keys` (`number`, `k`, `id`) VALUES (1,_binary'\xff',3) ON DUPLICATE KEY UPDATE" +
+			" `number` = IF(CAST(IF(`waltz_keys`.`number` <=> VALUES(`number`) AND `waltz_keys`.`k` <=> VALUES(`k`), '1', 'another row has the same value in a unique index') AS SIGNED), `waltz_keys`.`number`, NULL)"},
+		{mySQL, newSet(keep.shape(mySQL), 1<<20, []any{1, []byte("k"), 3}), "INSERT INTO `waltz_keys` (`number`, `k`, `id`) VALUES (1,_binary'k',3) AS new ON DUPLICATE KEY UPDATE" +
+			" `number` = IF(CAST(IF(`waltz_keys`.`number` <=> new.`number` AND `waltz_keys`.`k` <=> new.`k`, '1', 'another row has the same value in a unique index') AS SIGNED), `waltz_keys`.`number`, NULL)"},
 		{mariaDB, newSet(update.shape(mariaDB), 1<<20, []any{2, "a", 1}, []any{1, "b", 2}), "UPDATE (SELECT 0 AS k0, NULL AS p0, 0 AS a0 FROM DUAL WHERE false UNION ALL VALUES (1,'b',2),(2,'a',1)) AS n" +
 			" STRAIGHT_JOIN `stock` AS t ON t.`id` = n.k0 SET t.`name` = n.p0, t.`n` = t.`n` + n.a0"},
 		{mySQL, newSet(update.shape(mySQL), 1<<20, []any{2, "a", 1}, []any{1, "b", 2}), "UPDATE (SELECT 0 AS k0, NULL AS p0, 0 AS a0 FROM DUAL WHERE false UNION ALL VALUES ROW(1,'b',2),ROW(2,'a',1)) AS n" +
@@ -114,7 +116,7 @@ func (nested) Value() (sqldriver.Value, error) { return nested{}, nil }
 func TestSetsSplit(t *testing.T) {
 	shape := Upsert{Table: "t", Key: []string{"id"}, Put: []string{"s"}}.shape(mariaDB)
 	rapid.Check(t, func(rt *rapid.T) {
-		max := rapid.IntRange(130, 400).Draw(rt, "max")
+		max := rapid.IntRange(250, 520).Draw(rt, "max")
 		n := rapid.IntRange(0, 100).Draw(rt, "rows")
 		set := &Set{shape: shape, max: max}
 		for i := range n {

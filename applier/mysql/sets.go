@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Insert inserts new rows. If a row exists already, [Set.Exec] fails (1062). Rows are
@@ -27,8 +28,8 @@ func (i Insert) For(tx *Tx) *Set {
 }
 
 // Upsert inserts rows, or changes them if they exist. Several rows with the same key
-// may be added, and are merged. The key must be the only unique key of the table.
-// Otherwise the database may change another row.
+// may be added, and are merged. If a row conflicts with another row in a unique index,
+// [Set.Exec] fails with a data error.
 //
 // A row has its values in the order Key, Put, Add, Keep, Sum, Least, Greatest, Same. With one of
 // the last four, rows are not merged, but written in the order in which they are added.
@@ -56,10 +57,11 @@ func (u Upsert) rows(s server, max int) *Set { return &Set{shape: u.shape(s), ma
 
 func (u Upsert) shape(s server) shape {
 	columns := u.columns()
+	given := func(column string) string { return s.inserted(quote(column)) }
 	return shape{
 		statement: statement{
 			head: insertHead(u.Table, columns),
-			tail: s.upsertAlias() + " ON DUPLICATE KEY UPDATE " + u.changes(func(column string) string { return s.inserted(quote(column)) }),
+			tail: s.upsertAlias() + " ON DUPLICATE KEY UPDATE " + u.changes(given, s.inserted),
 		},
 		table: u.Table, keys: len(u.Key), puts: len(u.Put), adds: len(u.Add), keeps: len(columns) - len(u.Key) - len(u.Put) - len(u.Add),
 		ordered: len(u.Sum)+len(u.Least)+len(u.Greatest)+len(u.Same) == 0,
@@ -72,12 +74,16 @@ func (u *Upsert) columns() []string {
 }
 
 // changes returns the assignments for a row that exists. given returns the expression for the value
-// that was added to the set.
-func (u *Upsert) changes(given func(column string) string) string {
+// that was added to the set. inserted is for [sqldialect.GuardUpsert], and nil in an UPDATE.
+func (u *Upsert) changes(given, inserted func(column string) string) string {
 	var changes []string
 	choose := func(columns []string, expression string) {
 		for _, c := range columns {
-			changes = append(changes, quote(c)+" = "+strings.NewReplacer("old", quote(u.Table)+"."+quote(c), "new", given(c)).Replace(expression))
+			value := strings.NewReplacer("old", quote(u.Table)+"."+quote(c), "new", given(c)).Replace(expression)
+			if len(changes) == 0 && inserted != nil && len(u.Key) > 0 {
+				value = sqldialect.GuardUpsert(value, quote(u.Table), xslices.Map(u.Key, quote), inserted)
+			}
+			changes = append(changes, quote(c)+" = "+value)
 		}
 	}
 	choose(u.Put, "new")

@@ -40,25 +40,9 @@ func (t *Table) Update(ctx context.Context, c Conn, rows [][]schema.Value) error
 	return t.Put(ctx, c, rows)
 }
 
-// Put inserts rows, or overwrites them if they exist.
+// Put inserts rows, or overwrites them if they exist. A conflict with another row in a unique index is an error.
 func (t *Table) Put(ctx context.Context, c Conn, rows [][]schema.Value) error {
 	return t.insert(ctx, c, rows, t.overwrite())
-}
-
-// PutByKey is like Put, for a table to which somebody may have added a unique index. MySQL would overwrite the
-// other row that has the same value. Here it is told to set that row's key to null, which it refuses.
-func (t *Table) PutByKey(ctx context.Context, c Conn, rows [][]schema.Value) error {
-	if t.Dialect != sqldialect.MySQL {
-		return t.Put(ctx, c, rows)
-	}
-
-	assignments := joined(t.Dialect.QuoteAll(t.names()), ", ", func(i int, name string) string {
-		if i < t.Keys {
-			return fmt.Sprintf("%[1]s = IF(%[1]s = VALUES(%[1]s), %[1]s, NULL)", name)
-		}
-		return name + " = VALUES(" + name + ")"
-	})
-	return t.insert(ctx, c, rows, " ON DUPLICATE KEY UPDATE "+assignments)
 }
 
 // Delete deletes the rows that have these keys, if they exist.
@@ -92,7 +76,13 @@ func (t *Table) overwrite() string {
 		if len(others) == 0 {
 			others = key[:1]
 		}
-		return " ON DUPLICATE KEY UPDATE " + joined(others, ", ", func(_ int, name string) string { return name + " = VALUES(" + name + ")" })
+		return " ON DUPLICATE KEY UPDATE " + joined(others, ", ", func(i int, name string) string {
+			value := sqldialect.Inserted(name)
+			if i == 0 {
+				value = sqldialect.GuardUpsert(value, t.Dialect.Quote(t.Name), key, sqldialect.Inserted)
+			}
+			return name + " = " + value
+		})
 	}
 	conflict := " ON CONFLICT (" + strings.Join(key, ", ") + ") "
 	if len(others) == 0 {

@@ -135,8 +135,8 @@ func (l Layout) WrongKeys(v *rules.View, keys [][]string) []string {
 	switch {
 	case len(others) == len(keys):
 		return []string{fmt.Sprintf("SINK042 its primary key must be (%s)", strings.Join(want, ", "))}
-	case len(others) > 0 && l.Dialect == sqldialect.MySQL: // ON DUPLICATE KEY UPDATE would change the wrong row
-		return []string{fmt.Sprintf("SINK042 it has another unique key (%s): MySQL would add a change to the row with the same values there", strings.Join(others[0], ", "))}
+	case len(others) > 0 && l.Dialect == sqldialect.MySQL: // the upserts of earlier releases would change the wrong row
+		return []string{fmt.Sprintf("SINK042 it has another unique key (%s): on MySQL, the primary key must be the only one", strings.Join(others[0], ", "))}
 	}
 	return nil
 }

@@ -185,7 +185,9 @@ func (l Layout) CopyDistinctFrom(v *rules.View, table string, columns []string) 
 	conditions := xslices.Map(columns[:v.Keys], func(name string) string { return d.Quote(name) + " IS NOT NULL" })
 	statement := l.CopyFrom(v, table, columns) + " WHERE " + strings.Join(conditions, " AND ")
 	if d == sqldialect.MySQL {
-		return statement + fmt.Sprintf(" ON DUPLICATE KEY UPDATE %[1]s.%[2]s = %[1]s.%[2]s", d.Quote(l.Table(v)), d.Quote(v.Columns[0].Name))
+		target, key := d.Quote(l.Table(v)), d.QuoteAll(v.KeyNames())
+		first := target + "." + key[0]
+		return statement + " ON DUPLICATE KEY UPDATE " + first + " = " + sqldialect.GuardUpsert(first, target, key, sqldialect.Inserted)
 	}
-	return statement + " ON CONFLICT DO NOTHING"
+	return statement + " ON CONFLICT (" + d.List(v.KeyNames()...) + ") DO NOTHING"
 }

@@ -45,7 +45,7 @@ func (c *rowChanges) write(ctx context.Context, tx model.View, t *model.Table) (
 		err = table.Insert(ctx, conn, c.inserts)
 	}
 	if err == nil && len(c.upserts) > 0 {
-		err = table.PutByKey(ctx, conn, c.upserts)
+		err = table.Put(ctx, conn, c.upserts)
 	}
 	return err
 }

@@ -79,6 +79,13 @@ func (l linter) checkAddresses() {
 	}
 }
 
+// excuse ignores an address whose variable or file is missing, if an option overrides the address.
+func (l linter) excuse(address *yamlfile.Text, option string) {
+	if option != "" && l.list.RemoveAt(address.At, yamlfile.CodeReference) {
+		address.Value = ""
+	}
+}
+
 // checkLimits reports what the database can't do.
 func (l linter) checkLimits(d sqldialect.Dialect) {
 	for i, v := range l.rules.Views {

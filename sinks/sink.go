@@ -80,6 +80,9 @@ func Parse(path string, text []byte, o Options) (*Sink, error) {
 	l := linter{spec: s, list: list}
 	var selects *binding.File
 	if yamlfile.Decode(text, &s.file, yamlfile.Resolve, list) {
+		l.excuse(&s.file.Source.Log, o.Log)
+		l.excuse(&s.file.Source.Postgres, o.Postgres)
+		l.excuse(&s.file.Target.DB, o.DB)
 		selects = l.compile()
 	}
 	if list.Err() == nil && s.rules == nil {

@@ -74,7 +74,7 @@ func (l *limits) column(c *Column, t schema.Type) {
 	case t.Kind == schema.Decimal && t.Scale > 30:
 		l.warn("MySQL refuses column %s, because it has more than 30 digits after the point; MariaDB takes it", c.Name)
 	case t.Kind == schema.JSON:
-		l.warn("MySQL keeps only about %d digits of a number with a point in the json column %s; MariaDB keeps all, and so does a text", FloatDigits, c.Name)
+		l.warn("MySQL keeps only about %d digits of a number with a point or an exponent, or of an integer beyond 64 bits, in the json column %s; MariaDB keeps all, and so does a text", FloatDigits, c.Name)
 	case t.Length != c.Type.Length:
 		l.warn("column %s takes at most %d characters on MySQL, as it has a key, an index or a default: write %s(N) to choose the limit", c.Name, KeyLength, t.Kind)
 	}

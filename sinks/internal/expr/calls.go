@@ -231,6 +231,14 @@ func (c *compiler) binding(x ast.Expr, name, id string, args []*node) func([]ref
 		}
 		return func(args []ref.Val) ref.Val { return types.Bool(re.MatchString(string(args[0].(types.String)))) }
 	}
+	if id == overloads.IntToTimestamp {
+		return func(args []ref.Val) ref.Val {
+			if at := args[0].ConvertToType(types.TimestampType); !types.IsError(at) {
+				return at
+			}
+			return types.NewErr("timestamp overflow: the number must be in seconds; %s", Milliseconds)
+		}
+	}
 	return c.env.binding(name, id)
 }
 

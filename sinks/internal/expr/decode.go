@@ -134,11 +134,14 @@ func (r *record) find(quoted []byte, next int) int {
 func (d *Decoder) value(t *schema.Type, field string) (ref.Val, error) {
 	kind := d.json.PeekKind()
 	if kind == 'n' {
-		if !t.Null {
-			return nil, d.unexpected(field, t.String())
-		}
 		_, err := d.json.ReadToken()
-		return types.NullValue, err
+		switch {
+		case t.Null || err != nil:
+			return types.NullValue, err
+		case t.Kind == schema.List || t.Kind == schema.Record:
+			return nil, fmt.Errorf("field %s is null: declare it as { type: %s, null: true, of: ... }", field, t.Kind)
+		}
+		return nil, fmt.Errorf("field %s is null: write %s? as its type", field, t)
 	}
 	switch t.Kind {
 	case schema.List:

@@ -83,3 +83,6 @@ func (c *compiler) meant(name string) string {
 	}
 	return fmt.Sprintf("%s; a text needs quotes: %q", known, name)
 }
+
+// Milliseconds says how a rule reads a time that is a number of milliseconds since 1970.
+const Milliseconds = "for milliseconds since 1970, write timestamp(d.at / 1000) + duration(string(d.at % 1000) + \"ms\")"

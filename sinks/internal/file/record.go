@@ -48,12 +48,27 @@ type FieldType struct {
 
 // longField is the long form of a field.
 type longField struct {
-	Type    yamlfile.Text             `key:"type" need:"yes" doc:"type of the field, list or record"`
-	Null    yamlfile.Flag             `key:"null" doc:"whether the field may be null or left out"`
-	Comment yamlfile.Text             `key:"comment" doc:"what the field means"`
-	Values  []yamlfile.Text           `key:"values" doc:"the texts that are known; others are accepted, too"`
-	Of      yamlfile.Pairs[FieldType] `key:"of" doc:"fields of the record, or of the records in the list"`
+	Type    yamlfile.Text   `key:"type" need:"yes" doc:"type of the field, list or record"`
+	Null    yamlfile.Flag   `key:"null" doc:"whether the field may be null or left out"`
+	Comment yamlfile.Text   `key:"comment" doc:"what the field means"`
+	Values  []yamlfile.Text `key:"values" doc:"the texts that are known; others are accepted, too"`
+	Of      contents        `key:"of" doc:"fields of the record or of the records in the list, or the type of the list's values"`
 }
+
+// contents is what a record or a list has. Unlike a [FieldType], it has no long form, so a field may be named type.
+type contents FieldType
+
+// Read implements [yamlfile.Reader].
+func (c *contents) Read(d *yamlfile.Decoder, n ast.Node, what string) {
+	if n.Type() == ast.StringType {
+		d.Value(&c.Scalar, n, what)
+		return
+	}
+	d.Value(&c.Fields, n, what)
+}
+
+// Shape implements [yamlfile.Shaped].
+func (c *contents) Shape() []any { return []any{yamlfile.Text{}, yamlfile.Pairs[FieldType]{}} }
 
 // Read implements [yamlfile.Reader].
 func (f *FieldType) Read(d *yamlfile.Decoder, n ast.Node, what string) {
@@ -91,11 +106,14 @@ func (f *FieldType) readLong(d *yamlfile.Decoder, n ast.Node, what string) {
 	var long longField
 	d.Value(&long, n, what)
 	f.Null, f.Values = long.Null.Value, long.Values
+	if long.Of.Scalar.Value != "" && long.Type.Value != "list" {
+		d.Mistakes().Add(long.Of.Scalar.At, yamlfile.CodeType, "of must be a mapping of fields, unless the type is list")
+	}
 	switch long.Type.Value {
 	case "list":
-		f.Elem = &FieldType{At: f.At, Fields: long.Of}
+		f.Elem = &FieldType{At: f.At, Fields: long.Of.Fields, Scalar: long.Of.Scalar}
 	case "record":
-		f.Fields = long.Of
+		f.Fields = long.Of.Fields
 	default:
 		f.Scalar = long.Type
 	}

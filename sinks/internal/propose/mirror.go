@@ -51,6 +51,7 @@ type column struct {
 	inserts, updates int             // number of those that have the field
 	encoded          bool            // a value was a decimal with a variable scale
 	notBase64        bool
+	negative         bool // Debezium has sent a negative number
 	late             bool // the first rows lack the field
 }
 
@@ -165,6 +166,9 @@ func (f *column) read(raw []byte, isDebezium bool) *value {
 		return nil
 	}
 	v := parseValue(raw)
+	if isDebezium && v.form == number && strings.HasPrefix(v.text, "-") {
+		f.negative = true
+	}
 	if v.form == text {
 		f.notBase64 = f.notBase64 || !base64Like.MatchString(v.text)
 	}
@@ -251,6 +255,7 @@ func (m *mirror) altered(keeps bool) (added, dropped []string) {
 // doubt returns what a user should know about the type of a column, or "".
 func (f *column) doubt() string {
 	kind := f.kind()
+	mayBeBigint := f.described == nil || f.described.Type == "int64"
 	switch d := f.described; {
 	case f.retyped:
 		return "the source has changed its type"
@@ -260,6 +265,10 @@ func (f *column) doubt() string {
 		return "the source allows more digits"
 	case d != nil && kind == schema.Int64 && strings.HasSuffix(d.Logical, "Time"):
 		return "a time of day, as a number"
+	case d != nil && d.Logical == "io.debezium.data.Bits":
+		return "a BIT column, with its lowest byte first"
+	case f.negative && kind == schema.Int64 && mayBeBigint:
+		return "if it is an unsigned bigint, large values arrive negative: set Debezium's bigint.unsigned.handling.mode=precise"
 	case d == nil && f.seen == 0:
 		return "no value was seen, so the type is a guess"
 	case d == nil && kind == schema.Int64 && times.MatchString(f.words):

@@ -96,10 +96,12 @@ func (c *compiler) anyView(f *file.View, before []*View) *View {
 		return c.mirror(f, before)
 	}
 	for _, column := range f.Columns {
-		for _, t := range []yamlfile.Text{column.Value.From, column.Value.Unit} {
-			if t.Value != "" {
-				c.list.Add(t.At, codeRule, "from and unit are for the columns of a mirror: here, a rule gives column %s its value", column.Key)
-			}
+		const onlyMirrors = "from and unit are for the columns of a mirror: here, a rule gives column %s its value"
+		if from := column.Value.From; from.Value != "" {
+			c.list.Add(from.At, codeRule, onlyMirrors, column.Key)
+		}
+		if unit := column.Value.Unit; unit.Value != "" {
+			c.list.Add(unit.At, codeRule, onlyMirrors+"; %s", column.Key, expr.Milliseconds)
 		}
 		if column.Value.Encoding.Value != "" || column.Value.Replace != nil {
 			c.list.Add(column.At, codeRule, "encoding and replace are for the columns of a mirror: here, a rule gives column %s its value", column.Key)

@@ -286,7 +286,9 @@ func (e *Error) place() string {
 
 // FaultCode implements applier.Coded. Only errors of expressions can have values, in quotes.
 func (e *Error) FaultCode() (code, text string) {
-	return e.Code, quotedValue.ReplaceAllString(e.Error(), "…")
+	whole := e.Error()
+	text = strings.TrimSuffix(whole, expr.Milliseconds) // the quotes of this remedy have no value
+	return e.Code, quotedValue.ReplaceAllString(text, "…") + whole[len(text):]
 }
 
 var quotedValue = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)

@@ -34,12 +34,16 @@ func (b *Batch) blame(v *rules.View, changes []rules.Change, err error) error {
 	e := &rules.Error{Err: err}
 	suspect := func(*rules.Change) bool { return true }
 	inserts := func(c *rules.Change) bool { return c.Op() == rules.Insert }
+	deep := b.tooDeep(v, err)
 	switch columns := tooLarge(v, changes, err); {
 	case is(err, nullValue) && strings.Contains(err.Error(), partitionColumn), // see changes
 		is(err, duplicateKey) && b.Spread(v) == rules.Exclusive && !b.External: // it was not there when it was read
 		e.Code, e.Text = rules.CodePartition, otherPartition
 	case is(err, duplicateKey) && len(ruleNames(v, changes, inserts)) > 0:
 		e.Code, e.Text, suspect = rules.CodeExists, existsAlready, inserts
+	case len(deep) > 0:
+		e.Code, e.Column = rules.CodeValue, strings.Join(deep, " or ")
+		e.Text = "the JSON is nested too deeply (MariaDB takes 31 levels, MySQL 100): give the column the type text, in a new version of the sink"
 	case len(columns) > 0:
 		e.Code, e.Column = rules.CodeValue, strings.Join(columns, " or ")
 		e.Text = "the number is too large for the column: give it a wider type under columns, in a new version of the sink"
@@ -93,6 +97,18 @@ func tooLarge(v *rules.View, changes []rules.Change, err error) (columns []strin
 		}
 		if len(columns) > 0 {
 			break
+		}
+	}
+	return columns
+}
+
+// tooDeep returns the JSON columns that an error about nesting can mean. MySQL names no column. MariaDB names only
+// the column's implicit check for valid JSON, and the sink has checked everything but the depth.
+func (b *Batch) tooDeep(v *rules.View, err error) (columns []string) {
+	for _, c := range v.Columns {
+		refused := is(err, code{mysql: 3157}) || strings.Contains(err.Error(), "CONSTRAINT `"+b.Table(v)+"."+c.Name+"`")
+		if refused && c.Type.Kind == schema.JSON {
+			columns = append(columns, c.Name)
 		}
 	}
 	return columns

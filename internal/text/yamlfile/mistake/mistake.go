@@ -130,6 +130,13 @@ func (l *List) Remove(code string) {
 	l.all = slices.DeleteFunc(l.all, func(m Mistake) bool { return m.Code == code })
 }
 
+// RemoveAt removes the mistakes with a code at one place, and reports whether there were any.
+func (l *List) RemoveAt(at Place, code string) bool {
+	before := len(l.all)
+	l.all = slices.DeleteFunc(l.all, func(m Mistake) bool { return m.Code == code && m.Line == at.Line && m.Column == at.Column })
+	return len(l.all) < before
+}
+
 // Err returns all mistakes as an error, or nil if there are none but warnings.
 func (l *List) Err() error {
 	all := l.All()

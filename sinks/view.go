@@ -122,13 +122,13 @@ func (op opener) applierFor(ctx context.Context, o applier.Options, l tables.Lay
 	switch l.Dialect {
 	case sqldialect.SQLite:
 		v, err := sqlite.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, changes, l.InSQLite).NamedBy(names))
-		return tables.Begin(ctx, v, err, start)
+		return tables.Begin(ctx, l, v, err, start)
 	case sqldialect.PostgreSQL:
 		v, err := postgres.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, changes, l.InPostgreSQL).NamedBy(names))
-		return tables.Begin(ctx, v, err, start)
+		return tables.Begin(ctx, l, v, err, start)
 	}
 	v, err := mysql.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, changes, l.InMySQL).NamedBy(names))
-	return tables.Begin(ctx, v, err, start)
+	return tables.Begin(ctx, l, v, err, start)
 }
 
 // install creates the tables, and returns the high-water marks from which the sink began.
@@ -137,6 +137,7 @@ func (op opener) install(ctx context.Context, l tables.Layout, set partset.Set) 
 		if err := viewhost.New(r, l).Installer().Install(ctx, func(ctx context.Context) ([]int64, error) { return op.start.marks(ctx, op.log, set) }); err != nil {
 			return err
 		}
+		l.WarnOfHiddenRows(ctx, r.DB, r.Log)
 		v, err := r.Find(ctx, op.rules.Name, op.rules.Version)
 		start = v.Start
 		return err

@@ -35,17 +35,18 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (tables.Applier, 
 		}
 	}
 	l := f.bound.Layout
+	l.WarnOfHiddenRows(ctx, f.store.registry.DB, f.Logger)
 	start := []int64{capture.Partition: int64(f.version.start())}
 	switch l.Dialect {
 	case sqldialect.SQLite:
 		a, err := sqlite.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InSQLite))
-		return tables.Begin(ctx, a, err, start)
+		return tables.Begin(ctx, l, a, err, start)
 	case sqldialect.PostgreSQL:
 		a, err := postgres.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InPostgreSQL))
-		return tables.Begin(ctx, a, err, start)
+		return tables.Begin(ctx, l, a, err, start)
 	}
 	a, err := mysql.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InMySQL))
-	return tables.Begin(ctx, a, err, start)
+	return tables.Begin(ctx, l, a, err, start)
 }
 
 // withoutStops drops the applier's message that it has stopped. The runner recovers, or logs the cause itself.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sql/rowsecurity"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -34,9 +35,12 @@ func SoleWriter(a Applier) Batcher {
 
 // Begin takes the results of opening an applier, and moves the marks of a new version to start, which has
 // a mark for each partition.
-func Begin[Tx, S any](ctx context.Context, a *applier.Applier[Tx, S], openErr error, start []int64) (Applier, error) {
+func Begin[Tx, S any](ctx context.Context, l Layout, a *applier.Applier[Tx, S], openErr error, start []int64) (Applier, error) {
 	if openErr != nil {
 		return nil, openErr
+	}
+	if db, can := a.Database().(interface{ GuardRows(*rowsecurity.Guards) }); can {
+		db.GuardRows(l.rowGuards())
 	}
 	for _, p := range a.Partitions() {
 		if err := a.StartAfter(ctx, p, waltz.ID(start[p])); err != nil {

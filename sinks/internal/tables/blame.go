@@ -37,9 +37,9 @@ func (b *Batch) blame(v *rules.View, changes []rules.Change, err error) error {
 	deep := b.tooDeep(v, err)
 	switch columns := tooLarge(v, changes, err); {
 	case is(err, nullValue) && strings.Contains(err.Error(), partitionColumn), // see changes
-		is(err, duplicateKey) && b.Spread(v) == rules.Exclusive && !b.External: // it was not there when it was read
+		keyExists(err) && b.Spread(v) == rules.Exclusive && !b.External: // it was not there when it was read
 		e.Code, e.Text = rules.CodePartition, otherPartition
-	case is(err, duplicateKey) && len(ruleNames(v, changes, inserts)) > 0:
+	case keyExists(err) && len(ruleNames(v, changes, inserts)) > 0:
 		e.Code, e.Text, suspect = rules.CodeExists, existsAlready, inserts
 	case len(deep) > 0:
 		e.Code, e.Column = rules.CodeValue, strings.Join(deep, " or ")
@@ -153,6 +153,18 @@ func is(err error, c code) bool {
 	var postgres interface{ SQLState() string }
 	var sqlite interface{ Code() int }
 	return errors.As(err, &postgres) && postgres.SQLState() == c.postgres || errors.As(err, &sqlite) && sqlite.Code() == c.sqlite
+}
+
+// keyExists reports whether a row was refused by the primary key, and not by another unique index.
+func keyExists(err error) bool {
+	primary := true // SQLite has a code of its own for that
+	if e, is := errors.AsType[*pgconn.PgError](err); is {
+		primary = strings.Contains(e.ConstraintName, "_pkey")
+	}
+	if e, is := errors.AsType[*mysqldriver.MySQLError](err); is {
+		primary = strings.Contains(e.Message, "PRIMARY'")
+	}
+	return primary && is(err, duplicateKey)
 }
 
 // IsDuplicate reports whether a row was refused because its key exists.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -68,9 +69,16 @@ func (w *postgresWriter) write(ctx context.Context, f *Folded) error {
 type postgresLoader struct{ *postgresWriter }
 
 func (w postgresLoader) write(ctx context.Context, f *Folded) error {
-	if looseKey(f.View) {
+	// A trigger or a cascading foreign key, which has triggers too, would take the deletes for real ones.
+	var watched bool
+	table := w.Dialect.QuoteText(w.Dialect.Quote(w.Table(f.View)))
+	if err := sqltable.First(ctx, w.Conn, "SELECT relhastriggers FROM pg_class WHERE oid = to_regclass("+table+")", &watched); err != nil {
+		return err
+	}
+	if watched || looseKey(f.View) {
 		return w.postgresWriter.write(ctx, f)
 	}
+
 	rest := *f
 	rest.Upserts = nil
 	for _, rows := range f.Upserts { // those of a mirror have all columns

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -15,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/poll"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
@@ -278,4 +280,23 @@ func TestASinkWarnsOfAPolicyThatMayHideRows(t *testing.T) {
 	w.byHand(inAllDialects("CREATE POLICY small ON {table} AS RESTRICTIVE USING (n < 100)"))
 	require.NoError(t, w.start(sink))
 	require.NotEmpty(t, w.complaints)
+}
+
+func TestACapturedSinkStopsAtAUniqueIndex(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	a := newWatched(t, servers.MariaDB(t).NewDatabase(t), "\n  - { view: listed, materialized: true, sql: 'SELECT id, nick, phone FROM people' }",
+		"CREATE TABLE people (id int PRIMARY KEY, nick int, phone int)", "INSERT INTO people VALUES (2, 7, 111)")
+	stop := a.start()
+	mirror, _ := a.stored("people", "listed")
+	a.target.exec("CREATE UNIQUE INDEX by_hand ON " + mirror + " (nick)")
+
+	a.source.exec("INSERT INTO people VALUES (44, 7, 999)")
+
+	poll.Eventually(t, func() bool {
+		status, _, _ := a.sink.StoredCaptureStatus(t.Context())
+		return strings.Contains(status.Problem, "unique index")
+	}, time.Minute, 20*time.Millisecond)
+	stop()
+	require.Equal(t, "111", a.answer("SELECT phone FROM "+mirror))
 }

@@ -41,7 +41,7 @@ func TestErrorsInDataNameARemedyThatWorks(t *testing.T) {
 		"milliseconds": {
 			system: "sqlite", record: "at: int64", rule: "set: { v: 'timestamp(d.at)' }",
 			data: []string{`{"at":1767225600123}`}, says: milliseconds,
-			wrong: "timestamp(d.at)", right: milliseconds, rows: "[[0 2026-01-01T00:00:00.123Z]]",
+			wrong: "timestamp(d.at)", right: milliseconds, rows: "[[0 2026-01-01T00:00:00.123000Z]]",
 		},
 		"deep JSON": {
 			system: "mariadb", record: "doc: json", rule: "set: { v: d.doc }",

@@ -34,12 +34,16 @@ func (b *Batch) blame(v *rules.View, changes []rules.Change, err error) error {
 	e := &rules.Error{Err: err}
 	suspect := func(*rules.Change) bool { return true }
 	inserts := func(c *rules.Change) bool { return c.Op() == rules.Insert }
+	deep := b.tooDeep(v, err)
 	switch columns := tooLarge(v, changes, err); {
 	case is(err, nullValue) && strings.Contains(err.Error(), partitionColumn), // see changes
-		is(err, duplicateKey) && b.Spread(v) == rules.Exclusive && !b.External: // it was not there when it was read
+		keyExists(err) && b.Spread(v) == rules.Exclusive && !b.External: // it was not there when it was read
 		e.Code, e.Text = rules.CodePartition, otherPartition
-	case is(err, duplicateKey) && len(ruleNames(v, changes, inserts)) > 0:
+	case keyExists(err) && len(ruleNames(v, changes, inserts)) > 0:
 		e.Code, e.Text, suspect = rules.CodeExists, existsAlready, inserts
+	case len(deep) > 0:
+		e.Code, e.Column = rules.CodeValue, strings.Join(deep, " or ")
+		e.Text = "the JSON is nested too deeply (MariaDB takes 31 levels, MySQL 100): give the column the type text, in a new version of the sink"
 	case len(columns) > 0:
 		e.Code, e.Column = rules.CodeValue, strings.Join(columns, " or ")
 		e.Text = "the number is too large for the column: give it a wider type under columns, in a new version of the sink"
@@ -98,6 +102,18 @@ func tooLarge(v *rules.View, changes []rules.Change, err error) (columns []strin
 	return columns
 }
 
+// tooDeep returns the JSON columns that an error about nesting can mean. MySQL names no column. MariaDB names only
+// the column's implicit check for valid JSON, and the sink has checked everything but the depth.
+func (b *Batch) tooDeep(v *rules.View, err error) (columns []string) {
+	for _, c := range v.Columns {
+		refused := is(err, code{mysql: 3157}) || strings.Contains(err.Error(), "CONSTRAINT `"+b.Table(v)+"."+c.Name+"`")
+		if refused && c.Type.Kind == schema.JSON {
+			columns = append(columns, c.Name)
+		}
+	}
+	return columns
+}
+
 // mentions reports whether a message of SQLite, MariaDB or MySQL names a column.
 func mentions(message, column string) bool {
 	return slices.ContainsFunc([]string{".%s ", "'%s'", ".`%s`"}, func(form string) bool {
@@ -137,6 +153,18 @@ func is(err error, c code) bool {
 	var postgres interface{ SQLState() string }
 	var sqlite interface{ Code() int }
 	return errors.As(err, &postgres) && postgres.SQLState() == c.postgres || errors.As(err, &sqlite) && sqlite.Code() == c.sqlite
+}
+
+// keyExists reports whether a row was refused by the primary key, and not by another unique index.
+func keyExists(err error) bool {
+	primary := true // SQLite has a code of its own for that
+	if e, is := errors.AsType[*pgconn.PgError](err); is {
+		primary = strings.Contains(e.ConstraintName, "_pkey")
+	}
+	if e, is := errors.AsType[*mysqldriver.MySQLError](err); is {
+		primary = strings.Contains(e.Message, "PRIMARY'")
+	}
+	return primary && is(err, duplicateKey)
 }
 
 // IsDuplicate reports whether a row was refused because its key exists.

@@ -260,6 +260,7 @@ func (p *parser) infix(left *expr) *expr {
 		p.operand(tighter)
 		e.to = p.at
 		p.contain(e)
+		p.concatenations = append(p.concatenations, e)
 	default:
 		p.operand(tighter)
 	}

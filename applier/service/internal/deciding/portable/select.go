@@ -17,6 +17,8 @@ type analysis struct {
 	depth   int // of nested expressions and queries
 	err     error
 	human   bool // the query names a column with the tag human
+
+	concatenations []*expr // the uses of || so far, inner ones first
 }
 
 // column is a column of a table or of a query's result.

@@ -11,6 +11,10 @@ func (p *parser) ilike(operator *token, text *expr) {
 		return
 	}
 
+	if p.isMySQL() {
+		p.concatenate(text.from, pattern.to)
+	}
+
 	operator.source = "LIKE"
 	lower := "lower("
 	if p.needsAllLetters(text.from, pattern.to) {
@@ -21,6 +25,21 @@ func (p *parser) ilike(operator *token, text *expr) {
 
 	if !p.isMySQL() && !p.peek().is("escape") {
 		p.tokens[pattern.to-1].after += `ESCAPE '\' `
+	}
+}
+
+// concatenate writes concat for each || in the operands of an ILIKE, because MySQL takes || for OR.
+// Elsewhere the operator stays, since a query that was written for MySQL may mean OR.
+func (a *analysis) concatenate(from, to int) {
+	for _, e := range a.concatenations {
+		if operator := &a.tokens[e.operator]; from <= e.from && e.to <= to && operator.source == "||" {
+			operator.source = ","
+			a.surround(e, "concat(", ")")
+		}
+	}
+
+	if slices.ContainsFunc(a.tokens[from:to], func(t token) bool { return t.source == "||" }) {
+		a.refuse("an operand of ILIKE has || in a place where it would mean OR: write concat(a, b)")
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/base/xslices"
@@ -101,6 +102,9 @@ func (c Correction) decode(p *model.Program) (any, error) {
 	if err != nil {
 		example, _ := json.Marshal(reflect.New(k.Type).Interface())
 		return nil, usage.Errorf("read the transaction: %w: want JSON like %s", err, example)
+	}
+	if err := shape.CheckIntegers(c.JSON, value.Interface()); err != nil {
+		return nil, usage.Errorf("read the transaction: %w", err)
 	}
 	return value.Elem().Interface(), nil
 }

@@ -12,6 +12,8 @@ import (
 	"os"
 	"reflect"
 	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
 )
 
 // bodyMax limits the body of a request, in bytes.
@@ -22,8 +24,8 @@ type requestBody[T any] struct {
 	text    []byte // one valid JSON value
 	decoded *T
 	used    bool // value has returned decoded
-	// refusal is set if the body has an unknown field or a second value. Another release may have
-	// accepted that body, so a repeat still gets its answer.
+	// refusal is set if the body has an unknown field, a second value or an integer that loses digits.
+	// Another release may have accepted that body, so a repeat still gets its answer.
 	refusal error
 }
 
@@ -64,6 +66,8 @@ func decodeBody[T any](text []byte) (requestBody[T], error) {
 		}
 	} else if len(bytes.TrimSpace(text[len(b.text):])) > 0 {
 		b.refusal = invalidBody(errors.New("there is more after the first value"))
+	} else if err := shape.CheckIntegers(b.text, b.decoded); err != nil {
+		b.refusal = invalidBody(err)
 	}
 
 	nul := []byte(`\u0000`)

@@ -113,7 +113,7 @@ func (k *Kind) Prepare(value any) (*Put, error) {
 	}
 	if k.Write != nil {
 		if path, differs := shape.Differs(value, p.Value); differs {
-			return nil, unreadable(data, path, fmt.Errorf("the field %s would not read back as it was written: a text must be UTF-8, an interface loses its type, and each field needs a JSON name of its own", path))
+			return nil, unreadable(data, path, fmt.Errorf("the field %s would not read back as it was written: a text must be UTF-8, an interface loses its type (use a concrete type or json.RawMessage), and each field needs a JSON name of its own", path))
 		}
 		p.restored, p.dropped = shape.Restore(value, p.Value)
 	}

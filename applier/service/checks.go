@@ -28,6 +28,9 @@ func (d *Decision) checkEntities() error {
 
 // checkPut returns why the transaction of a decision must not be appended.
 func (d *Decision) checkPut() error {
+	if err := d.by.tables.checker.CheckIndexes(d.ctx, d.put); err != nil {
+		return err
+	}
 	if d.put.Kind.Apply == nil && !d.readsEntity() {
 		return nil
 	}

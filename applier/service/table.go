@@ -73,7 +73,8 @@ type IndexSQL struct {
 }
 
 // SQLIndex adds any SQL index that is not unique, for your own queries. Open builds it, also on a table that is
-// in use, and in each new version. It must accept every row: a transaction whose row it refuses becomes a dead letter.
+// in use, and in each new version. A decision whose row is too long for the index fails with [Invalid]. If the index
+// refuses a row for another reason, such as a failed cast, the transaction becomes a dead letter.
 // Call it before Open. It returns t.
 func (t *Table[K, R]) SQLIndex(name string, definition IndexSQL) *Table[K, R] {
 	t.table.Custom = append(t.table.Custom, model.CustomIndex{Name: name, SQL: [3]string{

@@ -1,4 +1,4 @@
-// Package ownsql protects a service from what its own SQL may get wrong: values that fit no column,
+// Package ownsql protects a service from what its own SQL may get wrong: values that fit no column or index,
 // entities that a kind changes without saying so, and keys that are equal under a column's collation
 // but have different locks. docs/services/own-sql.md describes the checks.
 //
@@ -60,6 +60,7 @@ type Checker struct {
 	Options
 	collations map[waltz.LockName]*collation
 	dryRuns    map[*model.Kind]*dryRuns // nil if they are turned off
+	indexes    map[*model.Table][]sqlIndex
 }
 
 // Decision is one execution of a decision.
@@ -79,6 +80,13 @@ func New(o Options) *Checker {
 	c.dryRuns = map[*model.Kind]*dryRuns{}
 	for _, k := range o.Program.Kinds {
 		c.dryRuns[k] = &dryRuns{turn: make(chan struct{}, 1)}
+	}
+
+	c.indexes = map[*model.Table][]sqlIndex{}
+	for _, t := range o.Program.Tables {
+		for _, ix := range t.Custom {
+			c.indexes[t] = append(c.indexes[t], newSQLIndex(o.Dialect, t, ix.SQL[o.Dialect]))
+		}
 	}
 	return c
 }

@@ -54,7 +54,7 @@ func (flags *serviceCompareFlags) run(ctx context.Context, cmd *invocation, name
 			return err
 		}
 
-		active := slices.DeleteFunc(survey.Versions, func(v servicedb.Version) bool { return !v.Active || len(v.Marks) == 0 })
+		active := slices.DeleteFunc(survey.Versions, func(v servicedb.Version) bool { return !v.Serving || len(v.Marks) == 0 })
 		known := xslices.Map(active, func(v servicedb.Version) string { return v.Service })
 		active = slices.DeleteFunc(active, func(v servicedb.Version) bool { return len(names) > 0 && v.Service != names[i] })
 		if len(active) != 1 {

@@ -27,7 +27,8 @@ the version can't continue with that log. Then come the instances that have repo
 and the findings of waltz status.
 
   ACTIVE   the version has the fixed names for SQL readers. Without such names, it is
-           the highest version that has served and that the fence has admitted last
+           the highest version that has served and that the fence has admitted last,
+           unless it was stopped while a lower one kept serving
   SERVED   the version has once caught up without dead letters`,
 		Example: `  waltz service status --db postgres://app@localhost/app
   waltz service status seats --db sqlite:///var/tmp/seats.db --log waltz://127.0.0.1:7171`,

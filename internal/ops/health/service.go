@@ -36,8 +36,9 @@ func (in *inspector) services(ctx context.Context) error {
 		if active := slices.IndexFunc(versions, func(v servicedb.Version) bool { return v.Active }); active >= 0 {
 			in.addFleet(ctx, versions)
 			for _, v := range in.named(name) {
-				v.ofService(versions[active].Version, db)
-				v.service = xslices.Find(versions, func(one servicedb.Version) bool { return one.Version == v.Version }).Inventory
+				own := xslices.Find(versions, func(one servicedb.Version) bool { return one.Version == v.Version })
+				v.ofService(versions[active].Version, own.Serving, db)
+				v.service = own.Inventory
 				v.details = fmt.Sprintf("waltz service status %s %s %s", shell.Quote(name), db, in.o.LogFlags)
 			}
 		}
@@ -66,11 +67,11 @@ func (f Finding) ConcernsService(name string) bool {
 }
 
 // ofService sets the role of a service's version. db is the flag that names the service's database.
-func (v *View) ofService(active int, db string) {
+func (v *View) ofService(active int, serving bool, db string) {
 	v.kind = "service"
 	v.drop = fmt.Sprintf("waltz service drop %s --version %d %s", shell.Quote(v.Name), v.Version, db)
 	switch {
-	case v.Version == active:
+	case v.Version == active, serving: // after a rollback, SQL readers may see one version while another serves
 		v.Role = Active
 	case v.Version > active:
 		v.Role = Building

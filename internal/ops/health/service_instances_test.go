@@ -28,7 +28,7 @@ func TestAVersionThatWasRolledBackCanBeDropped(t *testing.T) {
 	var v View
 	v.Name = "shop"
 	v.Version = 2
-	v.ofService(1, "--db DB")
+	v.ofService(1, false, "--db DB")
 	v.addStill("It lacks 1 transaction", 0)
 	require.Equal(t, "waltz service drop shop --version 2 --db DB", v.Findings[0].Command)
 }

@@ -43,7 +43,7 @@ func Run(ctx context.Context, log *waltz.Client, survey *servicedb.Survey, o Opt
 	for _, v := range survey.Versions {
 		title := fmt.Sprintf("%s version %d", v.Service, v.Version)
 		all := survey.Of(v.Service)
-		retired := slices.ContainsFunc(all, func(other servicedb.Version) bool { return other.Active && other.Version > v.Version })
+		retired := slices.ContainsFunc(all, func(other servicedb.Version) bool { return other.Serving && other.Version > v.Version })
 		switch {
 		case o.Service != "" && v.Service != o.Service, o.Version != 0 && v.Version != o.Version:
 		case len(v.Marks) == 0:

@@ -52,7 +52,7 @@ const keysPage = 10_000
 // version. They are deleted last, together with the metadata, which says what is left to remove. So
 // after a crash, the same call finishes the work.
 func Drop(ctx context.Context, address string, v *Version, o DropOptions) (out Dropped, _ error) {
-	if !o.Force && (v.Active || v.Names != nil) {
+	if !o.Force && (v.Serving || v.Names != nil) {
 		return out, ErrActive
 	}
 	if v.Place.Address == "" && o.DryRun {

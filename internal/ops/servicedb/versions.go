@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
@@ -24,10 +25,13 @@ type Version struct {
 	Place               viewdb.Place // without an Address if only its fixed names are left
 	Marks               []viewstate.Mark
 	Names               []string // the fixed names that show it, or are being switched to it
-	// Active means that the version has the fixed names. Without those, it is the highest version that has
-	// served among those that the fence has admitted last, or else the lowest one. Of versions that
-	// follow different logs, the higher one counts as admitted later.
+	// Active means that the version has the fixed names. Without those, it is the same as Serving.
 	Active bool
+	// Serving marks the version that has the fixed names. Without those, it marks the highest version that has
+	// served among those that the fence has admitted last, or else the lowest one. Of versions that follow
+	// different logs, the higher one counts as admitted later. If that version was rolled back by stopping
+	// its instances, the mark goes to the version that has continued, although the fixed names don't.
+	Serving bool
 }
 
 // Fit compares each partition of the version with a log, which may be nil.
@@ -104,7 +108,7 @@ func Find(ctx context.Context, address string) (*Survey, error) {
 	slices.SortStableFunc(s.Versions, func(a, b Version) int {
 		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Version, b.Version))
 	})
-	s.findActive(names)
+	s.findActive(ctx, names)
 	return s, nil
 }
 
@@ -184,8 +188,8 @@ func (s *Survey) Hides(version int) bool {
 	return slices.ContainsFunc(s.Skipped, func(p Skipped) bool { return p.Place.Version == 0 || p.Place.Version == version })
 }
 
-// findActive sets Names and Active.
-func (s *Survey) findActive(names []viewstate.Name) {
+// findActive sets Names, Active and Serving.
+func (s *Survey) findActive(ctx context.Context, names []viewstate.Name) {
 	active := map[string]*Version{}
 	for i := range s.Versions {
 		v := &s.Versions[i]
@@ -199,8 +203,29 @@ func (s *Survey) findActive(names []viewstate.Name) {
 		}
 	}
 	for _, v := range active {
+		serving := s.afterRollbacks(ctx, v)
+		serving.Serving = true
+		if v.Names == nil {
+			v = serving
+		}
 		v.Active = true
 	}
+}
+
+// afterRollbacks returns the lower version that serves instead of v, or else v.
+func (s *Survey) afterRollbacks(ctx context.Context, v *Version) *Version {
+	beats := func(of *Version) []heartbeat.Beat {
+		instances, _ := InstancesOf(ctx, []Version{*of}) // heartbeats are optional, and the status reports the error
+		return instances.Beats
+	}
+
+	for i, other := range slices.Backward(s.Versions) {
+		mayServe := other.Service == v.Service && other.Version < v.Version && other.Admitted >= v.Admitted
+		if mayServe && heartbeat.RolledBack(beats(v), beats(&other)) {
+			v = &s.Versions[i]
+		}
+	}
+	return v
 }
 
 // admittedSince reports whether the fence has admitted v no earlier than a lower version. The records of

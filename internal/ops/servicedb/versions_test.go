@@ -16,7 +16,7 @@ func TestVersionOfALostLogIsNotActive(t *testing.T) {
 		return v
 	}
 	s := &Survey{Versions: []Version{version(1, 2, "lost"), version(2, 1, "restored")}}
-	s.findActive(nil)
+	s.findActive(t.Context(), nil)
 	require.False(t, s.Versions[0].Active)
 	require.True(t, s.Versions[1].Active)
 }

@@ -58,7 +58,7 @@ func (v *service) find(ctx context.Context) (site, error) {
 		return nil, err
 	}
 	for _, version := range survey.Of(v.Name) {
-		if version.Active && version.Place.Address != "" {
+		if version.Serving && version.Place.Address != "" {
 			found := &serviceVersion{v, version, time.Now()}
 			v.active.Store(found)
 			return found, nil

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -60,7 +61,7 @@ func (v *Version) Catalog() sqlcatalog.Catalog {
 type Survey struct {
 	Own *Version // of the release
 	// Serving is a version that has served, and that the fence has admitted last: Own if possible, and otherwise
-	// the highest. It is nil if no such version follows the log.
+	// the highest that was not rolled back. It is nil if no such version follows the log.
 	Serving *Version
 	All     []*Version // that a release has opened, in ascending order
 	Others  []*Version // all but Own whose file, schema or database exists
@@ -92,7 +93,7 @@ func Read(ctx context.Context, o Options, pools map[int]*sql.DB) (*Survey, error
 			continue
 		}
 		s.All = append(s.All, v)
-		if v.hasServed() && (own || v.Follows(o.LogID)) && s.replacesServing(v) {
+		if v.hasServed() && (own || v.Follows(o.LogID)) && s.replacesServing(ctx, o.Service, v) {
 			s.Serving = v
 		}
 	}
@@ -101,11 +102,24 @@ func Read(ctx context.Context, o Options, pools map[int]*sql.DB) (*Survey, error
 
 // replacesServing reports whether a version counts as serving instead of the lower versions. A version that was
 // started and abandoned must not be the measure for the restart of an earlier version.
-func (s *Survey) replacesServing(v *Version) bool {
+func (s *Survey) replacesServing(ctx context.Context, service string, v *Version) bool {
 	if s.Serving == s.Own {
 		return v.Record.Admitted > s.Own.Record.Admitted
 	}
-	return s.Serving == nil || v.Record.Admitted >= s.Serving.Record.Admitted
+	if s.Serving == nil {
+		return true
+	}
+
+	if v != s.Own && v.Record.Admitted == s.Serving.Record.Admitted {
+		return !heartbeat.RolledBack(v.beats(ctx, service), s.Serving.beats(ctx, service))
+	}
+	return v.Record.Admitted >= s.Serving.Record.Admitted
+}
+
+func (v *Version) beats(ctx context.Context, service string) []heartbeat.Beat {
+	subject := heartbeat.Subject{Kind: heartbeat.Service, Name: service, Version: v.Number}
+	all, _ := heartbeat.Read(ctx, sqltable.Standard(v.DB), v.dialect, subject) // heartbeats are optional
+	return all
 }
 
 func (v *Version) hasServed() bool {

@@ -42,7 +42,7 @@ func (t *tables) openReports(ctx context.Context, o *Options, db *sql.DB) error 
 	}
 	t.reports = reporting{site: site, keeper: keeper, readers: map[*model.Report]*report.Reader{}}
 	for _, r := range e.program.Reports {
-		t.reports.readers[r] = report.NewReader(r, t.Dialect)
+		t.reports.readers[r] = report.NewReader(r, t.Dialect, e.logger)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (r *Report[R]) In(b *Sandbox, clauses string, args ...any) ([]R, error) {
 		if err := b.copyRows(ctx, v); err != nil {
 			return err
 		}
-		return report.NewReader(&r.report, v.Dialect).Read(ctx, v, source, clauses, args, reflect.ValueOf(&rows).Elem())
+		return report.NewReader(&r.report, v.Dialect, nil).Read(ctx, v, source, clauses, args, reflect.ValueOf(&rows).Elem())
 	}
 	var err error
 	if b.Database == nil || b.Database.dialect() == sqldialect.SQLite {

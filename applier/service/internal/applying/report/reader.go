@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/sqltext"
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/portable"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -28,8 +29,8 @@ type Reader struct {
 	translator *portable.Translator
 }
 
-// NewReader returns the reader of a report that has been resolved.
-func NewReader(r *model.Report, d sqldialect.Dialect) *Reader {
+// NewReader returns the reader of a report that has been resolved. log may be nil.
+func NewReader(r *model.Report, d sqldialect.Dialect, log *warnings.Log) *Reader {
 	columns := r.Rows.Columns[r.Rows.Keys:]
 	var names, stored []string
 	for _, c := range columns {
@@ -39,7 +40,7 @@ func NewReader(r *model.Report, d sqldialect.Dialect) *Reader {
 	}
 	return &Reader{
 		report: r, dialect: d, columns: columns, selected: strings.Join(names, ", "), stored: strings.Join(stored, ", "),
-		translator: portable.New(d, map[string][]sqltable.Column{r.Name: columns}),
+		translator: portable.New(d, map[string][]sqltable.Column{r.Name: columns}, log),
 	}
 }
 

@@ -12,6 +12,10 @@ func (p *parser) call(e *expr, name string) {
 	case name == "cast":
 		p.cast(e, from, to)
 		return
+	case p.isQuery(from) && p.isMySQL() && p.tokens[e.from].is("any", "some", "all"): // SQLite lacks these
+		p.at = from - 1
+		p.group(e)
+		return
 	case p.isQuery(from): // EXISTS
 		p.query(from, to, p.scope, nil)
 		return
@@ -71,6 +75,9 @@ func (p *parser) function(e *expr, name string, args []*expr) {
 		e.valueType = p.unify(args)
 		e.computed = slices.ContainsFunc(args, (*expr).isComputed)
 		p.collate(args[0])
+		if call := &p.tokens[e.from]; p.isMySQL() && call.is("least", "greatest") && slices.ContainsFunc(args, p.mayBeNull) {
+			call.difference = passesNull
+		}
 	case "lower", "upper":
 		if p.human && p.needsAllLetters(e.from, p.at) { // other queries keep their results and their indexes
 			p.tokens[e.from].source = "waltz_" + name
@@ -121,6 +128,10 @@ func (p *parser) cast(e *expr, from, to int) {
 	if as+1 >= to {
 		return
 	}
+	if target := &p.tokens[as+1]; p.isMySQL() && as+2 == to && target.is("decimal", "float", "datetime") {
+		target.difference = castLosesDigits
+	}
+
 	var function string
 	arguments := ""
 	switch p.tokens[as+1].key {

@@ -146,20 +146,30 @@ const timeArithmetic = "it calculates with a time, which this database would tak
 // calculate finds the type of an operation.
 func (a *analysis) calculate(e *expr) {
 	e.form = arithmetic
+	operator := &a.tokens[e.operator]
 	last := &a.tokens[e.parts[len(e.parts)-1].from]
 	switch t := widest(e.parts); {
 	case !slices.ContainsFunc(e.parts, func(part *expr) bool { return part.isTime() }):
 		e.valueType = t
 		if t.isDecimal() {
 			a.calculateExactly(e)
+		} else if t == unknown && a.isMySQL() && operator.is("/") && !a.isExact(e) {
+			operator.difference = keepsFraction
 		}
 	case last.is("interval") || a.tokens[e.from].is("interval"):
 		e.form = opaque
 		e.valueType = timestamp
 	case last.source == "0", len(e.parts) == 1 && a.isMySQL(): // idioms that ask for that number
 		e.form = opaque
+		operator.difference = timeIsNumber
 	default:
 		a.refuse(timeArithmetic)
+	}
+
+	for _, part := range e.parts {
+		if pipes := &a.tokens[part.operator]; pipes.is("||") {
+			pipes.difference = pipesBindTighter
+		}
 	}
 }
 

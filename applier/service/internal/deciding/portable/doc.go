@@ -11,6 +11,8 @@
 //   - MariaDB and MySQL have both types, but calculate with a string as with a float, and don't know
 //     RFC 3339. Arguments and strings beside a decimal or a time become typed literals.
 //
+// A construct whose meaning still differs gets a warning: see differences.go.
+//
 // The analysis is no SQL parser. It follows the clauses of a SELECT and the precedence of
 // operators, edits only the tokens that it understands, and leaves all syntax errors to the
 // database. Columns of other tables, and of SQL views, have no known type. So a query on those

@@ -26,11 +26,12 @@ type column struct {
 	name string
 	valueType
 	stored bool    // it is a column of a table, so each of its decimals has one text
-	scale  int     // of such a decimal
+	scale  int     // of such a decimal, also where a query passes it on
 	items  []*expr // of a result: its expression in each branch of a UNION
 
 	computed bool // of a table that a query makes: as in expr
 	bytewise bool // it is stored text without the tag human
+	notNull  bool // its table declares that
 }
 
 func (c column) isComputed() bool {
@@ -142,7 +143,7 @@ func (a *analysis) query(from, to int, outer *scope, self *relation) relation {
 			result.columns = slices.Clone(result.columns)
 			self.define(result)
 		} else {
-			a.combine(&result, last.results)
+			a.combine(from, &result, last.results)
 			last = &scope{outer: s, results: result}
 		}
 		from = end + 1
@@ -166,7 +167,7 @@ func (r *relation) define(result relation) {
 	}
 	columns := make([]column, max(len(r.columns), len(result.columns)))
 	for i, c := range result.columns {
-		columns[i] = column{name: c.name, valueType: c.valueType, computed: c.isComputed()}
+		columns[i] = column{name: c.name, valueType: c.valueType, scale: c.scale, computed: c.isComputed()}
 	}
 	for i, c := range r.columns {
 		columns[i].name = c.name
@@ -250,7 +251,7 @@ func (a *analysis) values(from, to int, s *scope) {
 		if n == 0 {
 			s.results = row
 		} else {
-			a.combine(&s.results, row)
+			a.combine(from, &s.results, row)
 		}
 	}
 }
@@ -288,6 +289,7 @@ func (a *analysis) sources(from, to int, s *scope) (conditions [][2]int) {
 		if name := a.alias(at, on); name != "" {
 			r.name = name
 		}
+		a.matchJoined(from, end, &r, s)
 		s.sources = append(s.sources, &r)
 		from = end + 1
 	}
@@ -323,7 +325,7 @@ func (a *analysis) selectList(from, to int, s *scope) (result relation) {
 			continue
 		}
 		e := a.expression(item[0], item[1], s)
-		c := column{name: a.alias(e.to, item[1]), valueType: e.valueType, items: []*expr{e}}
+		c := column{name: a.alias(e.to, item[1]), valueType: e.valueType, scale: e.column.scale, items: []*expr{e}}
 		if c.name == "" && e.form == reference {
 			c.name = a.tokens[e.to-1].key
 			e.implicitName = a.tokens[e.to-1].source
@@ -333,10 +335,13 @@ func (a *analysis) selectList(from, to int, s *scope) (result relation) {
 	return result
 }
 
-// combine adds a further branch to the result of a query.
-func (a *analysis) combine(result *relation, branch relation) {
+// combine adds a further branch to the result of a query. at is its first token.
+func (a *analysis) combine(at int, result *relation, branch relation) {
 	for i := range min(len(result.columns), len(branch.columns)) {
 		c := &result.columns[i]
+		if c.items == nil || branch.columns[i].items == nil { // SELECT *
+			a.matchUnnamed(at, *c, branch.columns[i])
+		}
 		c.valueType = max(c.valueType, branch.columns[i].valueType)
 		c.items = slices.Concat(c.items, branch.columns[i].items)
 		c.stored = false

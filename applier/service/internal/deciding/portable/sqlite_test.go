@@ -47,7 +47,7 @@ func newSales(t *testing.T) model.SQL {
 		{Name: "total", Type: schema.Type{Kind: schema.Decimal, Digits: 12, Scale: 2}},
 		{Name: "points", Type: schema.Type{Kind: schema.Decimal, Digits: 18}},
 		{Name: "day", Type: schema.Type{Kind: schema.Date}},
-	}}).Over(pool{db: db})
+	}}, nil).Over(pool{db: db})
 }
 
 // lastColumn returns the last column of each row.

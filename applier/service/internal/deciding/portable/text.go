@@ -11,8 +11,17 @@ func (p *parser) ilike(operator *token, text *expr) {
 		return
 	}
 
+	operands := p.tokens[text.from:pattern.to]
+	followsComparison := slices.Contains([]int{levelEquality, levelOrder}, level(&p.tokens[text.operator]))
+	if followsComparison || slices.ContainsFunc(operands, func(t token) bool { return t.difference == pipesBindTighter }) {
+		p.refuse("PostgreSQL evaluates the operators beside ILIKE in another order: add parentheses")
+	}
+
 	if p.isMySQL() {
 		p.concatenate(text.from, pattern.to)
+		if p.human && !slices.ContainsFunc(operands, func(t token) bool { return t.bytewise }) {
+			operator.difference = ignoresAccents
+		}
 	}
 
 	operator.source = "LIKE"

@@ -19,8 +19,9 @@ type token struct {
 	closer int    // of an opening parenthesis: the index of its partner, or of the last token
 
 	before, after string
-	collates      bool // after has the collation for decimals
-	bytewise      bool // it names a column of text without the tag human
+	collates      bool   // after has the collation for decimals
+	bytewise      bool   // it names a column of text without the tag human
+	difference    string // how its meaning differs from that on PostgreSQL, or ""
 
 	argument int       // of a placeholder: its index; -1 if it has a name
 	want     valueType // of a placeholder: the type that its context asks for

@@ -13,6 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/internal/sqltext"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
@@ -25,6 +26,7 @@ type Translator struct {
 	tables  []*relation
 	human   []string // the columns with that tag
 	zones   model.ScanZones
+	log     *warnings.Log
 
 	mu          sync.Mutex
 	plans       map[string]*plan
@@ -34,9 +36,9 @@ type Translator struct {
 // cachedBytesMax limits the queries whose plans are kept. If there are more, all are dropped.
 const cachedBytesMax = 256 << 10
 
-// New returns a Translator that knows the columns of some tables.
-func New(d sqldialect.Dialect, tables map[string][]sqltable.Column) *Translator {
-	t := &Translator{dialect: d, plans: map[string]*plan{}}
+// New returns a Translator that knows the columns of some tables. log may be nil.
+func New(d sqldialect.Dialect, tables map[string][]sqltable.Column, log *warnings.Log) *Translator {
+	t := &Translator{dialect: d, log: log, plans: map[string]*plan{}}
 	for name, columns := range tables {
 		r := &relation{name: name}
 		for _, c := range columns {
@@ -44,7 +46,7 @@ func New(d sqldialect.Dialect, tables map[string][]sqltable.Column) *Translator 
 				t.human = append(t.human, c.Name)
 			}
 			bytewise := c.Type.Kind == schema.Text && !c.Human
-			r.columns = append(r.columns, column{name: c.Name, valueType: typeOf(&c.Type), stored: true, scale: c.Type.Scale, bytewise: bytewise})
+			r.columns = append(r.columns, column{name: c.Name, valueType: typeOf(&c.Type), stored: true, scale: c.Type.Scale, bytewise: bytewise, notNull: !c.Type.Null})
 		}
 		t.tables = append(t.tables, r)
 	}
@@ -97,6 +99,9 @@ func (t *Translator) newPlan(query string) *plan {
 		end := a.find(0, len(tokens)-1, ";")
 		result := a.query(a.find(0, end, "with", "select", "values", "("), end, &scope{tables: t.tables}, nil)
 		p.err = a.err
+		if p.err == nil && t.log != nil {
+			a.warn(t.log)
+		}
 		if t.dialect == sqldialect.SQLite && !result.open {
 			for _, c := range result.columns {
 				p.computed = append(p.computed, c.isComputed())

@@ -1,12 +1,14 @@
 package portable
 
 import (
+	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -18,7 +20,7 @@ func newTranslator(d sqldialect.Dialect) *Translator {
 		{Name: "id", Type: schema.Type{Kind: schema.Int64}},
 		{Name: "total", Type: schema.Type{Kind: schema.Decimal, Digits: 12, Scale: 2}},
 		{Name: "due", Type: schema.Type{Kind: schema.Timestamp}},
-	}})
+	}}, warnings.New(slog.New(slog.DiscardHandler)))
 }
 
 func TestPlaceholders(t *testing.T) {
@@ -61,7 +63,7 @@ func TestArgumentsBecomeTypedLiteralsOnMySQL(t *testing.T) {
 	translator := New(sqldialect.MySQL, map[string][]sqltable.Column{"invoices": {
 		{Name: "total", Type: schema.Type{Kind: schema.Decimal, Digits: 12, Scale: 2}},
 		{Name: "paid_at", Type: schema.Type{Kind: schema.Timestamp}},
-	}})
+	}}, nil)
 	query, bound, err := translator.bind(translator.plan(topCustomers), []any{"2030-01-02T12:00:00+01:00", "9.50"})
 	require.NoError(t, err)
 	require.Empty(t, bound)
@@ -74,7 +76,7 @@ func TestAnArgumentIsNotBothADateAndATime(t *testing.T) {
 	translator := New(sqldialect.SQLite, map[string][]sqltable.Column{"invoices": {
 		{Name: "due", Type: schema.Type{Kind: schema.Date}},
 		{Name: "paid_at", Type: schema.Type{Kind: schema.Timestamp}},
-	}})
+	}}, nil)
 	require.ErrorContains(t, translator.plan(`SELECT 1 FROM invoices WHERE due < $1 AND paid_at > $1`).err, "pass it twice")
 	require.NoError(t, translator.plan(`SELECT 1 FROM invoices WHERE due < $1 AND paid_at > $2`).err)
 }
@@ -83,7 +85,8 @@ func TestAnArgumentIsNotBothADateAndATime(t *testing.T) {
 func TestAnyTextIsTranslated(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	parts := strings.Fields(`SELECT FROM sales sales WITH AS ( ( ( ) ) ) , , . * + - / = < || id total total due ? 1 1.5 'a' NOT IN IS BETWEEN AND CASE WHEN THEN
-		END CAST decimal date sum( coalesce( iif( lag( OVER FILTER ORDER GROUP PARTITION BY UNION VALUES JOIN ON WHERE WINDOW RANGE INTERVAL DISTINCT COLLATE ; ' " /* $`)
+		END CAST decimal date sum( coalesce( iif( lag( OVER FILTER ORDER GROUP PARTITION BY UNION VALUES JOIN ON WHERE WINDOW RANGE INTERVAL DISTINCT COLLATE
+		USING NATURAL ANY least( ; ' " /* $`)
 	for range testrun.Size(5_000, 50_000, 3_000_000) {
 		words := []string{[]string{"SELECT id FROM sales WHERE", "SELECT", "WITH", "SELECT * FROM sales", ""}[r.IntN(5)]}
 		for range r.IntN(14) {

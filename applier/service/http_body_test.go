@@ -10,11 +10,27 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 )
 
+// branch decodes itself, and links each child to its parent.
+type branch struct {
+	Value         any
+	Child, Parent *branch
+}
+
+func (b *branch) UnmarshalJSON(data []byte) error {
+	type plain branch
+	err := json.Unmarshal(data, (*plain)(b))
+	if b.Child != nil {
+		b.Child.Parent = b
+	}
+	return err
+}
+
 func TestALargeIntegerKeepsItsDigitsOrIsRefused(t *testing.T) {
 	t.Parallel()
 	type annotated struct {
 		Meta  map[string]any         `json:",omitempty"`
 		Parts []*struct{ Value any } `json:",omitempty"`
+		Tree  *branch                `json:",omitempty"`
 		Raw   json.RawMessage        `json:",omitempty"`
 		ID    int64                  `json:",omitempty"`
 		Size  float64                `json:",omitempty"`
@@ -40,6 +56,7 @@ func TestALargeIntegerKeepsItsDigitsOrIsRefused(t *testing.T) {
 		`{"meta":{"a":[1,{"b":-1234567890123456789}]}}`:  "/meta/a/1/b",
 		`{"Parts":[null,{"Value":1152921504606846976}]}`: "/Parts/1/Value",
 		`{"Parts":[{"Value":18446744073709551615}]}`:     "/Parts/0/Value",
+		`{"Tree":{"Child":{"Value":9007199254740993}}}`:  "/Tree/Child/Value",
 	} {
 		remedy := place + ".*as a string.*json.RawMessage"
 		require.Regexp(t, "^400.*"+remedy, send(handler, "POST /", body))

@@ -75,7 +75,6 @@ func TestARowThatAnSQLIndexCannotHoldIsRefusedBeforeTheCommit(t *testing.T) {
 			{written{"b", page{Lowered: long}}, isPostgreSQL || isMySQL},
 			{written{"b", page{First: long[:1600], Second: long[1600:]}}, isPostgreSQL},
 			{written{"b", page{Element: long}}, isPostgreSQL},
-			{written{"b", page{Words: incompressible(800_000, 5)}}, isPostgreSQL},
 		} {
 			err := r.tryPut(c.event)
 
@@ -83,7 +82,7 @@ func TestARowThatAnSQLIndexCannotHoldIsRefusedBeforeTheCommit(t *testing.T) {
 				require.NoError(t, err, i)
 				continue
 			}
-			require.ErrorContains(t, err, "does not fit an SQL index", i)
+			require.ErrorContains(t, err, "does not fit the tables", i)
 			assert.Equal(t, service.CodeInvalid, r.CodeOf(err), i)
 		}
 

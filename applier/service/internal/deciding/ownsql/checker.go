@@ -73,7 +73,7 @@ type Decision struct {
 
 // New returns a checker. If the service has its own SQL, call [Checker.Inspect] before its first use.
 func New(o Options) *Checker {
-	c := &Checker{Options: o}
+	c := &Checker{Options: o, indexes: map[*model.Table][]sqlIndex{}}
 	if o.NoDryRuns || !o.Tables.HasAside() {
 		return c
 	}
@@ -82,7 +82,6 @@ func New(o Options) *Checker {
 		c.dryRuns[k] = &dryRuns{turn: make(chan struct{}, 1)}
 	}
 
-	c.indexes = map[*model.Table][]sqlIndex{}
 	for _, t := range o.Program.Tables {
 		for _, ix := range t.Custom {
 			c.indexes[t] = append(c.indexes[t], newSQLIndex(o.Dialect, t, ix.SQL[o.Dialect]))

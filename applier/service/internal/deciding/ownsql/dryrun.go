@@ -66,13 +66,17 @@ func (c *Checker) checkFit(ctx context.Context, d Decision, r *dryRuns) error {
 	if err == nil {
 		r.fitted.Widen(put.Value)
 	}
+	return c.checkResult(ctx, put.Kind, err)
+}
+
+// checkResult returns why a transaction must not be appended after its dry run has ended with err.
+func (c *Checker) checkResult(ctx context.Context, k *model.Kind, err error) error {
 	why := c.misfit(err)
 	if why == "" {
-		return c.checkFinished(ctx, put.Kind, err)
+		return c.checkFinished(ctx, k, err)
 	}
 	f, _ := c.Tables.Fault(err)
-	name := put.Kind.Name
-	c.Logger.Once(why, name, "a request was refused, because it does not fit the tables: let the decision check that, or change the column", "kind", name, "reason", why, "code", f.Code, "detail", f.Text)
+	c.Logger.Once(why, k.Name, "a request was refused, because it does not fit the tables: let the decision check that, or change the column or its index", "kind", k.Name, "reason", why, "code", f.Code, "detail", f.Text)
 	return model.Invalid(errors.New("it does not fit the tables: " + why))
 }
 
@@ -108,15 +112,7 @@ func (c *Checker) dryRun(ctx context.Context, d Decision, ahead waltz.ID, work f
 		Partition: d.Partition, ID: max(end, waltz.None) + ahead, Time: time.Now().UTC().Truncate(time.Microsecond),
 		Header: d.Put.Kind.Header, Data: d.Put.Data, Key: d.Key,
 	}
-	return c.rolledBack(ctx, func(ctx context.Context, tx model.View) error { return work(ctx, tx, t) })
-}
-
-// rolledBack calls work in an SQL transaction that is rolled back, without waiting for the tables.
-func (c *Checker) rolledBack(ctx context.Context, work func(context.Context, model.View) error) error {
-	ctx, cancel := context.WithTimeout(ctx, dryRunMax)
-	defer cancel()
-
-	err := c.Tables.Aside(ctx, false, work)
+	err = c.Tables.Aside(ctx, false, func(ctx context.Context, tx model.View) error { return work(ctx, tx, t) })
 	if err != nil && ctx.Err() != nil && c.misfit(err) == "" { // each driver reports a timeout in its own way
 		return ctx.Err()
 	}

@@ -2,7 +2,6 @@ package ownsql
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -13,12 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
-)
-
-// Strings of up to these sizes, in bytes, need no dry run on PostgreSQL.
-const (
-	entrySafe  = 800     // an entry has room for about 2,700 bytes, and upper can triple a string
-	searchSafe = 100_000 // hashes and trigrams have no limit, and a tsvector has room for 1 MiB
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // sqlIndex tells which rows an index of Table.SQLIndex might refuse for their size. Only the database
@@ -43,57 +37,53 @@ func newSQLIndex(d sqldialect.Dialect, t *model.Table, definition string) sqlInd
 	}
 
 	if d == sqldialect.PostgreSQL {
-		ix.safeBytes = entrySafe
-		if isForSearch(tokens) {
-			ix.safeBytes = searchSafe
-		}
+		ix.safeBytes = safeOnPostgreSQL(tokens)
 	}
 	return ix
 }
 
-// isForSearch reports whether an index of PostgreSQL has only hashes, trigrams or words.
-func isForSearch(definition sqllex.Tokens) bool {
-	if !definition.Take("using", "gin", "(") {
-		return definition.Take("using", "hash")
-	}
+// safeOnPostgreSQL returns how many bytes of strings an index takes for certain.
+func safeOnPostgreSQL(definition sqllex.Tokens) int {
+	isGIN := definition.Take("using", "gin", "(")
 	keys, _ := definition.Cut(")")
-	return !slices.ContainsFunc(keys.Split(","), func(key sqllex.Tokens) bool { return key.Index("gin_trgm_ops", "to_tsvector") == len(key) })
+	storesValues := func(key sqllex.Tokens) bool { return key.Index("gin_trgm_ops", "to_tsvector") == len(key) }
+	isForSearch := isGIN && !slices.ContainsFunc(keys.Split(","), storesValues)
+
+	if isForSearch || definition.Take("using", "hash") {
+		return 100_000 // hashes and trigrams have no limit, and a tsvector has room for 1 MiB
+	}
+	return 800 // an entry has room for about 2,700 bytes, and upper can triple a string
 }
 
-// mayRefuse reports whether a change of a row gives the index a new entry that may be too long.
-func (ix sqlIndex) mayRefuse(r *model.ChangedRow) bool {
+// mayBeTooLong reports whether a row gives an index a new entry above its safe size.
+func (c *Checker) mayBeTooLong(r model.ChangedRow) bool {
 	rows := r.Of.Table.Rows
-	cells := rows.Cells(nil, r.Key, r.After)
-	size := 0
-	for _, i := range ix.columns {
-		size += len(cells[i].Text)
-	}
+	return r.After != rowtype.Missing && slices.ContainsFunc(c.indexes[r.Of.Table], func(ix sqlIndex) bool {
+		cells := rows.Cells(nil, r.Key, r.After)
+		size := 0
+		for _, i := range ix.columns {
+			size += len(cells[i].Text)
+		}
 
-	isIndexed := func(name string) bool { return slices.Contains(ix.columns, rows.Column(name)) }
-	return size > ix.safeBytes && slices.ContainsFunc(rows.Changed(nil, r.Before, r.After), isIndexed)
+		isIndexed := func(name string) bool { return slices.Contains(ix.columns, rows.Column(name)) }
+		return size > ix.safeBytes && slices.ContainsFunc(rows.Changed(nil, r.Before, r.After), isIndexed)
+	})
 }
 
 // CheckIndexes refuses a transaction with a row that is too long for an index of Table.SQLIndex.
-// It writes each doubtful row, and rolls that back. The row is complete, so the tables may be behind.
-func (c *Checker) CheckIndexes(ctx context.Context, put *model.Put) error {
-	for i := range put.Rows {
-		r := &put.Rows[i]
-		t := r.Of.Table
-		if r.After == rowtype.Missing || !slices.ContainsFunc(c.indexes[t], func(ix sqlIndex) bool { return ix.mayRefuse(r) }) {
-			continue
-		}
-
-		err := c.rolledBack(ctx, func(ctx context.Context, tx model.View) error {
-			return t.In(c.Dialect).Put(ctx, tx.Conn(), [][]schema.Value{t.Rows.Cells(nil, r.Key, r.After)})
-		})
-		if why := c.misfit(err); why != "" {
-			f, _ := c.Tables.Fault(err)
-			c.Logger.Once("SQL index", t.Name, "a request was refused, because its row does not fit an SQLIndex: limit the string, or index only its beginning", "table", t.Name, "code", f.Code, "detail", f.Text)
-			return model.Invalid(fmt.Errorf("%s does not fit an SQL index: %s", &r.Use, why))
-		}
-		if err := c.checkFinished(ctx, put.Kind, err); err != nil {
-			return err
-		}
+// Its dry run writes the rows that the decision has computed, since the tables may lack their old values.
+func (c *Checker) CheckIndexes(ctx context.Context, d Decision) error {
+	if !slices.ContainsFunc(d.Put.Rows, c.mayBeTooLong) {
+		return nil
 	}
-	return nil
+
+	err := c.dryRun(ctx, d, farAhead, func(ctx context.Context, tx model.View, _ waltz.Committed) (err error) {
+		for _, r := range d.Put.Rows {
+			if t := r.Of.Table; err == nil && c.mayBeTooLong(r) {
+				err = t.In(c.Dialect).Put(ctx, tx.Conn(), [][]schema.Value{t.Rows.Cells(nil, r.Key, r.After)})
+			}
+		}
+		return err
+	})
+	return c.checkResult(ctx, d.Put.Kind, err)
 }

@@ -3,9 +3,12 @@ package shape
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"reflect"
 	"strconv"
 	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Truncated returns an error if encoding/json would silently truncate some JSON: it drops the
@@ -53,6 +56,51 @@ func (n *node) name() string {
 		return "the transaction"
 	}
 	return "the field " + n.path
+}
+
+// CheckIntegers returns an error if decoding has changed the digits of an integer in some JSON, because
+// encoding/json puts every number into an interface as a float64. Fractions and declared floats may be rounded.
+func CheckIntegers(data []byte, decoded any) error {
+	large := map[float64]bool{}
+	findLargeFloats(reflect.ValueOf(decoded), large, map[reflect.Value]bool{})
+	if len(large) == 0 {
+		return nil
+	}
+
+	decoder := jsontext.NewDecoder(bytes.NewBuffer(data), lenient...)
+	for token, err := decoder.ReadToken(); err == nil; token, err = decoder.ReadToken() {
+		text := token.String()
+		isInteger := token.Kind() == '0' && !strings.ContainsAny(text, ".eE")
+		if f, _ := strconv.ParseFloat(text, 64); isInteger && large[f] && rounds(text, 64) {
+			const remedy = "send it as a string, or declare its field as int64, json.Number or json.RawMessage"
+			return fmt.Errorf("the integer at %.200q would lose digits in a Go value of type any: %s", decoder.StackPointer(), remedy)
+		}
+	}
+	return nil
+}
+
+// findLargeFloats adds the numbers in interfaces that may be rounded integers. It follows a value instead of
+// a [Shape], so that it also sees the results of UnmarshalJSON methods, which may link a value to its parent.
+func findLargeFloats(v reflect.Value, found map[float64]bool, visited map[reflect.Value]bool) {
+	switch kind := v.Kind(); {
+	case kind == reflect.Interface && v.Elem().CanFloat() && math.Abs(v.Elem().Float()) >= 1<<53:
+		found[v.Elem().Float()] = true
+	case kind == reflect.Interface:
+		findLargeFloats(v.Elem(), found, visited)
+	case kind == reflect.Pointer && !visited[v.Elem()]:
+		visited[v.Elem()] = true
+		findLargeFloats(v.Elem(), found, visited)
+	case kind == reflect.Struct:
+		for f, field := range v.Fields() {
+			if visible := f.IsExported() || f.Anonymous; visible && !leftOut(f) {
+				findLargeFloats(field, found, visited)
+			}
+		}
+	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
+		for _, element := range v.Seq2() {
+			findLargeFloats(element, found, visited)
+		}
+	}
 }
 
 // rounds reports whether a number has other digits after it was stored in a float.

@@ -106,14 +106,10 @@ func (s *Survey) replacesServing(ctx context.Context, service string, v *Version
 	if s.Serving == s.Own {
 		return v.Record.Admitted > s.Own.Record.Admitted
 	}
-	if s.Serving == nil {
-		return true
-	}
-
-	if v != s.Own && v.Record.Admitted == s.Serving.Record.Admitted {
+	if s.Serving != nil && v != s.Own && v.Record.Admitted == s.Serving.Record.Admitted {
 		return !heartbeat.RolledBack(v.beats(ctx, service), s.Serving.beats(ctx, service))
 	}
-	return v.Record.Admitted >= s.Serving.Record.Admitted
+	return s.Serving == nil || v.Record.Admitted >= s.Serving.Record.Admitted
 }
 
 func (v *Version) beats(ctx context.Context, service string) []heartbeat.Beat {

@@ -50,7 +50,7 @@ func TestActiveVersion(t *testing.T) {
 		for i, served := range c.served {
 			s.Versions = append(s.Versions, Version{Service: "shop", Inventory: viewstate.Inventory{Summary: viewstate.Summary{Version: i + 1, Served: served}}})
 		}
-		s.findActive(c.names)
+		s.findActive(t.Context(), c.names)
 		for _, v := range s.Versions {
 			require.Equal(t, v.Version == c.want, v.Active, c)
 		}

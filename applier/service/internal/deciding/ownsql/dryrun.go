@@ -66,13 +66,17 @@ func (c *Checker) checkFit(ctx context.Context, d Decision, r *dryRuns) error {
 	if err == nil {
 		r.fitted.Widen(put.Value)
 	}
+	return c.checkResult(ctx, put.Kind, err)
+}
+
+// checkResult returns why a transaction must not be appended after its dry run has ended with err.
+func (c *Checker) checkResult(ctx context.Context, k *model.Kind, err error) error {
 	why := c.misfit(err)
 	if why == "" {
-		return c.checkFinished(ctx, put.Kind, err)
+		return c.checkFinished(ctx, k, err)
 	}
 	f, _ := c.Tables.Fault(err)
-	name := put.Kind.Name
-	c.Logger.Once(why, name, "a request was refused, because it does not fit the tables: let the decision check that, or change the column", "kind", name, "reason", why, "code", f.Code, "detail", f.Text)
+	c.Logger.Once(why, k.Name, "a request was refused, because it does not fit the tables: let the decision check that, or change the column or its index", "kind", k.Name, "reason", why, "code", f.Code, "detail", f.Text)
 	return model.Invalid(errors.New("it does not fit the tables: " + why))
 }
 

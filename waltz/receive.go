@@ -116,7 +116,6 @@ func (l *link) broken(err error) {
 // released. The memory is used again for the next message.
 type received struct {
 	answers codec.Answers
-	ended   []*attempt // their callers must be woken
 	changes []refusalChange
 }
 
@@ -129,10 +128,6 @@ func (l *link) receiveAnswers(stream grpc.ClientStream) (answered bool, err erro
 			return answered, err
 		}
 		err := l.record(&r)
-		for i, a := range r.ended {
-			parallel.Wake(a.wake)
-			r.ended[i] = nil
-		}
 		for _, change := range r.changes {
 			l.c.report(change)
 		}
@@ -146,15 +141,12 @@ func (l *link) receiveAnswers(stream grpc.ClientStream) (answered bool, err erro
 // record passes a message of answers to the monitor, and fills in what must be done next.
 // If an answer breaks the protocol, record returns an error. The answers before it count.
 func (l *link) record(r *received) error {
-	r.ended, r.changes = r.ended[:0], r.changes[:0]
+	r.changes = r.changes[:0]
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
 	elsewhere := l.c.monitor.Held() > 0 || len(l.c.links) > 1 && l.c.monitor.Resting()+len(r.answers.Refused) > 0
 	err := l.recordLocked(r)
-	for _, a := range l.c.monitor.TakeDone() {
-		r.ended = append(r.ended, a.Shell.(*attempt))
-	}
-	l.crowded = len(r.ended) > 1
+	l.crowded = l.c.wakeDoneLocked() > 1
 	if elsewhere { // the answers may let an append to another server go on
 		l.c.wakeSendersLocked()
 	} else {
@@ -208,10 +200,12 @@ func (c *Client) wakeSendersLocked() {
 	}
 }
 
-// wakeDoneLocked wakes the callers of appends that have ended without an answer of their own,
-// because they rest on one that has failed.
-func (c *Client) wakeDoneLocked() {
-	for _, a := range c.monitor.TakeDone() {
+// wakeDoneLocked wakes the callers of appends that have ended, and returns their number. A token
+// that was sent after the lock is released could wake a Resolve that has sent the append again.
+func (c *Client) wakeDoneLocked() int {
+	done := c.monitor.TakeDone()
+	for _, a := range done {
 		parallel.Wake(a.Shell.(*attempt).wake)
 	}
+	return len(done)
 }

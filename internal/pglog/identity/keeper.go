@@ -16,6 +16,9 @@ const (
 	// freshFor is how long tasks share a verdict. A process needs longer to move to another database.
 	freshFor = 100 * time.Millisecond
 	checkMax = 10 * time.Second
+	// relistAfter is how often a process may push another endpoint out of a full record. Each change
+	// wakes the other processes, so without a pause they would push each other out forever.
+	relistAfter = 10 * time.Minute
 )
 
 // ErrMissing means that the database is gone, lacks the log, or is being restored.
@@ -48,6 +51,7 @@ type Keeper struct {
 	turn       chan struct{} // has a token during a check, and guards the fields below
 	last       Verdict
 	lastAt     time.Time // when its check began
+	listedAt   time.Time // when it has last made sure that the record has its endpoint
 	production Facts     // the last database that this process has known as production
 }
 
@@ -135,10 +139,14 @@ func (k *Keeper) Check(ctx context.Context, w Witness) (Verdict, error) {
 
 	if k.lastAt.Before(notBefore) || k.last.Doubt != "" || k.last.Record.Policy < w.Policy {
 		began := time.Now()
+		relist := began.Sub(k.listedAt) > relistAfter
 		v, err := k.update(ctx, func(v *Verdict) error {
 			v.Record.Policy = max(v.Record.Policy, w.Policy)
 			if v.Doubt != "" && w.Intact != nil && k.production.sameOrigin(v.Facts) && w.Intact(ctx) {
 				v.accept()
+			}
+			if v.Doubt == "" && relist {
+				v.listEndpoint()
 			}
 			return ctx.Err()
 		})
@@ -147,6 +155,9 @@ func (k *Keeper) Check(ctx context.Context, w Witness) (Verdict, error) {
 		}
 		k.last = v
 		k.lastAt = began
+		if v.Doubt == "" && relist {
+			k.listedAt = began
+		}
 	}
 
 	if k.last.Doubt == "" {

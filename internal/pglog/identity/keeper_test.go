@@ -2,6 +2,7 @@ package identity
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -120,4 +121,32 @@ func TestNeitherAPromotionNorAnAnnouncementHidesARecovery(t *testing.T) {
 	d.Run, d.Timeline = "2", 2
 
 	require.Equal(t, OtherTimeline, doubtOf(t, d.process(), true))
+}
+
+func TestMoreUsersThanTheRecordHoldsComeToRest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatabase(t)
+		var processes []*Keeper
+		check := func(user int) Record {
+			d.Endpoint = fmt.Sprint("user", user)
+			require.Empty(t, doubtOf(t, processes[user], false))
+			return processes[user].last.Record
+		}
+		for user := range endpointsMax + 1 {
+			processes = append(processes, d.process())
+			require.Contains(t, check(user).Endpoints, fmt.Sprint("user", user))
+		}
+
+		settled := check(endpointsMax)
+		for user := range processes {
+			require.Equal(t, settled, check(user))
+		}
+
+		<-time.After(time.Hour)
+		require.Contains(t, check(0).Endpoints, "user0", "a process that outlives the others must be known after a restart")
+
+		_, err := d.process().Promote(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, []string{"user1", "user0"}, check(1).Endpoints)
+	})
 }

@@ -119,9 +119,17 @@ func (r Record) judge(f Facts) Verdict {
 // accept makes the record describe this database.
 func (v *Verdict) accept() {
 	v.Doubt = ""
-	if v.Record.Run != v.Run { // within a run, roles that see different facts must not overwrite each other
+	newRun := v.Record.Run != v.Run
+	if newRun { // within a run, roles that see different facts must not overwrite each other
 		v.Record.Facts = v.Facts
 	}
+	if newRun || len(v.Record.Endpoints) < endpointsMax { // otherwise see relistAfter
+		v.listEndpoint()
+	}
+}
+
+// listEndpoint adds this process's endpoint to the record. A full list loses its oldest one.
+func (v *Verdict) listEndpoint() {
 	if known := v.Record.Endpoints; !slices.Contains(known, v.Endpoint) {
 		v.Record.Endpoints = append([]string{v.Endpoint}, known[:min(len(known), endpointsMax-1)]...)
 	}

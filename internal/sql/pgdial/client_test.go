@@ -238,3 +238,20 @@ func TestOnlyAProxysInternalErrorPasses(t *testing.T) {
 	require.False(t, Transient(&pgconn.PgError{Severity: "FATAL", Code: "XX000", Message: "Tenant or user not found"}))
 	require.False(t, Transient(&pgconn.PgError{Severity: "ERROR", Code: "XX000", Message: "cache lookup failed"}))
 }
+
+func TestADatabaseThatTakesNoConnectionsMayOpenAgain(t *testing.T) {
+	server := servers.PostgreSQL(t)
+	config := parse(t, server.NewDatabase(t))
+	allow := "ALTER DATABASE " + config.Pool.ConnConfig.Database + " ALLOW_CONNECTIONS "
+	db := shared(t, config)
+
+	run(t, server.URL("postgres"), allow+"false")
+	err := db.PingContext(t.Context())
+	require.Equal(t, "55000", sqltable.SQLState(err))
+	require.True(t, Transient(err))
+
+	run(t, server.URL("postgres"), allow+"true")
+	_, err = db.ExecContext(t.Context(), "SELECT lastval()")
+	require.Equal(t, "55000", sqltable.SQLState(err))
+	require.False(t, Transient(err), "a statement with this code fails again")
+}

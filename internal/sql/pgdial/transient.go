@@ -32,11 +32,14 @@ func Transient(err error) bool {
 		return Unreachable(err)
 	}
 
+	fatal := cmp.Or(answer.SeverityUnlocalized, answer.Severity) == "FATAL"
 	switch answer.Code {
-	case "40002", "55000", "57P04": // a deferred constraint, an object in the wrong state, a dropped database
+	case "40002", "57P04": // a deferred constraint, a dropped database
 		return false
+	case "55000": // a database that takes no connections for now; otherwise an object in the wrong state
+		return fatal
 	case internalCode: // within a session, it is a fault of the server itself
-		return (atLogin(err) || cmp.Or(answer.SeverityUnlocalized, answer.Severity) == "FATAL") && !Mistaken(err)
+		return (atLogin(err) || fatal) && !Mistaken(err)
 	}
 
 	// Connections, conflicts, resources, locks, shutdowns, disks, old snapshots, foreign servers and timeouts.

@@ -3,13 +3,10 @@ package pgsource
 import (
 	"context"
 	"errors"
-	"io"
-	"net"
-	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
+	"github.com/waltz-log/waltz/internal/sql/connlimit"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -44,24 +41,11 @@ const (
 // Transient reports whether an error of the source may pass by itself, so that a new connection and
 // another attempt make sense.
 func Transient(err error) bool {
-	if err == nil || errors.Is(err, context.Canceled) {
+	wrongAddress := pgdial.Mistaken(err) && !errors.Is(err, connlimit.ErrRefused)
+	if wrongAddress || errors.Is(err, context.Canceled) {
 		return false
 	}
-	if errors.Is(err, errOvertaken) {
-		return true
-	}
-	if e, is := errors.AsType[*pgconn.PgError](err); is {
-		// Classes: connection, rollback, resources, operator intervention. Codes: object in use, lock timeout.
-		passing := []string{"08", "40", "53", "57", codeObjectInUse, codeLockTimeout}
-		lasting := []string{"08P01", "57P04"} // protocol violation, database dropped
-		has := func(prefix string) bool { return strings.HasPrefix(e.Code, prefix) }
-		return slices.ContainsFunc(passing, has) && !slices.ContainsFunc(lasting, has)
-	}
-	if _, is := errors.AsType[net.Error](err); is {
-		return true
-	}
-	passing := []error{ErrStandby, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, pgconn.ErrConnClosed}
-	return pgconn.Timeout(err) || slices.ContainsFunc(passing, func(e error) bool { return errors.Is(err, e) })
+	return errors.Is(err, errOvertaken) || errors.Is(err, ErrStandby) || pgdial.Transient(err)
 }
 
 // Closing reports whether a failure to connect may mean that the source is shutting down. A proxy does not
@@ -70,5 +54,5 @@ func Closing(err error) bool {
 	if code := sqltable.SQLState(err); code != "" {
 		return code == codeCannotConnect || strings.HasPrefix(code, "08")
 	}
-	return Transient(err) && !errors.Is(err, context.DeadlineExceeded)
+	return Transient(err) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, connlimit.ErrRefused)
 }

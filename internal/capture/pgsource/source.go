@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 	"github.com/waltz-log/waltz/internal/sql/primary/pgfollow"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -35,6 +36,7 @@ const (
 // Source is the database from which a capture reads. It holds no connection, and may be used concurrently.
 type Source struct {
 	config *pgx.ConnConfig
+	login  pgdial.Login
 	schema string // that the address names, or ""
 	shown  string
 	object string
@@ -75,20 +77,26 @@ func New(address string, name capture.Name) (*Source, error) {
 		return key == "replication" || strings.HasPrefix(key, "pool_") // the address may be shared with a pool
 	})
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "waltz capture "+string(name))
-	return &Source{config: config, schema: parsed.Schema, shown: safeurl.Show(address), object: object, checkPeriod: period}, nil
+	return &Source{config: config, login: pgdial.NewLogin(parsed), schema: parsed.Schema, shown: safeurl.Show(address), object: object, checkPeriod: period}, nil
 }
 
 // Follow returns a copy of the source whose connections break when the address leads to another
 // primary or the server shuts down, until stop is called. That does not apply to [Source.Pool].
+// Until then, a login that is refused during a rotation of the password is [Transient].
 func (s *Source) Follow(log *slog.Logger) (following *Source, stop func()) {
 	o := primary.Options{Period: s.checkPeriod, Address: s.shown, Logger: log}
 	following = new(*s)
-	following.follower = pgfollow.New(o, func(context.Context) (*pgconn.Config, error) {
-		config := &s.sessionConfig().Config
+	following.follower = pgfollow.New(o, func(ctx context.Context) (*pgconn.Config, error) {
+		config := s.sessionConfig()
 		config.AfterConnect = nil
-		return config, nil
+		return &config.Config, s.login.Prepare(ctx, config)
 	})
-	return following, following.follower.Close
+
+	forget := s.login.Remember()
+	return following, func() {
+		following.follower.Close()
+		forget()
+	}
 }
 
 // String returns the address without its secrets.
@@ -110,20 +118,28 @@ type Conn struct {
 func (s *Source) Connect(ctx context.Context) (*Conn, error) {
 	config := s.sessionConfig()
 	pgaddress.CancelLate(&config.Config)
-	s.follower.Track(&config.Config)
-	conn, err := pgx.ConnectConfig(ctx, config)
-	if err != nil {
-		return nil, s.connectError(err)
-	}
-	return &Conn{Conn: conn, source: s}, nil
+	return s.connect(ctx, config)
 }
 
 // ConnectReplication opens a connection for logical replication, with the settings of a [Conn].
 func (s *Source) ConnectReplication(ctx context.Context) (*pgconn.PgConn, error) {
 	config := s.sessionConfig()
 	config.RuntimeParams["replication"] = "database"
+	conn, err := s.connect(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	return conn.PgConn(), nil
+}
+
+func (s *Source) connect(ctx context.Context, config *pgx.ConnConfig) (*Conn, error) {
 	s.follower.Track(&config.Config)
-	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
+
+	conn := &Conn{source: s}
+	err := s.login.Connect(ctx, config, func() (err error) {
+		conn.Conn, err = pgx.ConnectConfig(ctx, config)
+		return err
+	})
 	if err != nil {
 		return nil, s.connectError(err)
 	}
@@ -199,7 +215,9 @@ func (s *Source) sessionConfig() *pgx.ConnConfig {
 	limits := limitSettings()
 	maps.DeleteFunc(config.RuntimeParams, func(key, _ string) bool { return limits[strings.ToLower(key)] != "" })
 	maps.Copy(config.RuntimeParams, limits)
-	config.AfterConnect = s.prepareSession
+	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		return s.prepareSession(ctx, conn, config.Password)
+	}
 	return config
 }
 
@@ -230,8 +248,10 @@ func requirePrimary(ctx context.Context, conn *pgconn.PgConn) error {
 
 // prepareSession checks a new connection, and applies all settings. Sent at the start, they could be dropped by
 // a proxy, and would hide the role's own search path and time zone from Inspect.
-func (s *Source) prepareSession(ctx context.Context, conn *pgconn.PgConn) error {
-	if own, err := pgaddress.OwnSession(ctx, conn, &s.config.Config); !own {
+func (s *Source) prepareSession(ctx context.Context, conn *pgconn.PgConn, password string) error {
+	second := s.config.Config.Copy()
+	second.Password = password
+	if own, err := pgaddress.OwnSession(ctx, conn, second); !own {
 		return cmp.Or(err, ErrPooler)
 	}
 	if err := pgaddress.CheckPath(ctx, conn, s.config.RuntimeParams, pgaddress.Reads); err != nil {

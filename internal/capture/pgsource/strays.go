@@ -73,7 +73,7 @@ func (s *Source) askHosts(ctx context.Context) []host {
 		config.Host, config.Port, config.TLSConfig = try.Host, try.Port, try.TLSConfig
 		config.Fallbacks = nil
 		config.ValidateConnect = nil
-		hosts = append(hosts, host{name: name, source: &Source{config: config, shown: name, object: s.object}})
+		hosts = append(hosts, host{name: name, source: &Source{config: config, login: s.login, shown: name, object: s.object}})
 	}
 	if len(hosts) == 1 {
 		return nil

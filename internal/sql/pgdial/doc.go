@@ -10,4 +10,6 @@
 //
 // A connection is lent for one SQL transaction at a time, and first gets the timeouts and the schema of its [Group].
 // Behind a pooler nothing may stay in a session, so each transaction begins with [Conn.SetPath] instead.
+//
+// A capture needs sessions of its own, so it takes only a [Login].
 package pgdial

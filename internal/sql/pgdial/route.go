@@ -37,6 +37,7 @@ type route struct {
 	clients []*Client
 }
 
+// newRoute starts a route. owner may be nil if the configuration has no period, so that nothing is probed.
 func newRoute(owner *connector, c Config) *route {
 	r := &route{config: c, logins: connlimit.NewLogins(c.Place())}
 
@@ -106,7 +107,7 @@ func (r *route) beforeConnect(ctx context.Context, conn *pgx.ConnConfig) error {
 // callHooks sets the current password. A program's own hook may change more.
 func (r *route) callHooks(ctx context.Context, conn *pgx.ConnConfig) (err error) {
 	c := r.config
-	shared, _ := passwordHooks.Load(Endpoint(conn))
+	shared, _ := passwordHooks.Load(Endpoint(c.Pool.ConnConfig)) // conn may have only one of the hosts
 
 	switch {
 	case c.passwordFile != "":
@@ -122,7 +123,7 @@ func (r *route) callHooks(ctx context.Context, conn *pgx.ConnConfig) (err error)
 		}
 	case c.usesPassfile:
 		if again, err := pgconn.ParseConfig(conn.ConnString()); err == nil { // otherwise the first password may still do
-			conn.Password = again.Password
+			conn.Password = cmp.Or(again.Password, conn.Password)
 		}
 	}
 

@@ -38,7 +38,7 @@ func TestNoPackageKeepsState(t *testing.T) {
 // checkDeclared reports package-level variables of types whose values are made to be
 // changed.
 // processWide has the exceptions. The parts of a process must share their connections without knowing each other.
-var processWide = map[string]bool{"pgdial.connectors": true, "pgdial.passwordHooks": true, "connlimit.Refusals": true, "mysql.accounts": true, "mysql.routes": true}
+var processWide = map[string]bool{"pgdial.connectors": true, "pgdial.loginRoutes": true, "pgdial.passwordHooks": true, "connlimit.Refusals": true, "mysql.accounts": true, "mysql.routes": true}
 
 func checkDeclared(t *testing.T, p *packages.Package, f *ast.File) {
 	t.Helper()

@@ -10,19 +10,22 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
 )
 
 // database is the user's PostgreSQL. A run writes only to a schema that it has created, and its
 // faults hit only its own processes and their connections.
 type database struct {
 	url    url.URL
-	config *pgconn.Config
+	config *pgx.ConnConfig
+	login  pgdial.Login
 	schema string // empty unless the run has created it
 }
 
@@ -37,7 +40,7 @@ func parseDatabase(address string) (*database, error) {
 			return nil, fmt.Errorf("the run makes a log of its own: remove %s from the address", name)
 		}
 	}
-	return &database{url: *u, config: &parsed.Config.ConnConfig.Config}, nil
+	return &database{url: *u, config: parsed.Config.ConnConfig, login: pgdial.NewLogin(parsed)}, nil
 }
 
 // linkable reports whether the address also works through a link.
@@ -82,7 +85,12 @@ func (d *database) create(ctx context.Context, partitions int, linked bool) (*lo
 func (d *database) execute(ctx context.Context, statement string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	conn, err := pgconn.ConnectConfig(ctx, d.config)
+
+	config := d.config.Copy()
+	if err := d.login.Prepare(ctx, config); err != nil {
+		return err
+	}
+	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
 	if err == nil {
 		err = errors.Join(conn.Exec(ctx, statement).Close(), conn.Close(ctx))
 	}

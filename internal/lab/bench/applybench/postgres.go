@@ -101,7 +101,7 @@ type pgHand struct {
 }
 
 func openPostgresHand(ctx context.Context, address string, way Way, partitions int) (hand, error) {
-	connString, err := postgres.ConnString(address)
+	connString, err := bench.ConnString(ctx, address)
 	if err != nil {
 		return nil, err
 	}

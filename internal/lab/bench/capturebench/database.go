@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/measure"
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/sqldb"
@@ -46,7 +46,7 @@ func withDatabases(ctx context.Context, servers []string, do func([]*database) e
 }
 
 func (d *database) open(ctx context.Context, server string) error {
-	connString, err := postgres.ConnString(server)
+	connString, err := bench.ConnString(ctx, server)
 	if err != nil {
 		return err
 	}

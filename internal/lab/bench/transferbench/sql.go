@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/sqldb"
 )
 
@@ -97,7 +98,7 @@ func (call sqlBank) pay(ctx context.Context, key string, t transfer) error {
 func (sqlBank) CatchUp(context.Context) error { return nil }
 
 func withPostgresPool(ctx context.Context, address string, do func(bank) error) error {
-	connString, err := postgres.ConnString(address)
+	connString, err := bench.ConnString(ctx, address)
 	if err != nil {
 		return err
 	}

@@ -84,6 +84,12 @@ func Adopt(given *pgxpool.Config) (Config, error) {
 	c, err := newConfig(given.Copy(), KeepAlive())
 	c.own = true
 	c.routeKey = c.Pool // hooks can't be compared
+
+	// The password file is read again only if the program has kept the parsed user, hosts and password.
+	conn := c.Pool.ConnConfig
+	if parsed, unreadable := pgx.ParseConfig(conn.ConnString()); unreadable == nil {
+		c.usesPassfile = Endpoint(parsed) == Endpoint(conn) && parsed.Password == conn.Password
+	}
 	return c, err
 }
 

@@ -108,11 +108,13 @@ func (r *route) beforeConnect(ctx context.Context, conn *pgx.ConnConfig) error {
 func (r *route) callHooks(ctx context.Context, conn *pgx.ConnConfig) (err error) {
 	c := r.config
 	shared, _ := passwordHooks.Load(Endpoint(c.Pool.ConnConfig)) // conn may have only one of the hosts
+	lacksPassword := conn.Password == "" && c.Pool.BeforeConnect == nil
+	takesShared := !c.own || lacksPassword
 
 	switch {
 	case c.passwordFile != "":
 		conn.Password, err = connlimit.ReadPassword(c.passwordFile)
-	case shared != nil && !c.own:
+	case shared != nil && takesShared:
 		changed := conn.Copy()
 		err = shared.(func(context.Context, *pgx.ConnConfig) error)(ctx, changed)
 		if err != nil && conn.Password != "" {

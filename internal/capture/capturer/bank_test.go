@@ -131,6 +131,7 @@ func (r *rig) agreeDurably() {
 }
 
 func TestEveryCommitIsAStateOfTheSource(t *testing.T) {
+	t.Parallel()
 	server := dbtest.PostgreSQL(t)
 	r := rigAt(t, server.URL("postgres"), bank, bankColumns())
 	r.options.ChunkBytes = 1000

@@ -25,6 +25,7 @@ import (
 const long = "(SELECT string_agg(md5(g::text), '') FROM generate_series(1, 300) g)"
 
 func TestChanges(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, `
 		CREATE TABLE docs (secret text DEFAULT 'hidden', v int, id int PRIMARY KEY, doc text);
 		INSERT INTO docs (id, v, doc) VALUES (1, 1, `+long+`), (2, NULL, ''), (3, 3, E'a\tb\\N\n\\'), (4, 4, '\N');
@@ -72,6 +73,7 @@ const two = "CREATE TABLE t (id int PRIMARY KEY, v int, w int); INSERT INTO t VA
 	"CREATE TABLE other (id int PRIMARY KEY); INSERT INTO other VALUES (1);"
 
 func TestLateKeyChangesWithLongValuesAreMerged(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "CREATE TABLE t (id int PRIMARY KEY, v text, doc text); INSERT INTO t VALUES (1, 'a', 'a' || "+long+")",
 		map[string][]string{"t": {"v", "doc"}})
 	r.check = func() error {
@@ -95,6 +97,7 @@ func TestLateKeyChangesWithLongValuesAreMerged(t *testing.T) {
 }
 
 func TestAMergeThatDoesNotEndIsAProblem(t *testing.T) {
+	t.Parallel()
 	var setup string
 	columns := map[string][]string{}
 	for _, table := range []string{"first", "hot", "last"} {
@@ -139,6 +142,7 @@ func TestAMergeThatDoesNotEndIsAProblem(t *testing.T) {
 }
 
 func TestSchemaChangesGiveNewIDs(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two+`
 		CREATE TABLE p (id int PRIMARY KEY, v text) PARTITION BY RANGE (id);
 		CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (0) TO (10);
@@ -192,6 +196,7 @@ func TestSchemaChangesGiveNewIDs(t *testing.T) {
 }
 
 func TestAPassingNameOfAnUnusedColumnNeedsNoCopy(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two, map[string][]string{"t": {"w"}})
 	r.start()
 	r.agree()
@@ -203,6 +208,7 @@ func TestAPassingNameOfAnUnusedColumnNeedsNoCopy(t *testing.T) {
 
 // Without its slot, the source may be a restored one in which the numbers happen to match.
 func TestNamesComeFromElsewhereWithoutTheirNumbers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two, map[string][]string{"t": nil})
 	r.options.FirstNames = func(context.Context) capture.Names { return capture.Names{"view": {{At: 7, OID: 1}}} }
 	r.start()
@@ -211,6 +217,7 @@ func TestNamesComeFromElsewhereWithoutTheirNumbers(t *testing.T) {
 }
 
 func TestANeedThatCantBeMetStopsNothingElse(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two, map[string][]string{"t": {"v", "w"}, "other": nil})
 	r.start()
 	r.agree()
@@ -227,6 +234,7 @@ func TestANeedThatCantBeMetStopsNothingElse(t *testing.T) {
 }
 
 func TestABadSetUpChangesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two+"CREATE TABLE keyless (v int)", nil)
 	for table, want := range map[string]string{"keyless": "key", "absent": "does not fit"} {
 		r.columns = map[string][]string{"t": {"v"}, table: {"v"}}
@@ -242,6 +250,7 @@ func TestABadSetUpChangesNothing(t *testing.T) {
 }
 
 func TestIdleTablesHoldNoWAL(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two, map[string][]string{"t": {"v"}})
 	r.options.Heartbeat = 10 * time.Millisecond
 	r.start()
@@ -255,6 +264,7 @@ func TestIdleTablesHoldNoWAL(t *testing.T) {
 }
 
 func TestALogInTheSourceIsNotCapturedAndCausesNoHeartbeats(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two+"; CREATE SCHEMA log; CREATE TABLE log.waltz_log_version (id int PRIMARY KEY)", map[string][]string{"t": {"v"}})
 	r.options.Heartbeat = time.Millisecond
 	tables := r.columns
@@ -280,6 +290,7 @@ func TestALogInTheSourceIsNotCapturedAndCausesNoHeartbeats(t *testing.T) {
 	})
 }
 
+// This test runs alone, because it measures the memory of all capturers in the process.
 func TestALargeTransactionNeedsLittleMemory(t *testing.T) {
 	testrun.Long(t)
 	rows := testrun.Size(50_000, 50_000, 1_000_000)

@@ -21,6 +21,7 @@ func (r *rig) startSlowCopy() {
 }
 
 func TestACopyResumes(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, many, map[string][]string{"t": {"v"}})
 	r.startSlowCopy()
 	status := r.capturer.Status()
@@ -41,6 +42,7 @@ func TestACopyResumes(t *testing.T) {
 }
 
 func TestAFurtherColumnAndARequestKeepTheID(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two, map[string][]string{"t": {"v"}})
 	r.start()
 	r.agree()
@@ -67,6 +69,7 @@ func TestAFurtherColumnAndARequestKeepTheID(t *testing.T) {
 
 // The source never sends what a transaction wrote before the table was published.
 func TestACopyWaitsForEarlierWriters(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two+"CREATE TABLE last (id int PRIMARY KEY)", map[string][]string{"other": nil})
 	r.start()
 	r.agree()
@@ -83,6 +86,7 @@ func TestACopyWaitsForEarlierWriters(t *testing.T) {
 }
 
 func TestALockedTableDoesNotStopTheStream(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two, map[string][]string{"t": {"v"}, "other": nil})
 	r.start()
 	r.agree()
@@ -97,6 +101,7 @@ func TestALockedTableDoesNotStopTheStream(t *testing.T) {
 }
 
 func TestRowsThatGrowWiderDuringACopy(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t SELECT g, repeat('x', g / 65 * 2000) FROM generate_series(1, 100) g",
 		map[string][]string{"t": {"v"}})
 	r.options.ChunkBytes = 10_000

@@ -71,6 +71,7 @@ func (p *pair) reason(table string) string { return p.mirror(table).table.Copy.R
 
 func TestAFailoverWithoutTheSlotCopiesAgain(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	p := newPair(t, false)
 	p.killPrimary()
 	p.promote()
@@ -80,6 +81,7 @@ func TestAFailoverWithoutTheSlotCopiesAgain(t *testing.T) {
 
 func TestAFailoverThatLosesCommitsCopiesAgain(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	p := newPair(t, true)
 	require.NoError(t, p.standby.Stop())
 	p.work()
@@ -94,6 +96,7 @@ func TestAFailoverThatLosesCommitsCopiesAgain(t *testing.T) {
 // The old primary still answers, so no timeout ends the session.
 func TestTheCapturerLeavesAPrimaryThatStaysWritable(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	both := dbtest.PostgreSQLPair(t)
 	r := rigAt(t, both.URL("postgres"), two, map[string][]string{"t": {"v"}})
 	r.start()
@@ -107,6 +110,7 @@ func TestTheCapturerLeavesAPrimaryThatStaysWritable(t *testing.T) {
 // With a synchronized slot, only an unfinished copy begins again. Without one, all do.
 func TestAFailoverDuringACopy(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	p := newPair(t, true)
 	before := p.mirror("t").table
 	p.execOn(p.connect(), "BEGIN; LOCK t")

@@ -21,6 +21,7 @@ const oneTable = "CREATE TABLE t (id int PRIMARY KEY, v int, note text); INSERT 
 
 // As a synchronous standby, the capturer would wait for a commit that waits for the capturer.
 func TestTheCapturerIsNeverASynchronousStandby(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, oneTable, map[string][]string{"t": {"v"}})
 	r.start()
 	r.agree()
@@ -39,7 +40,8 @@ func TestTheCapturerIsNeverASynchronousStandby(t *testing.T) {
 }
 
 func TestARowThatTheSourceCantSendCausesANewCopy(t *testing.T) {
-	server := servers.PostgreSQL(t)
+	t.Parallel()
+	server := servers.BorrowPostgreSQL(t)
 	admin := rigAt(t, server.URL("postgres"), "CREATE DATABASE legacy ENCODING 'WIN1252' TEMPLATE template0", nil)
 	t.Cleanup(func() { admin.exec("DROP DATABASE legacy WITH (FORCE)") })
 	r := rigAt(t, server.URL("legacy"), oneTable, map[string][]string{"t": {"v"}})
@@ -52,6 +54,7 @@ func TestARowThatTheSourceCantSendCausesANewCopy(t *testing.T) {
 }
 
 func TestACopyHoldsNoLockWhileItWaitsForTheLog(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, oneTable+"INSERT INTO t SELECT g, g, repeat('x', 1000000) FROM generate_series(2, 11) g", map[string][]string{"t": {"v"}})
 	r.start()
 	r.agree()
@@ -70,6 +73,7 @@ func TestACopyHoldsNoLockWhileItWaitsForTheLog(t *testing.T) {
 }
 
 func TestAFirstStartThatFailsLeavesNoSlot(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, oneTable, map[string][]string{"t": {"v"}})
 	r.faults.FailNextAppend(waltz.ErrTooLarge)
 	require.ErrorIs(t, r.newCapturer().Run(r.ctx()), waltz.ErrTooLarge)
@@ -78,6 +82,7 @@ func TestAFirstStartThatFailsLeavesNoSlot(t *testing.T) {
 
 // Before 15.13, 16.9 and 17.5, such a writer makes the stream omit all later changes of the table.
 func TestATableIsPublishedDuringAWrite(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, oneTable+"CREATE TABLE late (id int PRIMARY KEY)", map[string][]string{"t": {"v"}})
 	r.start()
 	r.agree()
@@ -96,6 +101,7 @@ func TestATableIsPublishedDuringAWrite(t *testing.T) {
 // A sender is as silent when it waits for a lock as when it skips a table's rewrite.
 func TestABusySenderMayBeSilent(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	r := newRig(t, oneTable, map[string][]string{"t": {"v"}})
 	r.start()
 	r.agree()
@@ -120,6 +126,7 @@ func TestABusySenderMayBeSilent(t *testing.T) {
 
 func TestADeadConnectionEnds(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	// deafen starts a capturer. Each call of the result lets its connections die, and returns its problem.
 	deafen := func(t *testing.T, silenceMax time.Duration) func() string {
 		r := newRig(t, oneTable, map[string][]string{"t": {"v"}})
@@ -158,6 +165,7 @@ func TestADeadConnectionEnds(t *testing.T) {
 }
 
 func TestTheSlotIsMeasuredWhileTheLogIsDown(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, oneTable, map[string][]string{"t": {"v"}})
 	r.start()
 	r.agree()
@@ -173,6 +181,7 @@ func TestTheSlotIsMeasuredWhileTheLogIsDown(t *testing.T) {
 }
 
 func TestACopyThatBeginsBetweenPartsNeedsThem(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, oneTable+"CREATE TABLE late (id int PRIMARY KEY);"+
 		"CREATE TABLE docs (id int PRIMARY KEY, doc text); INSERT INTO docs VALUES (1, "+long+")",
 		map[string][]string{"t": {"note"}, "docs": {"doc"}, "late": nil})

@@ -11,6 +11,7 @@ import (
 
 func TestLabelsAndWiderTypesAreCopiedOnlyAfterARename(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	r := newRig(t, `CREATE TYPE e AS ENUM ('a'); CREATE DOMAIN d AS e;
 		CREATE TABLE t (id int PRIMARY KEY, one d, many e[], name varchar(3)); INSERT INTO t VALUES (1, 'a', '{}', '')`,
 		map[string][]string{"t": {"one", "many", "name"}})

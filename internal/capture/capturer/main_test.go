@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	os.Exit(servers.Run(m))
 }
 
-// The tests don't run in parallel: a slot's name is global, and its creation waits for all databases.
+// Each test has a server to itself: a slot's name is global, and its creation waits for all databases.
 const (
 	name capture.Name = "shop"
 	slot string       = "waltz_shop"
@@ -62,7 +62,7 @@ type run struct {
 
 func newRig(t *testing.T, setup string, columns map[string][]string) *rig {
 	t.Helper()
-	r := rigAt(t, servers.PostgreSQL(t).NewDatabase(t), setup, columns)
+	r := rigAt(t, servers.BorrowPostgreSQL(t).NewDatabase(t), setup, columns)
 	t.Cleanup(r.dropSlot)
 	return r
 }

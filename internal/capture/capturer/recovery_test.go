@@ -16,6 +16,7 @@ import (
 )
 
 func TestARestartInsideALargeTransaction(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "CREATE TABLE journal (id int PRIMARY KEY, v text);"+
 		"CREATE TABLE docs (id int PRIMARY KEY, doc text); INSERT INTO docs VALUES (1, "+long+")",
 		map[string][]string{journal: {"v"}, "docs": {"doc"}})
@@ -49,6 +50,7 @@ func TestARestartInsideALargeTransaction(t *testing.T) {
 }
 
 func TestGapsCauseNewCopies(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two, map[string][]string{"t": {"v"}})
 	r.options.Heartbeat = 10 * time.Millisecond
 	r.start()
@@ -91,6 +93,7 @@ func TestGapsCauseNewCopies(t *testing.T) {
 }
 
 func TestASecondCapturerStandsBy(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two, map[string][]string{"t": {"v"}})
 	first := r.start()
 	r.agree()
@@ -103,6 +106,7 @@ func TestASecondCapturerStandsBy(t *testing.T) {
 }
 
 func TestACapturerOfAnotherLogIsAProblem(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two, map[string][]string{"t": {"v"}})
 	first := r.start()
 	r.agree()
@@ -120,6 +124,7 @@ func TestACapturerOfAnotherLogIsAProblem(t *testing.T) {
 }
 
 func TestTheLogFencesACapturer(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, two+"CREATE TABLE journal (id int PRIMARY KEY)", map[string][]string{journal: nil})
 	r.start()
 	r.agree()
@@ -136,6 +141,7 @@ func TestTheLogFencesACapturer(t *testing.T) {
 
 func TestTheSourceGivesUpTheSlot(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	r := rigAt(t, dbtest.PostgreSQL(t).URL("postgres"), two, map[string][]string{"t": {"v"}})
 	r.exec("ALTER SYSTEM SET max_slot_wal_keep_size = 0")
 	r.start()
@@ -155,6 +161,7 @@ func TestTheSourceGivesUpTheSlot(t *testing.T) {
 // The stream has a transaction as soon as it is flushed. Its DDL is visible only when a standby has it, too.
 func TestACommitWaitsUntilItIsVisible(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	r := rigAt(t, dbtest.PostgreSQL(t).URL("postgres"), two, map[string][]string{"t": {"v"}})
 	r.start()
 	r.agree()

@@ -45,6 +45,7 @@ func newPartitionRig(t *testing.T) *rig {
 
 func TestAPartitionConcernsOnlyItsRows(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	r := newPartitionRig(t)
 	id := r.id("p")
 	// Several transactions, which | separates, run while the capturer is stopped.
@@ -77,6 +78,7 @@ func TestAPartitionConcernsOnlyItsRows(t *testing.T) {
 }
 
 func TestARangeThatEndsAtInfinityExcludesIt(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, `CREATE TABLE p (k numeric PRIMARY KEY) PARTITION BY RANGE (k);
 		CREATE TABLE early PARTITION OF p FOR VALUES FROM ('-infinity') TO (5);
 		CREATE TABLE late PARTITION OF p FOR VALUES FROM (5) TO ('infinity');
@@ -93,6 +95,7 @@ func TestARangeThatEndsAtInfinityExcludesIt(t *testing.T) {
 
 func TestARepairOutlastsItsSession(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	r := newPartitionRig(t)
 	id := r.id("p")
 	key := r.mirror("p").table.Identity.Key
@@ -121,6 +124,7 @@ func TestARepairOutlastsItsSession(t *testing.T) {
 // A chunk reads a row of a partition that no look has seen. That row is deleted before the partition's repair begins.
 func TestAPartitionComesDuringARead(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	for read, cause := range map[string]string{"repair": "", "copy": "ALTER TABLE p ALTER v TYPE bigint"} {
 		t.Run(read, func(t *testing.T) {
 			r := newRig(t, `CREATE TABLE p (id int PRIMARY KEY, v int) PARTITION BY LIST (id);
@@ -147,6 +151,7 @@ func TestAPartitionComesDuringARead(t *testing.T) {
 }
 
 func TestAnUpdateOfOtherColumnsIsNotLogged(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, `CREATE TABLE t (id int PRIMARY KEY, v text, other int); ALTER TABLE t REPLICA IDENTITY FULL;
 		INSERT INTO t VALUES (1, NULL), (2, ''), (3, (SELECT string_agg(md5(g::text), '') FROM generate_series(1, 300) g));
 		ALTER TABLE t ADD w int DEFAULT 5`, map[string][]string{"t": {"v", "w"}})
@@ -158,6 +163,7 @@ func TestAnUpdateOfOtherColumnsIsNotLogged(t *testing.T) {
 }
 
 func TestAReplacedKeyCopiesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1), (2, 2)", map[string][]string{"t": {"v"}})
 	r.options.Poll = patience
 	r.start()
@@ -180,6 +186,7 @@ func TestAReplacedKeyCopiesNothing(t *testing.T) {
 
 func TestAKeyOfOtherColumns(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	const (
 		write = "INSERT INTO t (a, b, v) VALUES (2, 2, 6), (3, 3, 7), (NULL, 3, 8);"
 		clean = "DELETE FROM t WHERE v IN (1, 6) OR a IS NULL; UPDATE t SET b = 9 WHERE v = 3;"
@@ -220,6 +227,7 @@ func TestAKeyOfOtherColumns(t *testing.T) {
 }
 
 func TestManyTablesShareTheirManifests(t *testing.T) {
+	t.Parallel()
 	setup := ""
 	columns := map[string][]string{}
 	for i := range 40 {
@@ -234,6 +242,7 @@ func TestManyTablesShareTheirManifests(t *testing.T) {
 }
 
 func TestNamesThatAreSwappedBackInAPartition(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, `CREATE TABLE p (id int PRIMARY KEY, v int, w int) PARTITION BY LIST (id);
 		CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1); INSERT INTO p VALUES (1, 1, 10)`, map[string][]string{"p": {"v"}})
 	r.start()
@@ -247,6 +256,7 @@ func TestNamesThatAreSwappedBackInAPartition(t *testing.T) {
 }
 
 func TestAKeyWithAnUnvalidatedNotNullIsRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, "CREATE TABLE t (id int NOT NULL UNIQUE); ALTER TABLE t REPLICA IDENTITY FULL", map[string][]string{"t": nil})
 	constraint, validate := "NOT NULL id", "VALIDATE CONSTRAINT c"
 	if r.is("current_setting('server_version_num')::int < 180000") {

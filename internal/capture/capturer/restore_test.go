@@ -62,6 +62,7 @@ func (r restorable) loseATransaction() {
 
 func TestASourceThatWasRestoredFromItsFiles(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	server := dbtest.PostgreSQL(t)
 	for _, c := range []struct {
 		name string
@@ -176,6 +177,7 @@ func (r restorable) capture(sql string) {
 // A chunk may have rows from beyond the log's position, for which the stream is no evidence.
 func TestACopyBeginsAgainAfterARestartOfTheSource(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	server := dbtest.PostgreSQL(t)
 	r := restorable{rigAt(t, server.URL("postgres"), oneTable, map[string][]string{"t": {"v"}}), server}
 	r.start()

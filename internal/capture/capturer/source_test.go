@@ -14,6 +14,7 @@ import (
 
 func TestASwitchoverWhileTheLogHangs(t *testing.T) {
 	testrun.Long(t)
+	t.Parallel()
 	old := dbtest.PostgreSQL(t)
 	next := old.Standby(t)
 	r := rigAt(t, next.FailoverURL(old, "postgres"), oneTable, map[string][]string{"t": {"v"}})
@@ -43,6 +44,7 @@ func TestASwitchoverWhileTheLogHangs(t *testing.T) {
 
 // The proxy is like Neon's, the missing function like Aurora's, and the catalogs like those of Citus and TimescaleDB.
 func TestAHostedSource(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, oneTable+"ALTER FUNCTION pg_last_wal_replay_lsn RENAME TO hidden", map[string][]string{"t": {"v"}})
 	r.options.Source = dbtest.SessionProxy(t, r.url) + "&schema=public&keepalives=1&connection_limit=5"
 	r.start()
@@ -60,6 +62,7 @@ func TestAHostedSource(t *testing.T) {
 }
 
 func TestAKeyThatReturnsWhileItsTableIsUnpublished(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, oneTable, map[string][]string{"t": {"v"}})
 	r.exec(`CREATE FUNCTION rekey() RETURNS event_trigger LANGUAGE plpgsql AS
 		'BEGIN ALTER TABLE public.t ADD PRIMARY KEY (id, v); EXCEPTION WHEN invalid_table_definition THEN END';

@@ -11,13 +11,16 @@ import (
 )
 
 func TestAStopEndsTheStreamCleanly(t *testing.T) {
-	r := newRig(t, oneTable, map[string][]string{"t": {"v"}})
+	t.Parallel()
+	server := servers.BorrowPostgreSQL(t)
+	r := rigAt(t, server.NewDatabase(t), oneTable, map[string][]string{"t": {"v"}})
+	t.Cleanup(r.dropSlot)
 	r.start()
 	r.agree()
 	var pid string
 	const sender = "SELECT active_pid::text FROM pg_replication_slots WHERE database = current_database()"
 	require.NoError(t, r.conn.QueryRow(r.ctx(), sender).Scan(&pid))
-	complaints := servers.PostgreSQL(t).Complaints(t, r.conn.Config().ConnString())
+	complaints := server.Complaints(t, r.conn.Config().ConnString())
 	began := time.Now()
 	r.halt()
 	if time.Since(began) >= grace.Period { // on a slow machine, the connection is rightly cut

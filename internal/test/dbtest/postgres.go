@@ -48,7 +48,7 @@ func Pgbench(t testing.TB) string {
 func newPostgreSQL() (*Server, error) { return postgreSQLFrom("") }
 
 // sharedPostgreSQL runs initdb only in the first package of a run. The others copy its result. Copies
-// have the same system identifier, so a package may have only one such server.
+// have the same system identifier, so a test may use only one such server.
 func sharedPostgreSQL() (*Server, error) { return postgreSQLFrom(originalOf("postgres")) }
 
 func postgreSQLFrom(original string) (*Server, error) {

@@ -20,7 +20,12 @@ import (
 //	var servers dbtest.Servers
 //
 //	func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
-type Servers struct{ postgres, mariadb, zookeeper shared }
+type Servers struct {
+	postgres, mariadb, zookeeper shared
+
+	mu   sync.Mutex
+	idle []*shared // of BorrowPostgreSQL
+}
 
 type shared struct {
 	once   sync.Once
@@ -34,6 +39,28 @@ func (s *Servers) PostgreSQL(t testing.TB) *Server {
 	t.Helper()
 	testrun.NeedsServer(t, "PostgreSQL")
 	return s.postgres.get(t, sharedPostgreSQL)
+}
+
+// BorrowPostgreSQL returns a server that no other test uses until this one ends. The test must leave
+// it as it was. These servers may have the same system identifier, so a test may use only one.
+func (s *Servers) BorrowPostgreSQL(t testing.TB) *Server {
+	t.Helper()
+	testrun.NeedsServer(t, "PostgreSQL")
+
+	borrowed := new(shared)
+	s.mu.Lock()
+	if len(s.idle) > 0 {
+		borrowed = s.idle[0]
+		s.idle = s.idle[1:]
+	}
+	s.mu.Unlock()
+
+	t.Cleanup(func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.idle = append(s.idle, borrowed)
+	})
+	return borrowed.get(t, sharedPostgreSQL)
 }
 
 // MariaDB returns the shared MariaDB server. A test that stops it must start it again,
@@ -73,6 +100,9 @@ func (s *shared) close() error {
 func (s *Servers) Run(m interface{ Run() int }) int {
 	code := m.Run()
 	err := errors.Join(s.postgres.close(), s.mariadb.close(), s.zookeeper.close())
+	for _, borrowed := range s.idle {
+		err = errors.Join(err, borrowed.close())
+	}
 	if err == nil && code == 0 {
 		err = goleak.Find()
 	}

@@ -42,10 +42,8 @@ const (
 // another attempt make sense.
 func Transient(err error) bool {
 	wrongAddress := pgdial.Mistaken(err) && !errors.Is(err, connlimit.ErrRefused)
-	if wrongAddress || errors.Is(err, context.Canceled) {
-		return false
-	}
-	return errors.Is(err, errOvertaken) || errors.Is(err, ErrStandby) || pgdial.Transient(err)
+	mayPass := errors.Is(err, errOvertaken) || errors.Is(err, ErrStandby) || pgdial.Transient(err)
+	return mayPass && !wrongAddress && !errors.Is(err, context.Canceled)
 }
 
 // Closing reports whether a failure to connect may mean that the source is shutting down. A proxy does not

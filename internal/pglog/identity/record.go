@@ -119,12 +119,11 @@ func (r Record) judge(f Facts) Verdict {
 // accept makes the record describe this database.
 func (v *Verdict) accept() {
 	v.Doubt = ""
-	newRun := v.Record.Run != v.Run
-	if newRun { // within a run, roles that see different facts must not overwrite each other
-		v.Record.Facts = v.Facts
-	}
-	if newRun || len(v.Record.Endpoints) < endpointsMax { // otherwise see relistAfter
+	if v.Record.Run != v.Run || len(v.Record.Endpoints) < endpointsMax { // otherwise see relistAfter
 		v.listEndpoint()
+	}
+	if v.Record.Run != v.Run { // within a run, roles that see different facts must not overwrite each other
+		v.Record.Facts = v.Facts
 	}
 }
 

@@ -1,6 +1,7 @@
 package waltz
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -56,21 +57,24 @@ func FuzzServerAnswers(f *testing.F) {
 		l := &link{c: c, lane: c.monitor.NewLane()}
 		c.monitor.Route([]*monitor.Lane{l.lane})
 		l.lane.Open()
+		var attempts []*attempt
 		for range 5 {
 			a := newAttempt()
 			a.SentMark = txn.None
 			c.monitor.Add(&a.Attempt)
+			attempts = append(attempts, a)
 		}
 		l.lane.Next(1 << 20)
 		r := received{answers: in}
 		err := l.record(&r)
+		woken := slices.DeleteFunc(attempts, func(a *attempt) bool { return len(a.wake) == 0 })
 		n, _ := c.monitor.Unanswered()
-		require.Equal(t, 5, n+len(r.ended))
+		require.Equal(t, 5, n+len(woken))
 		if err != nil {
 			var violation *monitor.ProtocolError
 			require.ErrorAs(t, err, &violation)
 		}
-		for _, a := range r.ended {
+		for _, a := range woken {
 			require.Equal(t, monitor.Answered, a.State)
 			if id, err := outcome(0, a.Outcome); err == nil {
 				require.GreaterOrEqual(t, id, ID(0))

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	appCommand  = regexp.MustCompile(`(?m)^  ([a-z]+)  `)
+	appCommand  = regexp.MustCompile(`(?m)^  ([a-z]+) +[a-z]+\b`)
 	appFlag     = regexp.MustCompile(`(?m)^  (--[\w-]+) ([A-Z]*) .*?(?: \(default ([^()]*)\))?$`)
 	appVariable = regexp.MustCompile(`WALTZ_\w+`)
 )
@@ -42,7 +42,7 @@ func TestAppFlags(t *testing.T) {
 
 		before := show(old)
 
-		require.Subset(t, before, []string{"WALTZ_DB", "command migrate", "--timeout TIME (30s)", "--version  ()", "--provider URL ()"})
+		require.Subset(t, before, []string{"WALTZ_DB", "command migrate", "command reaction", "--timeout TIME (30s)", "--version  ()", "--provider URL ()"})
 		requireNoBreaks(t, old, "app flags", without(before, show(now)))
 	})
 }
@@ -51,17 +51,12 @@ func TestAppFlags(t *testing.T) {
 // It serves its log, so its metrics depend on where that is.
 func TestAppOutput(t *testing.T) {
 	eachBaseline(t, checkAppInterface, func(t *testing.T, old, now *release) {
-		for name, newLog := range map[string]func(*testing.T) string{
-			"folder":   func(t *testing.T) string { return "file://" + t.TempDir() },
-			"postgres": func(t *testing.T) string { return servers.PostgreSQL(t).NewDatabase(t) },
-		} {
-			t.Run(name, func(t *testing.T) {
-				before := appOutput(t, old, newLog(t))
-				after := appOutput(t, now, newLog(t))
+		onOwnLogs(t, func(t *testing.T, newLog func() string) {
+			before := appOutput(t, old, newLog())
+			after := appOutput(t, now, newLog())
 
-				requireNoBreaks(t, old, "app in "+name, without(before, after))
-			})
-		}
+			requireNoBreaks(t, old, "app", without(before, after))
+		})
 	})
 }
 
@@ -86,12 +81,34 @@ func appOutput(t *testing.T, r *release, log string) []string {
 	awaitRows(t, serving.daemon, db, mails, "A1|1")
 	metrics := metricsOf(t, "the program", monitor)
 
+	note("commit", h.command(r, 0, "commit", "mailed", `{"Seat":"A1"}`))
+	awaitRows(t, serving.daemon, db, mails, "A1|2")
+	serving.awaitHeartbeats(r, log, db, 1)
+	serving.until(t, func(ctx context.Context) error {
+		status, err := try(ctx, "env", h.envArgs(r, "status", "--output", "json")...)
+		if err == nil {
+			note("status", status)
+		}
+		return err
+	})
+	s.show("reaction pause", "--reaction", "mail", "--log", log, "--db", db)
+	note("reaction list", h.command(r, 0, "reaction", "list"))
+	s.show("reaction resume", "--reaction", "mail", "--log", log, "--db", db)
+	if strings.HasPrefix(log, "postgres") {
+		s.show("log promote", "--log", log, "--move-to", log)
+	}
+
 	note("the plan of a takeover", h.with("HALL_FENCE=1").command(r, 0, "plan"))
 	note("verify", h.command(r, 0, "verify"))
-	execute(t, db, "UPDATE seats SET customer = 18")
-	note("verify of a wrong row", h.command(r, 1, "verify"))
-	serving.interrupt()
 
+	// A running instance might record the damage at any time.
+	serving.interrupt()
+	execute(t, db, "UPDATE seats SET customer = 18")
+	note("verify of a wrong row", h.command(r, 1, "verify", "--record"))
+	note("verify of known damage", h.command(r, 1, "verify"))
+
+	// The findings of a status come and go on a busy machine. Its risks have the same type.
+	s.shown = slices.DeleteFunc(s.shown, func(field string) bool { return strings.HasPrefix(field, "status prints .parts[].findings") })
 	return slices.Concat(s.shown, c.shown, metrics)
 }
 
@@ -170,7 +187,7 @@ func TestTwoServicesOnOneLog(t *testing.T) {
 		sell(4)
 
 		awaitRows(t, selling.daemon, sellerDB, mails, "A1|1", "A2|1", "A3|1", "A4|1")
-		for db, service := range map[string]hall{sellerDB: seller, loyaltyDB: loyalty} {
+		for db, service := range map[string]deployment{sellerDB: seller, loyaltyDB: loyalty} {
 			service.command(now, 0, "verify")
 			require.Empty(t, selectRows(t, db, "SELECT transaction_id FROM waltz_dead_letters"))
 		}

@@ -18,9 +18,10 @@ const (
 	thirdRelease  = "2c3e5af"
 	fourthRelease = "8086dafd"
 	fifthRelease  = "c210a45d"
+	sixthRelease  = "3b76fe7d"
 
 	// newest runs every check.
-	newest = fifthRelease
+	newest = sixthRelease
 )
 
 // older lists the checks that each earlier release still runs.
@@ -65,6 +66,14 @@ var older = map[string][]check{
 		// It is the last release with protocol version 4. Its client takes part in the upgrade.
 		checkRollingUpgrade,
 	},
+	fifthRelease: {
+		// Its log in PostgreSQL has no record of the database's identity, and its instances announce no contact.
+		checkPostgreSQLLog,
+		// Its services, servers and backups know no published declarations.
+		checkTwoServices, checkSeal,
+		// It stores only the full hash of a request, and its reports have other SQL views on MySQL.
+		checkAppData, checkServiceFeatures,
+	},
 }
 
 // check names a test that can run against several releases. A test of something that only one
@@ -101,6 +110,9 @@ const (
 	checkAppData
 	checkSeal
 	checkHoles
+	checkDeclarations
+	checkIdentity
+	checkSealedValues
 
 	// Processes of two releases together.
 	checkOldClient
@@ -112,6 +124,7 @@ const (
 	checkTraceContexts
 	checkTwoServices
 	checkPostgreSQLLog
+	checkDirectConnections
 )
 
 // eachBaseline runs a test for each release that has the check. The tests share what was built.
@@ -129,6 +142,14 @@ func eachBaseline(t *testing.T, c check, test func(t *testing.T, old, now *relea
 			test(t, find(t, commit), find(t, checkout))
 		})
 	}
+}
+
+// eachDirection is eachBaseline for an upgrade, where the release comes first, and for a rollback.
+func eachDirection(t *testing.T, c check, test func(t *testing.T, first, second *release)) {
+	eachBaseline(t, c, func(t *testing.T, old, now *release) {
+		t.Run("upgrade", func(t *testing.T) { test(t, old, now) })
+		t.Run("rollback", func(t *testing.T) { test(t, now, old) })
+	})
 }
 
 // eachLayout is eachBaseline for each kind of cluster that the release has.
@@ -155,6 +176,16 @@ func onDatabases(t *testing.T, test func(t *testing.T, newDB func() string)) {
 		"mariadb":  func(t *testing.T) string { return servers.MariaDB(t).NewDatabase(t) },
 	} {
 		t.Run(name, func(t *testing.T) { test(t, func() string { return newDB(t) }) })
+	}
+}
+
+// onOwnLogs runs a test for each kind of log that a service can serve itself.
+func onOwnLogs(t *testing.T, test func(t *testing.T, newLog func() string)) {
+	for name, newLog := range map[string]func(*testing.T) string{
+		"folder":   embeddedLog,
+		"postgres": func(t *testing.T) string { return servers.PostgreSQL(t).NewDatabase(t) },
+	} {
+		t.Run(name, func(t *testing.T) { test(t, func() string { return newLog(t) }) })
 	}
 }
 

@@ -36,6 +36,7 @@ type oldTx interface {
 }
 
 func TestDeprecatedViews(t *testing.T) {
+	skipUnlessSelected(t, checkout)
 	t.Parallel()
 	t.Run("sqlite", func(t *testing.T) { deprecatedView(t, newSQLite(t), sqlite.Open) })
 	t.Run("mariadb", func(t *testing.T) { deprecatedView(t, servers.MariaDB(t).NewDatabase(t), mysql.Open) })
@@ -101,6 +102,7 @@ func deprecatedView[Tx oldTx, S oldSnapshot](t *testing.T, db string,
 }
 
 func TestDeprecatedSetEphemeral(t *testing.T) {
+	skipUnlessSelected(t, checkout)
 	s, err := local.Open(local.Options{Dir: t.TempDir()})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
@@ -114,6 +116,7 @@ func TestDeprecatedSetEphemeral(t *testing.T) {
 
 // With metadata in a folder, --name is that of the new cluster.
 func TestNameOfACluster(t *testing.T) {
+	skipUnlessSelected(t, checkout)
 	t.Parallel()
 	now := find(t, checkout)
 	c := newCluster(t, now, localcluster.OneServer)

@@ -2,7 +2,8 @@
 // make compat runs its tests; they have the build tag compat.
 //
 // The newest release runs every check, and an older one only those that it does not repeat.
-// baselines_test.go has that table.
+// baselines_test.go has that table. With -releases=newest, the tests of older releases are skipped, and
+// -releases=older runs only those.
 //
 // Interfaces are compared: the Go API, examples, commands, flags, JSON fields, routes and metrics.
 // Whatever a release had and the checkout lacks is a break. Where two releases contradict each

@@ -59,11 +59,12 @@ func TestAddedIndex(t *testing.T) {
 // transaction.
 func TestOldInstanceAppliesNothingWithoutEntries(t *testing.T) {
 	t.Parallel()
+	old := withoutIndexes(t, beforeIndexes)
 	now := find(t, checkout)
 	onDatabases(t, func(t *testing.T, newDB func() string) {
 		_, log := startLog(t, now, t.TempDir())
 		db := newDB()
-		before := startService(t, withoutIndexes(t, beforeIndexes), log, db)
+		before := startService(t, old, log, db)
 		before.post(http.StatusOK, "/members", "", savedMember(1, "ann", 0))
 		startService(t, now.application(t, "members"), log, db).stop(t)
 

@@ -5,16 +5,18 @@ package compat
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
-// instance is a running instance of the application seats or shop.
+// instance is a running instance of an application.
 type instance struct {
 	*daemon
 	t       *testing.T
@@ -47,6 +49,23 @@ func (i *instance) post(want int, path, key, body string) string {
 	require.NoError(i.t, err)
 	require.Equal(i.t, want, status, answer)
 	return answer
+}
+
+// postUntilDone repeats a POST after each 503, as a caller should. Any goroutine may call it.
+func (i *instance) postUntilDone(path, key, body string) (answer string, err error) {
+	var status int
+	err = process.Until(patient(i.t), i.Alive, func(ctx context.Context) (err error) {
+		status, answer, err = request(ctx, "POST", "http://"+i.address+path, key, body)
+		if status == http.StatusServiceUnavailable {
+			return errors.New(answer)
+		}
+		return err
+	})
+
+	if err == nil && status != http.StatusOK {
+		err = fmt.Errorf("status %d: %s", status, answer)
+	}
+	return answer, err
 }
 
 // awaitHeartbeats waits until a release's service status lists so many ready instances.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -15,16 +16,17 @@ import (
 )
 
 // newPostgreSQLHall returns a deployment whose log and tables are in one new database, and its address.
-func newPostgreSQLHall(t *testing.T, failures map[string]int) (hall, string) {
+func newPostgreSQLHall(t *testing.T, failures map[string]int) (deployment, string) {
 	db := servers.PostgreSQL(t).NewDatabase(t)
+	log := withParameters(t, db, fmt.Sprint("partitions=", partitions))
+	return newHall(t, failures).with("WALTZ_LOG="+log, "WALTZ_DB="+db), db
+}
 
-	log, err := url.Parse(db)
+func withParameters(t *testing.T, address, parameters string) string {
+	u, err := url.Parse(address)
 	require.NoError(t, err)
-	parameters := log.Query()
-	parameters.Set("partitions", fmt.Sprint(partitions))
-	log.RawQuery = parameters.Encode()
-
-	return newHall(t, failures).with("WALTZ_LOG="+log.String(), "WALTZ_DB="+db), db
+	u.RawQuery = strings.TrimPrefix(u.RawQuery+"&"+parameters, "&")
+	return u.String()
 }
 
 // Instances of a release and of the checkout serve one log in PostgreSQL, and decide side by side.

@@ -38,8 +38,13 @@ type release struct {
 
 const checkout = "checkout"
 
+// find returns a release, or skips the test if this run leaves the release out.
 func find(t *testing.T, name string) *release {
 	t.Helper()
+	if name != checkout {
+		skipUnlessSelected(t, name)
+	}
+
 	once, _ := releases.LoadOrStore(name, sync.OnceValues(func() (*release, error) { return unpack(name) }))
 	r, err := once.(func() (*release, error))()
 	require.NoError(t, err, "release %s; a shallow clone needs git fetch --unshallow", name)
@@ -88,11 +93,11 @@ func (r *release) compileFlags() []string {
 	return []string{"-gcflags=" + module + "/...=-dwarf=false -l"}
 }
 
-// build builds a program once.
+// build builds a program once. The release's name makes it another build even if the source is the same.
 func (r *release) build(t *testing.T, name string, sources ...string) string {
 	t.Helper()
 	path := filepath.Join(r.bin, name)
-	args := []string{"-C", r.source, "build", "-buildvcs=false", "-ldflags=-s -w", "-o", path}
+	args := []string{"-C", r.source, "build", "-buildvcs=false", "-ldflags=-s -w -X main.builtWith=" + r.name, "-o", path}
 	cmd := exec.Command("go", slices.Concat(args, r.compileFlags(), sources)...)
 	once, _ := r.built.LoadOrStore(name, sync.OnceValues(cmd.CombinedOutput))
 	out, err := once.(func() ([]byte, error))()

@@ -37,6 +37,19 @@ func TestServiceRoutes(t *testing.T) {
 	})
 }
 
+// The same holds for service.Route, Reply and Refuse, and testdata/wallet.txt.
+func TestChosenAnswers(t *testing.T) {
+	eachBaseline(t, checkServiceRoutes, func(t *testing.T, old, now *release) {
+		show := func(r *release) []string {
+			wallet := newUsers(t, newSQLite(t), newSQLite(t)).serve(r)
+			c := newCaller(t, "http://"+wallet.address)
+			c.play("wallet.txt")
+			return c.shown
+		}
+		requireNoBreaks(t, old, "wallet", without(show(old), show(now)))
+	})
+}
+
 // The same holds for a gateway, testdata/gateway.txt and the operations in its OpenAPI document.
 func TestGatewayRoutes(t *testing.T) {
 	eachBaseline(t, checkGatewayRoutes, func(t *testing.T, old, now *release) {

@@ -1,0 +1,107 @@
+//go:build compat
+
+package compat
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const oneCent = `{"Account":"a1","Amount":1}`
+
+// catalog is the result of waltz service list.
+type catalog struct {
+	Builds []struct {
+		Service, ID string
+		Declares    map[string][]string
+	}
+	Findings []struct{ Text string }
+}
+
+func listServices(t *testing.T, r *release, log string) catalog {
+	t.Helper()
+	return decode[catalog](t, run(t, r.waltz(t), "service", "list", "--log", log, "--output", "json"))
+}
+
+// A stopped service of one release has published its declarations. A service of the other release commits
+// what the first can apply, and refuses a new shared kind until the first declares it, too.
+func TestPublishedDeclarations(t *testing.T) {
+	eachDirection(t, checkDeclarations, func(t *testing.T, first, second *release) {
+		onOwnLogs(t, func(t *testing.T, newLog func() string) {
+			log := newLog()
+			cards := newWallet(t, log, newSQLite(t)).with("WALLET_SERVICE=cards")
+			publishing := cards.serve(first)
+			publishing.post(http.StatusOK, "/deposits", "", oneCent)
+			publishing.interrupt()
+
+			published := listServices(t, first, log)
+			require.Len(t, published.Builds, 1)
+			require.Equal(t, published, listServices(t, second, log))
+
+			wallet := newWallet(t, log, newSQLite(t)).with("WALLET_REFUNDS=true").serve(second)
+			wallet.post(http.StatusOK, "/deposits", "", oneCent)
+			require.Empty(t, listServices(t, first, log).Findings, "both releases describe the shared table alike")
+			wallet.post(http.StatusServiceUnavailable, "/refunds", "", oneCent)
+			wallet.until(t, func(context.Context) error {
+				if len(listServices(t, first, log).Findings) == 0 {
+					return errors.New("the list does not say that the wallet waits")
+				}
+				return nil
+			})
+
+			publishing = cards.with("WALLET_REFUNDS=true").serve(first)
+			_, err := wallet.postUntilDone("/refunds", "refund", oneCent)
+			require.NoError(t, err)
+			require.JSONEq(t, "1", publishing.get("/accounts/a1"))
+		})
+	})
+}
+
+// The checkout moves a log with the declarations that are in a release's backup.
+func TestDeclarationsInABackup(t *testing.T) {
+	eachBaseline(t, checkDeclarations, func(t *testing.T, old, now *release) {
+		_, log := startLog(t, old, t.TempDir())
+		wallet := newWallet(t, log, newSQLite(t)).serve(old)
+		wallet.post(http.StatusOK, "/deposits", "", oneCent)
+		wallet.interrupt()
+		published := listServices(t, old, log)
+		require.Len(t, published.Builds, 1)
+
+		backup := filepath.Join(t.TempDir(), "backup")
+		restored := servers.PostgreSQL(t).NewDatabase(t)
+		run(t, old.waltz(t), "log", "seal", "--log", log)
+		run(t, old.waltz(t), "backup", "run", "--log", log, "--to", backup)
+		run(t, now.waltz(t), "restore", "--from", backup, "--move-from", log, "--into", restored)
+
+		require.Equal(t, published, listServices(t, now, restored))
+	})
+}
+
+// The commands for several services show the fields that they had in a release.
+func TestOutputForSeveralServices(t *testing.T) {
+	eachBaseline(t, checkOutput, func(t *testing.T, old, now *release) {
+		show := func(r *release) []string {
+			_, log := startLog(t, r, t.TempDir())
+			dbs := map[string]string{"wallet": newSQLite(t), "cards": newSQLite(t)}
+			wallet := newWallet(t, log, dbs["wallet"]).serve(r)
+			cards := newWallet(t, log, dbs["cards"]).with("WALLET_SERVICE=cards").serve(r)
+			wallet.post(http.StatusOK, "/deposits", "", oneCent)
+			for _, db := range dbs {
+				awaitRows(t, cards.daemon, db, "SELECT balance FROM accounts", "1")
+			}
+
+			s := &session{t: t, r: r}
+			s.show("service compare", "--log", log, "--db", dbs["wallet"], "--db", dbs["cards"])
+			s.show("service list", "--log", log)
+			cards.interrupt()
+			s.show("service retire", "cards", "--force", "--log", log)
+			return s.shown
+		}
+		requireNoBreaks(t, old, "several services", without(show(old), show(now)))
+	})
+}

@@ -71,10 +71,11 @@ func Operations(s *service.Service) http.Handler {
 	return mux
 }
 
-// Withdraw is what the method of a gRPC server calls. Its error has a status of gRPC.
-func Withdraw(ctx context.Context, s *service.Service, key string, c Cash) (Withdrawn, error) {
-	receipt, _, err := service.Do(ctx, s, service.Request{Method: "withdraw", Key: key, Body: c}, func(d *service.Decision) (Withdrawn, error) {
-		return withdraw(d, c)
-	})
-	return receipt, s.GRPCError(err)
+// Withdrawals returns what the method of a gRPC server calls. Its error has a status of gRPC.
+func Withdrawals(s *service.Service) func(ctx context.Context, key string, c Cash) (Withdrawn, error) {
+	command := service.Command(s, "withdraw", withdraw)
+	return func(ctx context.Context, key string, c Cash) (Withdrawn, error) {
+		receipt, _, err := command(ctx, key, c)
+		return receipt, s.GRPCError(err)
+	}
 }

@@ -38,7 +38,7 @@ func cancel(d *service.Decision, _ struct{}) error {
 }
 
 func routes(s *service.Service, mux *http.ServeMux) {
-	mux.Handle("POST /customers/{customer}/subscribe", asCustomer(service.Respond(s, subscribe)))
+	mux.Handle("POST /customers/{customer}/subscribe", asCustomer(service.Route(s, 200, subscribe, nil)))
 	mux.Handle("POST /customers/{customer}/cancel", asCustomer(service.Handle(s, cancel)))
 	mux.Handle("GET /customers/{customer}/invoices", listInvoices(s))
 	mux.Handle("GET /revenue/{plan}", showRevenue(s))

@@ -67,6 +67,6 @@ func Authorize(d *service.Decision, p Purchase) (books.Authorized, error) {
 
 // Routes trusts its callers. A public service authenticates them first.
 func Routes(s *service.Service, mux *http.ServeMux) {
-	mux.Handle("POST /cards", service.Respond(s, Issue))
-	mux.Handle("POST /authorizations", service.Respond(s, Authorize))
+	mux.Handle("POST /cards", service.Route(s, 200, Issue, nil))
+	mux.Handle("POST /authorizations", service.Route(s, 200, Authorize, nil))
 }

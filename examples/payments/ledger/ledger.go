@@ -58,13 +58,13 @@ func applyPosted(w *service.Writes, e books.Posted) {
 
 // Routes trusts its callers. A public service authenticates them first.
 func Routes(s *service.Service, mux *http.ServeMux) {
-	mux.Handle("POST /accounts", service.Respond(s, Open))
-	mux.Handle("POST /closures", service.Respond(s, closeAccount))
-	mux.Handle("POST /entries", service.Respond(s, Post))
-	mux.Handle("POST /reversals", service.Respond(s, reverse))
-	mux.Handle("POST /holds", service.Respond(s, books.PlaceHold))
-	mux.Handle("POST /captures", service.Respond(s, Capture))
-	mux.Handle("POST /releases", service.Respond(s, release))
+	mux.Handle("POST /accounts", service.Route(s, 200, Open, nil))
+	mux.Handle("POST /closures", service.Route(s, 200, closeAccount, nil))
+	mux.Handle("POST /entries", service.Route(s, 200, Post, nil))
+	mux.Handle("POST /reversals", service.Route(s, 200, reverse, nil))
+	mux.Handle("POST /holds", service.Route(s, 200, books.PlaceHold, nil))
+	mux.Handle("POST /captures", service.Route(s, 200, Capture, nil))
+	mux.Handle("POST /releases", service.Route(s, 200, release, nil))
 
 	mux.HandleFunc("GET /accounts/{name}", func(w http.ResponseWriter, r *http.Request) {
 		account, err := books.Accounts.Get(r.Context(), s, r.PathValue("name"))

@@ -63,7 +63,12 @@ func TestReferenceOfMetrics(t *testing.T) {
 		page += rows[name]
 	}
 
-	const file = "reference/metrics.md"
+	requireCurrent(t, "reference/metrics.md", page)
+}
+
+// requireCurrent compares a generated page with its file, which make docs-reference writes first.
+func requireCurrent(t *testing.T, file, page string) {
+	t.Helper()
 	if os.Getenv("WALTZ_UPDATE") != "" {
 		require.NoError(t, os.WriteFile(file, []byte(page), 0o644))
 	}

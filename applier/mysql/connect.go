@@ -155,7 +155,9 @@ func (c *connector) set(s server) string {
 const complete = "sql_safe_updates = 0, sql_select_limit = 18446744073709551615, " +
 	"max_join_size = 18446744073709551615, sql_big_selects = 1, unique_checks = 1, " +
 	"group_concat_max_len = 1000000000, " +
-	"max_sort_length = CAST(GREATEST(@@max_sort_length, 1024) AS UNSIGNED)"
+	"max_sort_length = CAST(GREATEST(@@max_sort_length, 1024) AS UNSIGNED)" +
+	// MySQL sorts JSON values with their rows, and needs room for 15 rows. It allocates only what it uses.
+	" /*!80000 , sort_buffer_size = CAST(GREATEST(@@sort_buffer_size, 64 << 20) AS UNSIGNED) */"
 
 // check asks the server which settings it uses. A proxy may not have passed them on.
 func (c *connector) check(ctx context.Context, conn driver.Conn, s server) error {

@@ -22,10 +22,10 @@ import (
 func TestClassesOfNumbers(t *testing.T) {
 	for class, all := range map[applier.Class][]uint16{
 		applier.ClassRetry:         {1213, 1020, 1614, 1205, 1206, 1412},
-		applier.ClassBackOff:       {1040, 1203, 1226, 1053, 1077, 1079, 1047, 1158, 1159, 1160, 1161, 1290, 1836, 1317, 1037, 1038, 1041},
+		applier.ClassBackOff:       {1040, 1203, 1226, 1053, 1077, 1079, 1047, 1158, 1159, 1160, 1161, 1290, 1836, 1317, 1037, 1041},
 		applier.ClassPage:          {1021, 1114},
 		applier.ClassUnknown:       {1180},
-		applier.ClassData:          {1062, 1048, 1364, 1264, 1265, 1292, 1366, 1406, 1451, 1452, 1690, 1365, 3140, 1526, 1153, 1390},
+		applier.ClassData:          {1038, 1062, 1048, 1364, 1264, 1265, 1292, 1366, 1406, 1451, 1452, 1690, 1365, 3140, 1526, 1153, 1390},
 		applier.ClassConfiguration: {1044, 1045, 1049, 1054, 1064, 1136, 1142, 1143, 1146, 1227, 1235, 1792},
 		applier.ClassBug:           {1399, 1400},
 	} {

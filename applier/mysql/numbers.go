@@ -23,7 +23,7 @@ const (
 // too much memory. A smaller batch may succeed. Numbers that only one server has mean
 // nothing to the other.
 var tooMuch = map[uint16]bool{
-	1037: true, 1038: true, 1041: true, 1205: true, 1206: true,
+	1037: true, 1041: true, 1205: true, 1206: true,
 	1969: true, 3024: true, // a statement's time, on MariaDB and MySQL
 	4031: true, // the time between two statements, on MySQL
 }
@@ -62,7 +62,6 @@ var numbers = map[uint16]number{
 
 	// These pass with time.
 	1037: {"ER_OUTOFMEMORY", applier.ClassBackOff, plain},
-	1038: {"ER_OUT_OF_SORTMEMORY", applier.ClassBackOff, plain},
 	1040: {"ER_CON_COUNT_ERROR", applier.ClassBackOff, plain},
 	1041: {"ER_OUT_OF_RESOURCES", applier.ClassBackOff, plain},
 	1047: {"ER_UNKNOWN_COM_ERROR", applier.ClassBackOff, plain}, // Galera: the node is not ready yet
@@ -97,6 +96,7 @@ var numbers = map[uint16]number{
 	1181: {"ER_ERROR_DURING_ROLLBACK", applier.ClassBackOff, plain},
 
 	// Caused by the data.
+	1038: {"ER_OUT_OF_SORTMEMORY", applier.ClassData, plain}, // a row is too large for sort_buffer_size
 	1048: {"ER_BAD_NULL_ERROR", applier.ClassData, plain},
 	1062: {"ER_DUP_ENTRY", applier.ClassData, key},
 	1118: {"ER_TOO_BIG_ROWSIZE", applier.ClassData, plain},

@@ -257,7 +257,8 @@ func (p *pager) scan(rows sqltable.Scanner) error {
 }
 
 // selectWord returns the beginning of the query. MariaDB and MySQL sort by the first bytes of long strings, so
-// those must be more than any cursor has. Each of them reads only one of the comments.
+// those must be more than any cursor has. Each of them reads only one of the comments. On MySQL, the
+// connection already has a larger sort buffer.
 func (p *pager) selectWord() string {
 	if p.Dialect != sqldialect.MySQL {
 		return "SELECT"
@@ -270,7 +271,7 @@ func (p *pager) selectWord() string {
 		}
 	}
 	return fmt.Sprintf("/*M! SET STATEMENT max_statement_time = %.3f, max_sort_length = %d, sort_buffer_size = %d FOR */ "+
-		"SELECT /*+ MAX_EXECUTION_TIME(%d) SET_VAR(max_sort_length = %[2]d) SET_VAR(sort_buffer_size = %[3]d) */",
+		"SELECT /*+ MAX_EXECUTION_TIME(%d) SET_VAR(max_sort_length = %[2]d) */",
 		p.request.Timeout.Seconds(), length, buffer, p.request.Timeout.Milliseconds())
 }
 

@@ -98,6 +98,9 @@ type matcher struct {
 func (m *matcher) add(r *unmatched) {
 	for i, cell := range r.cells {
 		if m.numbers[i] == Exact {
+			if m.anyOrder {
+				cell.String = string(slices.Sorted(slices.Values([]byte(cell.String))))
+			}
 			r.exact += fmt.Sprintf("%t%q", cell.Valid, cell.String)
 		}
 	}
@@ -123,6 +126,7 @@ func (m *matcher) near(a, b *unmatched) bool {
 		switch {
 		case a.cells[i].Valid != b.cells[i].Valid:
 			return false
+		case n == Exact: // only rows with the same exact columns are compared
 		case x == y, n.almost(x, y), m.rough && m.roughly(i, x, y):
 		case n != Loose || m.same == nil || !m.same(i, x, y):
 			return false

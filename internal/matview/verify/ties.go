@@ -117,13 +117,22 @@ var lists = strings.Fields(`array_agg group_concat string_agg json_agg jsonb_agg
 	json_object_agg jsonb_object_agg json_objectagg json_group_object`)
 
 // aggregate breaks the ties among the rows of one of the lists.
-func (v *variant) aggregate(arguments *token, b *block) {
+func (v *variant) aggregate(function string, arguments *token, b *block) {
 	ts := arguments.inner
 	by := b.rows
 	if ts.is(0, "distinct") { // it can be sorted only by its argument
 		by = breakers{terms: []string{ts[1:ts.index(",", "order", "separator")].String()}}
 	}
-	arguments.inner = v.sortedWithin(ts, by, "separator", "limit")
+	if !slices.Contains([]string{"json_arrayagg", "json_objectagg"}, function) || ts.has("order", "distinct") {
+		arguments.inner = v.sortedWithin(ts, by, "separator", "limit")
+		return
+	}
+
+	// MySQL has no ORDER BY for these two, and MariaDB only for the first.
+	v.unsorted = true
+	if function == "json_arrayagg" && !by.ordered {
+		arguments.inner = append(ts, raw("/*M!"+v.sortedWithin(nil, breakers{terms: by.terms}).String()+" */"))
+	}
 }
 
 // window breaks the ties among the rows of a window, if its function can tell them apart.

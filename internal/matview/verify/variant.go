@@ -31,9 +31,10 @@ var sums = strings.Fields(`avg corr covar_pop covar_samp regr_intercept regr_r2 
 // variant is a SELECT in which choices that were left to the database are made.
 type variant struct {
 	way
-	dialect sqldialect.Dialect
-	query   *query
-	open    bool // some choices could not be made
+	dialect  sqldialect.Dialect
+	query    *query
+	open     bool // some choices could not be made
+	unsorted bool // the server may have no way to sort one of the lists
 }
 
 func vary(d sqldialect.Dialect, sql string, tables scope, w way) *variant {
@@ -159,7 +160,7 @@ func (v *variant) call(ts tokens, b *block) tokens {
 	case len(ts) > 2 && ts.is(len(ts)-2, "over"):
 		v.window(ts.word(0), ts[len(ts)-1], b)
 	case ts.is(0, lists...):
-		v.aggregate(ts[1], b)
+		v.aggregate(ts.word(0), ts[1], b)
 	}
 	if v.round == "" || !ts.is(0, sums...) {
 		return ts

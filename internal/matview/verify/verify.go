@@ -9,6 +9,7 @@
 //     have any of the tied rows.
 //   - It is wrong if it has other rows, although all variants agree with the SELECT.
 //   - If only rounding makes variants disagree, it is wrong unless its difference is as small as theirs.
+//   - If variants differ only in the order within lists, it is wrong unless it does, too.
 //   - Otherwise it is not checked.
 package verify
 
@@ -50,6 +51,7 @@ type checker struct {
 	tables scope   // those that no WITH clause describes
 
 	rough     bool // values are compared by [checker.roughly], too
+	anyOrder  bool // values are equal if they have the same bytes in any order
 	questions int  // the number of calls of [checker.equalValues]
 }
 
@@ -91,7 +93,18 @@ func (c *checker) verdict(ctx context.Context) (Result, error) {
 	if err != nil || found.none() {
 		return Result{}, err
 	}
-	return c.judge(ctx, found)
+	result, err := c.judge(ctx, found)
+	if result.NotChecked == "" || !lex(c.dialect, c.Select).hasAnywhere(lists...) {
+		return result, err
+	}
+
+	// Ties can move the elements of a list, but they don't explain other elements.
+	c.anyOrder = true
+	defer func() { c.anyOrder = false }()
+	if again, err := c.judge(ctx, found); err != nil || len(again.Wrong) > 0 {
+		return again, err
+	}
+	return result, nil
 }
 
 // judge decides about a view whose rows are not those that the SELECT has given.
@@ -128,7 +141,7 @@ func (c *checker) judge(ctx context.Context, found difference) (Result, error) {
 			return Result{Forgiven: true}, nil
 		case !agrees && w.round != "":
 			rerounded = append(rerounded, v.query)
-		case !agrees || v.open:
+		case !agrees, v.open, v.unsorted && !c.anyOrder:
 			doubt = "ties give the SELECT several results; without ties, every ORDER BY ends with a key"
 		}
 	}

@@ -10,23 +10,13 @@ import (
 
 // keepComparisons rewrites the expressions of a step with [compiler.compared].
 func (c *compiler) keepComparisons(t *table) {
+	t.changeAll(c.compared)
 	for _, p := range t.parts {
-		p.where = mapped(p.where, c.compared)
-		for _, it := range p.items {
-			it.on = mapped(it.on, c.compared)
-		}
-		t.change(p, c.compared)
 		for _, col := range t.with(value) {
 			if col.typ.collation == ofTables { // another branch of a UNION has it
 				p.exprs[col] = c.asInTables(p.exprs[col])
 			}
 		}
-	}
-	if t.again != nil {
-		t.again.filter = mapped(t.again.filter, c.compared)
-	}
-	for _, col := range t.with(lookedUp) {
-		col.lookup.value = c.compared(col.lookup.value)
 	}
 }
 

@@ -145,7 +145,11 @@ func (w *writer) lookUp(t *table, l *lookup, hinted bool) string {
 	}
 	if l.value.column == nil {
 		w.costs = union(w.costs, "all rows of the changed groups")
-		return "(SELECT " + l.value.sql(func(e *expr) string { return w.col("v", e.column) }) + rows("v") + ")"
+		name := func(e *expr) string { return w.col("v", e.column) }
+		if w.corrects && slices.Contains(documentLists, l.value.function()) {
+			return documentList(l.value, rows("v"), name)
+		}
+		return "(SELECT " + l.value.sql(name) + rows("v") + ")"
 	}
 	first := func(alias string, c *column, more ...string) string {
 		order := []*column{c}

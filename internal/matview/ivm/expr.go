@@ -1,6 +1,7 @@
 package ivm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -236,6 +237,12 @@ func (e *expr) constant() bool {
 	})
 }
 
+// function returns the name of a call, also of one that [expr.spelled] has written.
+func (e *expr) function() string {
+	written, _, _ := strings.Cut(strings.Join(e.text, ""), "(")
+	return cmp.Or(e.name, written)
+}
+
 func (e *expr) is(operator string) bool { return e.kind == sqltree.Operator && e.name == operator }
 
 // conjuncts returns the conditions that are joined by AND. e may be nil.
@@ -260,8 +267,10 @@ func (e *expr) sides() [][2]*expr {
 	return [][2]*expr{{e.args[0], e.args[1]}, {e.args[1], e.args[0]}}
 }
 
+var arithmetics = strings.Fields("+ - * / % div mod")
+
 func (e *expr) arithmetic() bool {
-	return e.kind == sqltree.Operator && slices.Contains([]string{"+", "-", "*", "/", "%", "div", "mod"}, e.name)
+	return e.kind == sqltree.Operator && slices.Contains(arithmetics, e.name)
 }
 
 // divides reports whether an expression divides by something that may be zero.

@@ -72,7 +72,7 @@ var (
 		percentile_cont percentile_disc regr_avgx regr_avgy regr_count regr_intercept regr_r2 regr_slope regr_sxx regr_sxy regr_syy
 		std stddev stddev_pop stddev_samp sum total var_pop var_samp variance`)
 	// lists are the aggregates that do.
-	lists = strings.Fields("array_agg group_concat json_agg json_arrayagg json_object_agg jsonb_agg jsonb_object_agg string_agg")
+	lists = strings.Fields("array_agg group_concat json_agg json_arrayagg json_object_agg json_objectagg jsonb_agg jsonb_object_agg string_agg")
 
 	// ranks are window functions that give tied rows the same value. positions don't.
 	ranks     = strings.Fields("cume_dist dense_rank percent_rank rank")

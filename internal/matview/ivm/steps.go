@@ -155,6 +155,23 @@ func (t *table) change(p *part, with func(*expr) *expr) {
 	}
 }
 
+// changeAll replaces the expressions, conditions and lookups of a step.
+func (t *table) changeAll(with func(*expr) *expr) {
+	for _, p := range t.parts {
+		p.where = mapped(p.where, with)
+		for _, it := range p.items {
+			it.on = mapped(it.on, with)
+		}
+		t.change(p, with)
+	}
+	if t.again != nil {
+		t.again.filter = mapped(t.again.filter, with)
+	}
+	for _, col := range t.with(lookedUp) {
+		col.lookup.value = with(col.lookup.value)
+	}
+}
+
 // indexable makes sure that an index can serve the joins of a part. If an item is joined only by an
 // expression, it is replaced by a step that has that expression as a column.
 func (c *compiler) indexable(t *table, p *part) {

@@ -55,6 +55,7 @@ type typ struct {
 	enum     bool // its hash changes when the database is restored from a dump
 	hashless bool // its type may have no hash function
 
+	document  bool      // MariaDB: it is JSON in the SELECT, and not only a string
 	collation collation // MySQL
 	literals  string    // MySQL: those that a text can be, with zero bytes between them
 }
@@ -90,6 +91,7 @@ func (c *compiler) columnType(t schema.Type) typ {
 			out.kind = float
 		}
 	}
+	out.document = t.Kind == schema.JSON
 	out.short = t.Kind == schema.Bytes && t.Length > 0 && t.Length <= shortMax
 	if c.Dialect == sqldialect.PostgreSQL && t.Kind == schema.Text && t.Length > 0 {
 		out.textType = "varchar"
@@ -211,6 +213,7 @@ func common(all []typ) typ {
 	}
 	out.mixed = out.kind == decimal && slices.ContainsFunc(all, func(t typ) bool { return t.mixed || t.kind == integer && !t.zero })
 	out.short = every(all, narrow)
+	out.document = out.kind != none && every(all, func(t typ) bool { return t.document || t.kind == none })
 	out.dated = out.kind == unknown && every(all, func(t typ) bool { return t.dated || t.kind == moment || t.kind == text || t.kind == none })
 	out.collation, out.literals = commonCollation(all)
 	return out
@@ -315,6 +318,7 @@ func (c *compiler) castType(e *expr, from typ) typ {
 func (c *compiler) functionType(e *expr, args []typ) typ {
 	is := func(names ...string) bool { return slices.Contains(names, e.name) }
 	t := c.resultOf(e)
+	t.document = is(documentBuilders...) || is("json_extract")
 	switch {
 	case len(args) == 0:
 	case is("coalesce", "ifnull"):
@@ -323,8 +327,10 @@ func (c *compiler) functionType(e *expr, args []typ) typ {
 	case is("nullif"):
 		t = orNull(args)
 		t.collation, t.literals = commonCollation(args[:1])
+		t.document = args[0].document
 	case is("greatest", "least", "min", "max"):
 		t = orNull(args)
+		t.document = false
 	case is("abs"), is("mod") && c.Dialect != sqldialect.SQLite:
 		if common(args).number() {
 			t = orNull(args)
@@ -377,7 +383,8 @@ func (c *compiler) opaqueType(name string, args []typ) typ {
 	case c.Functions[name].Aggregate:
 		return c.resultOf(&expr{name: name})
 	case slices.Contains(lists, name):
-		return typ{null: true, collation: all.collation, varied: all.varied, folded: all.folded, hashless: all.hashless}
+		document := slices.Contains(documentLists, name)
+		return typ{null: true, document: document, collation: all.collation, varied: all.varied, folded: all.folded, hashless: all.hashless}
 	case slices.Contains([]string{"min", "max", "mode", "percentile_disc"}, name):
 		return typ{null: true, short: all.short, collation: all.collation, varied: all.varied, folded: all.folded, enum: all.enum, hashless: all.hashless}
 	}

@@ -19,6 +19,10 @@ type writer struct {
 	reads   map[string][]string
 	costs   []string                     // of the current step
 	known   map[*block]map[*item][]*item // see parents
+
+	// corrects is set once the steps have their names. Corrections that keep the names of released
+	// steps need no new tables, which a process may lack the privilege to create.
+	corrects bool
 }
 
 // unlimited makes MySQL compute a subquery before the query around it.
@@ -159,8 +163,7 @@ func (w *writer) typesIn(sql string) (all []string) {
 
 // rounded reports whether a value that is looked up can depend on the order of rows.
 func (w *writer) rounded(c *column) bool {
-	function, _, _ := strings.Cut(strings.Join(c.lookup.value.text, ""), "(")
-	return c.lookup.extreme == "" && !w.exact(c.typ) && !slices.Contains(lists, function)
+	return c.lookup.extreme == "" && !w.exact(c.typ) && !slices.Contains(lists, c.lookup.value.function())
 }
 
 // write names the steps, and returns them.
@@ -168,7 +171,11 @@ func (w *writer) write() (steps []*Step) {
 	w.reads = map[string][]string{}
 	w.known = map[*block]map[*item][]*item{}
 	w.nameSteps()
+	w.corrects = w.Dialect == sqldialect.MySQL
 	for _, t := range w.steps {
+		if w.corrects {
+			t.changeAll(w.withDocuments)
+		}
 		definition := w.definition(t)
 		s := &Step{Name: t.name, Method: t.method(), Assumptions: w.assumptions(t)}
 		w.costs = nil

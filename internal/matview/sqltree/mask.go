@@ -12,7 +12,7 @@ import (
 var (
 	// keywordCalls are ordinary functions elsewhere, and have a syntax of their own in PostgreSQL.
 	keywordCalls = strings.Fields(`current_date current_time current_timestamp localtime localtimestamp isnull
-		json json_array json_arrayagg json_object json_value time timestamp`)
+		json json_array json_arrayagg json_object json_objectagg json_value time timestamp`)
 	// units end an INTERVAL in MySQL.
 	units = strings.Fields(`year quarter month week day hour minute second microsecond year_month day_hour day_minute day_second
 		day_microsecond hour_minute hour_second hour_microsecond minute_second minute_microsecond second_microsecond`)

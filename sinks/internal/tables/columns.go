@@ -74,7 +74,7 @@ func (l Layout) StandIn(v *rules.View) plain.View {
 		null := plain.Null(l.Dialect, c.Type.Kind, l.columnType(v, i))
 		columns = append(columns, null+" AS "+l.Dialect.Quote(c.Name))
 	}
-	return plain.View{Name: l.Table(v), SQL: "SELECT " + strings.Join(columns, ", ")}
+	return plain.View{Name: l.Table(v), SQL: "SELECT " + strings.Join(columns, ", ") + " LIMIT 0"} // MySQL would evaluate a row
 }
 
 // WrongColumns returns what is wrong with the columns of a table that the user has created.

@@ -61,7 +61,7 @@ func standIn(t *sqltable.Table) plain.View {
 		null := plain.Null(t.Dialect, c.Type.Kind, t.Dialect.TypeOf(t.Limited(i)))
 		columns = append(columns, null+" AS "+t.Dialect.Quote(c.Name))
 	}
-	return plain.View{Name: t.Name, SQL: "SELECT " + strings.Join(columns, ", ")}
+	return plain.View{Name: t.Name, SQL: "SELECT " + strings.Join(columns, ", ") + " LIMIT 0"} // MySQL would evaluate a row
 }
 
 // Probe lets the database check the SELECT of the program's i-th report. An error is not certain if a stand-in

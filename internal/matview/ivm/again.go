@@ -131,6 +131,7 @@ func (c *compiler) windowType(e *expr) typ {
 	case e.name == "sum" && !args[0].number():
 	case len(args) > 0 && slices.Contains(slices.Concat(positions, picks, []string{"min", "max", "sum"}), e.name):
 		args[0].null = true
+		args[0].document = picksDocument(e)
 		return args[0]
 	}
 	return c.opaqueType(e.name, args)

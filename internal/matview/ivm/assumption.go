@@ -145,7 +145,7 @@ func (c *compiler) seal(t *table) {
 			refuse(e.place, "PostgreSQL can't compare values of this type, such as xml or point: cast them to text or jsonb")
 		case col.typ.incomparable:
 			refuse(e.place, "PostgreSQL can't compare the results of this function: cast them to text or jsonb")
-		case e.name == "row" && e.kind == sqltree.Other:
+		case e.name == "row" && e.kind == sqltree.Other, e.name == "pg_walfile_name_offset":
 			refuse(e.place, "a table can't store a row as one value: write its values one by one")
 		}
 	}

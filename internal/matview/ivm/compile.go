@@ -18,6 +18,7 @@ type compiler struct {
 	steps    []*table
 	sources  int // how many were planned
 	problems []Problem
+	renamed  bool // the second [Compiler] gave the view other steps
 
 	paddedSums []*column // counters that may have zeros which their values don't have
 	trims      bool      // the view would show those, so they are removed
@@ -25,13 +26,16 @@ type compiler struct {
 
 // Compile plans the materialized views of a catalog. The plan lacks those with a problem that is no warning.
 func Compile(catalog *Catalog) (plan *Plan, problems []Problem) {
-	plan = &Plan{Format: Format, Reads: map[string][]string{}}
+	plan = &Plan{Format: Format, Compiler: 2, Reads: map[string][]string{}}
 	trees := map[string]*sqltree.Select{}
 	for i, v := range catalog.Views {
 		if v.Materialized {
 			c := &compiler{Catalog: catalog, viewName: v.Name, trees: trees}
 			c.compile(plan, catalog.Views[:i+1])
 			problems = union(problems, c.problems...)
+			if c.renamed {
+				plan.Compiler = Compiler
+			}
 		}
 	}
 	if catalog.Dialect == sqldialect.PostgreSQL {

@@ -3,6 +3,9 @@ package ivm
 import (
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // MariaDB's JSON is a string with a mark, which makes json_object embed it instead of quoting it.
@@ -17,19 +20,55 @@ var (
 // asDocument marks a value as JSON. JSON_QUERY keeps its spaces, but gives null for a scalar.
 const asDocument = "COALESCE(/*M! JSON_QUERY*/(? /*M! , '$'*/), /*M! JSON_EXTRACT*/(? /*M! , '$'*/))"
 
-// withDocuments returns an expression that embeds stored JSON as the SELECT does.
+// predicates give true or false in MySQL's JSON, as the [conditions] do. A column of a step gives 1 or 0.
+var predicates = strings.Fields("exists isnull json_contains json_valid regexp regexp_like rlike")
+
+func isPredicate(e *sqltree.Expr) bool {
+	return e.Kind != sqltree.Column && slices.Contains(slices.Concat(conditions, predicates), e.Name)
+}
+
+// restoring returns a template for each argument of a function that builds JSON, and nil for other
+// expressions. The template restores what the argument loses if a step stores it, or is "".
+func (c *compiler) restoring(e *sqltree.Expr) []string {
+	builders := [3][]string{sqldialect.SQLite: embedding, sqldialect.MySQL: documentBuilders}[c.Dialect]
+	if e.Kind != sqltree.Function || !slices.Contains(builders, e.Name) {
+		return nil
+	}
+	return mapped(e.Args, func(arg *sqltree.Expr) string {
+		switch {
+		case arg.Kind == sqltree.Column:
+		case c.Dialect == sqldialect.MySQL && isPredicate(arg):
+			return "? <> 0"
+		case c.Dialect == sqldialect.MySQL && slices.Contains([]string{"min", "max"}, arg.Name) && every(arg.Args, isPredicate):
+			return "? /*M! <> 0 */"
+		case c.Dialect == sqldialect.SQLite && passesSubtype(arg):
+			return "json(?)"
+		}
+		return ""
+	})
+}
+
+// withDocuments returns an expression that embeds stored values in JSON as the SELECT does.
 func (c *compiler) withDocuments(e *expr) *expr {
+	if !e.has(func(part *expr) bool { return len(part.restored) > 0 }) {
+		return e
+	}
 	out := *e
 	out.args = mapped(e.args, c.withDocuments)
-	for i, arg := range out.args {
-		if !slices.Contains(documentBuilders, e.function()) || e.text[i] == " ORDER BY " {
-			break
-		}
-		if t := c.typeOf(arg); t.document && !givesJSON(arg) {
+	for i, arg := range out.args[:len(e.restored)] {
+		switch t := c.typeOf(arg); {
+		case e.restored[i] != "":
+			out.args[i] = compose(t, e.restored[i], arg)
+		case c.Dialect == sqldialect.MySQL && t.document && !givesJSON(arg):
 			out.args[i] = compose(t, asDocument, arg, arg)
 		}
 	}
 	return &out
+}
+
+// picksDocument reports whether a call such as max or lag gives JSON. MariaDB keeps only the mark of a column.
+func picksDocument(call *expr) bool {
+	return call.args[0].column != nil && call.args[0].column.typ.document
 }
 
 // documentList returns the subquery for one of [documentLists] over the rows v. MySQL's have no

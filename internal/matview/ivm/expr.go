@@ -49,6 +49,8 @@ type expr struct {
 	outer  *correlation // of a parameter
 	whole  bool         // a function's only column, which the name of its table means, too
 	like   *like        // it is the null of that column's type
+
+	restored []string // by argument of a function that builds JSON: see [compiler.restoring]
 }
 
 type like struct {
@@ -292,7 +294,7 @@ func (e *expr) strict(it *item) bool {
 
 // spelled returns an aggregate or a window function as an ordinary expression. more comes after its order.
 func (e *expr) spelled(more []*expr) *expr {
-	out := &expr{kind: made, text: []string{e.name + "("}}
+	out := &expr{kind: made, text: []string{e.name + "("}, restored: e.restored}
 	if schema, name, qualified := strings.Cut(e.name, "."); qualified {
 		out.text[0] = sqldialect.PostgreSQL.Quote(schema) + "." + sqldialect.PostgreSQL.Quote(name) + "("
 	}

@@ -314,6 +314,7 @@ func (g *grouping) recomputed(call *expr) *expr {
 		t.kind, remedy = integer, ": count the rows of a subquery with SELECT DISTINCT"
 	}
 	if call.name == "min" || call.name == "max" {
+		t.document = picksDocument(call)
 		remedy = ": cast its argument to a number or a text"
 	}
 	if call.name == "sum" || call.name == "avg" {

@@ -153,7 +153,8 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 	if e == nil {
 		return nil
 	}
-	out := &expr{place: place{s.view, e.At}, kind: e.Kind, name: e.Name, text: e.Text}
+	out := &expr{place: place{s.view, e.At}, kind: e.Kind, name: e.Name, text: e.Text, restored: c.restoring(e)}
+	c.warnIfAbsent(e, out.place)
 	switch isAggregate := slices.Contains(aggregates, e.Name) || c.listing(e.Name) || e.Name == "grouping"; {
 	case e.Kind == sqltree.Star:
 		refuse(out.place, "* can't stand here: name the columns")
@@ -163,7 +164,7 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 		return c.bindCall(out, e, s, isAggregate)
 	}
 	out.args = mapped(e.Args, func(arg *sqltree.Expr) *expr { return c.argument(e, arg, s) })
-	out.args = c.withoutSubtypes(e, out.args)
+	out.args = c.withoutSubtypes(e, out.args, s)
 	c.checkTimes(out)
 	if clocked := c.bindClock(out); clocked != nil {
 		return clocked

@@ -20,8 +20,8 @@ const Format = 1
 const FormatMax = 2
 
 // Compiler is raised when a release gives new steps to views whose SQL has not changed. The plans of
-// the first compiler have no such number.
-const Compiler = 2
+// the first compiler have no such number. A plan without such views keeps its number, and so its stamp.
+const Compiler = 3
 
 // Catalog has everything that a view can read.
 type Catalog struct {

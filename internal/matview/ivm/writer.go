@@ -171,11 +171,9 @@ func (w *writer) write() (steps []*Step) {
 	w.reads = map[string][]string{}
 	w.known = map[*block]map[*item][]*item{}
 	w.nameSteps()
-	w.corrects = w.Dialect == sqldialect.MySQL
+	w.corrects = true
 	for _, t := range w.steps {
-		if w.corrects {
-			t.changeAll(w.withDocuments)
-		}
+		t.changeAll(w.withDocuments)
 		definition := w.definition(t)
 		s := &Step{Name: t.name, Method: t.method(), Assumptions: w.assumptions(t)}
 		w.costs = nil

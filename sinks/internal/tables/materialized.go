@@ -48,7 +48,6 @@ func (l Layout) Plan() (*ivm.Plan, []ivm.Problem) {
 
 func (l Layout) compile() (*ivm.Plan, []ivm.Problem) {
 	plan, problems := ivm.Compile(l.Catalog())
-	plan.Compiler = ivm.Compiler
 	if l.Sink.MarkBroken {
 		plan.Isolate()
 	}

@@ -155,7 +155,7 @@ func (h Host) Upgraded(ctx context.Context) (bool, error) {
 	h.Partitions = len(v.Start)
 	plan := h.ViewPlan()
 	stored, err := h.StoredPlan(ctx, sqltable.Standard(h.registry.DB))
-	if stored == nil || stored.Compiler >= ivm.Compiler || plan == nil || plan.Isolates() || plan.Clock() != "" {
+	if stored == nil || plan == nil || stored.Compiler >= plan.Compiler || plan.Isolates() != stored.Isolates() || plan.Clock() != stored.Clock() {
 		return false, err
 	}
 	for _, view := range plan.Views {

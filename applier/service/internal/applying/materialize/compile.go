@@ -112,7 +112,6 @@ func compile(s *report.Site, schema string) (*compiled, error) {
 			plan.KeyTypes[t.Name] = append(plan.KeyTypes[t.Name], typ.String())
 		}
 	}
-	plan.Compiler = ivm.Compiler
 	plan.Isolate()
 	if plan.Clock() != "" {
 		plan.TickSeconds = int(tick.Seconds())

@@ -133,7 +133,7 @@ func (j *viewJudge) settings() []string {
 	case j.on("mysql"):
 		return []string{
 			// By default, only the beginning of a text counts.
-			"SET SESSION max_sort_length = 32768, sort_buffer_size = 16777216",
+			"SET SESSION max_sort_length = 32768 /*M! , sort_buffer_size = 16777216 */",
 			// With these optimizations, MariaDB gets some SELECTs wrong.
 			"SET SESSION optimizer_switch = 'semijoin=off' /*M! , optimizer_switch = 'semijoin=off,exists_to_in=off,split_materialized=off,condition_pushdown_for_derived=off' */",
 		}

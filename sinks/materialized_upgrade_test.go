@@ -61,6 +61,18 @@ func TestAnUpgradeWithTablesOfYourOwn(t *testing.T) {
 	s.refusesToStart("SINK040", external+"\nerrors: { views: mark_broken }", recompiled)
 }
 
+// The third compiler gives new steps only to views that embed a value of json_each.
+func TestAnUpgradeWithTablesOfYourOwnAndIsolatedViews(t *testing.T) {
+	const head = `target: { db: "sqlite:///nowhere.db", tables: external }` + "\nerrors: { views: mark_broken }"
+	s := newStockLog(newReport(t, "sqlite://"+t.TempDir()+"/view.db"))
+	first := s.file(head, byGroup)
+	execute(t, s.db, migrationOf(t, first, 2))
+	s.caughtUp(first)
+
+	s.refusesToStart("SINK040", head, recompiled)
+	s.continues(head, strings.Replace(byGroup, "GROUP BY", ", json_each('[1]') x WHERE json_array(x.value) <> '' GROUP BY", 1))
+}
+
 func TestAnUpgradeThatIsRefused(t *testing.T) {
 	testrun.Long(t)
 	onServers(t, func(r report) {

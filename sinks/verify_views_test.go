@@ -76,6 +76,14 @@ var verdictCases = []verdictCase{
 	{on: "mysql", columns: "s", query: "SELECT group_concat(name ORDER BY g SEPARATOR '') AS s FROM t WHERE g = 1", right: []string{"'ab'", "'ba'"}},
 	{on: "mysql", columns: "s", query: "SELECT group_concat(name ORDER BY n SEPARATOR '') AS s FROM t WHERE g = 1", wrong: []string{"'ab'"}},
 
+	// Ties explain another order within a list, but no other elements.
+	{on: "postgres sqlite", columns: "s", query: "SELECT string_agg(name, '') AS s FROM t WHERE g = 2", notChecked: []string{"'dce'"}, wrong: []string{"'cd'"}},
+	{
+		on: "mysql", columns: "s", query: "SELECT replace(json_array(json_arrayagg(id)), ' ', '') AS s FROM t WHERE g = 2",
+		right: []string{"'[[3,4,5]]'"}, notChecked: []string{"'[[4,3,5]]'"}, wrong: []string{`'["[3,4,5]"]'`},
+	},
+	{on: "mysql", columns: "s", query: "SELECT json_objectagg(name, id) AS s FROM t WHERE g = 1", wrong: []string{"json_object('a',1)"}},
+
 	// A string must have the same bytes, unless the SELECT chooses among equal ones.
 	{on: "mysql", columns: "s", query: "SELECT CAST(name AS char) AS s FROM t WHERE id = 1", right: []string{"'a'"}, wrong: []string{"'A'"}},
 	{on: "mysql", columns: "s", query: "SELECT DISTINCT if(id = 1, 'a', 'A') AS s FROM t", notChecked: []string{"'A'"}, wrong: []string{"'b'"}},

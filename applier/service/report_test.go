@@ -254,6 +254,20 @@ func TestAPastedReportWithJSON(t *testing.T) {
 	})
 }
 
+func TestAReportNestsLargeJSON(t *testing.T) {
+	testrun.Also(testrun.OnMySQL)
+	onSystems(t, []string{"mariadb"}, 1, func(t *testing.T, s site) {
+		docs := judge("docs", `SELECT count(*) AS n, json_object('ids', json_arrayagg(id), 'plans', json_objectagg(id, plan)) AS doc
+			FROM clients GROUP BY visits ORDER BY n, visits LIMIT 3`)
+		r := s.start(shopWith(docs)...)
+
+		require.NoError(t, r.tryPut(clientSet{1, "free"}))
+		require.NoError(t, r.tryPut(clientSet{2, strings.Repeat("x", 530_000)}))
+
+		s.requireJudged(r, docs)
+	})
+}
+
 // The servers disagree on whether that has a grand total.
 func TestARollupOverNoRows(t *testing.T) {
 	testrun.Also(testrun.OnMySQL)

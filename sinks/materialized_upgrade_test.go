@@ -73,6 +73,25 @@ func TestAnUpgradeWithTablesOfYourOwnAndIsolatedViews(t *testing.T) {
 	s.continues(head, strings.Replace(byGroup, "GROUP BY", ", json_each('[1]') x WHERE json_array(x.value) <> '' GROUP BY", 1))
 }
 
+// The third compiler gives a view that builds JSON new statements for the same steps.
+func TestAUserWithoutDDLStartsAfterACorrectionOfJSON(t *testing.T) {
+	t.Parallel()
+	const view = "lists: SELECT g, json_array(json_arrayagg(id)) AS ids FROM items GROUP BY g"
+	s := newStockLog(newReport(t, servers.MariaDB(t).NewDatabase(t)))
+	earlier := s.file(markBroken, view)
+	plan := earlier.spec.layout(s.dialect(), 2).ViewPlan()
+	plan.Compiler = 2
+	plan.Steps[0].Clear += " AND 1 = 1"
+	s.caughtUp(earlier)
+
+	restricted := s
+	_, restricted.report = s.user("SELECT, INSERT, UPDATE, DELETE")
+	s.add(stockChange{"items": {{"id": 3, "g": 9, "n": 10}}})
+	restricted.caughtUp(restricted.file(markBroken, view))
+
+	require.Equal(t, "[[3]]", s.ask("SELECT ids FROM lists WHERE g = 9"))
+}
+
 func TestAnUpgradeThatIsRefused(t *testing.T) {
 	testrun.Long(t)
 	onServers(t, func(r report) {

@@ -13,12 +13,12 @@ import (
 // compiler plans one view.
 type compiler struct {
 	*Catalog
-	viewName string
-	trees    map[string]*sqltree.Select // by view
-	steps    []*table
-	sources  int // how many were planned
-	problems []Problem
-	renamed  bool // the second [Compiler] gave the view other steps
+	viewName  string
+	trees     map[string]*sqltree.Select // by view
+	steps     []*table
+	sources   int // how many were planned
+	problems  []Problem
+	corrected bool // the second [Compiler] may have given the view other statements
 
 	paddedSums []*column // counters that may have zeros which their values don't have
 	trims      bool      // the view would show those, so they are removed
@@ -33,7 +33,7 @@ func Compile(catalog *Catalog) (plan *Plan, problems []Problem) {
 			c := &compiler{Catalog: catalog, viewName: v.Name, trees: trees}
 			c.compile(plan, catalog.Views[:i+1])
 			problems = union(problems, c.problems...)
-			if c.renamed {
+			if c.corrected {
 				plan.Compiler = Compiler
 			}
 		}

@@ -53,6 +53,8 @@ func (c *compiler) withDocuments(e *expr) *expr {
 	if !e.has(func(part *expr) bool { return len(part.restored) > 0 }) {
 		return e
 	}
+	c.corrected = true
+
 	out := *e
 	out.args = mapped(e.args, c.withDocuments)
 	for i, arg := range out.args[:len(e.restored)] {

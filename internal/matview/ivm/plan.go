@@ -19,7 +19,7 @@ const Format = 1
 // at it, because it would feed the steps of broken views.
 const FormatMax = 2
 
-// Compiler is raised when a release gives new steps to views whose SQL has not changed. The plans of
+// Compiler is raised when a release gives new statements to views whose SQL has not changed. The plans of
 // the first compiler have no such number. A plan without such views keeps its number, and so its stamp.
 const Compiler = 3
 

@@ -78,7 +78,6 @@ func (c *compiler) member(e *sqltree.Expr, s *scope) *expr {
 	jsonType := c.bind(&sqltree.Expr{At: e.At, Kind: sqltree.Column, Table: fields[0].table, Name: "type"}, s)
 	out := compose(anyValue, "CASE WHEN ? IN ('array', 'object') THEN json(?) ELSE ? END", jsonType, value, value)
 	out.name = member
-	c.renamed = true
 	return out
 }
 

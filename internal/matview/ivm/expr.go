@@ -1,6 +1,7 @@
 package ivm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,6 +49,8 @@ type expr struct {
 	outer  *correlation // of a parameter
 	whole  bool         // a function's only column, which the name of its table means, too
 	like   *like        // it is the null of that column's type
+
+	restored []string // by argument of a function that builds JSON: see [compiler.restoring]
 }
 
 type like struct {
@@ -236,6 +239,12 @@ func (e *expr) constant() bool {
 	})
 }
 
+// function returns the name of a call, also of one that [expr.spelled] has written.
+func (e *expr) function() string {
+	written, _, _ := strings.Cut(strings.Join(e.text, ""), "(")
+	return cmp.Or(e.name, written)
+}
+
 func (e *expr) is(operator string) bool { return e.kind == sqltree.Operator && e.name == operator }
 
 // conjuncts returns the conditions that are joined by AND. e may be nil.
@@ -260,8 +269,10 @@ func (e *expr) sides() [][2]*expr {
 	return [][2]*expr{{e.args[0], e.args[1]}, {e.args[1], e.args[0]}}
 }
 
+var arithmetics = strings.Fields("+ - * / % div mod")
+
 func (e *expr) arithmetic() bool {
-	return e.kind == sqltree.Operator && slices.Contains([]string{"+", "-", "*", "/", "%", "div", "mod"}, e.name)
+	return e.kind == sqltree.Operator && slices.Contains(arithmetics, e.name)
 }
 
 // divides reports whether an expression divides by something that may be zero.
@@ -283,7 +294,7 @@ func (e *expr) strict(it *item) bool {
 
 // spelled returns an aggregate or a window function as an ordinary expression. more comes after its order.
 func (e *expr) spelled(more []*expr) *expr {
-	out := &expr{kind: made, text: []string{e.name + "("}}
+	out := &expr{kind: made, text: []string{e.name + "("}, restored: e.restored}
 	if schema, name, qualified := strings.Cut(e.name, "."); qualified {
 		out.text[0] = sqldialect.PostgreSQL.Quote(schema) + "." + sqldialect.PostgreSQL.Quote(name) + "("
 	}

@@ -61,6 +61,10 @@ func (n *node) name() string {
 // CheckIntegers returns an error if decoding has changed the digits of an integer in some JSON, because
 // encoding/json puts every number into an interface as a float64. Fractions and declared floats may be rounded.
 func CheckIntegers(data []byte, decoded any) error {
+	if !hasLongNumber(data) { // most requests are spared the reflection
+		return nil
+	}
+
 	large := map[float64]bool{}
 	findLargeFloats(reflect.ValueOf(decoded), large, map[reflect.Value]bool{})
 	if len(large) == 0 {
@@ -77,6 +81,17 @@ func CheckIntegers(data []byte, decoded any) error {
 		}
 	}
 	return nil
+}
+
+// hasLongNumber reports whether some JSON has more digits in a row than a float64 always keeps.
+func hasLongNumber(data []byte) bool {
+	const exactDigits = 15
+	for digits := range bytes.FieldsFuncSeq(data, func(r rune) bool { return r < '0' || r > '9' }) {
+		if len(digits) > exactDigits {
+			return true
+		}
+	}
+	return false
 }
 
 // findLargeFloats adds the numbers in interfaces that may be rounded integers. It follows a value instead of

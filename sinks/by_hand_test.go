@@ -132,7 +132,7 @@ func TestEveryChangeByHandInTheManualHasACase(t *testing.T) {
 }
 
 func TestNoWriterHarmsAnotherRowAfterAChangeByHand(t *testing.T) {
-	testrun.Also(testrun.OnMySQL)
+	testrun.Also(testrun.OnMySQLInCI)
 	t.Parallel()
 	for _, w := range tableWriters(t) {
 		systems := slices.DeleteFunc(dbtest.Systems(), func(system string) bool { return w.onlyMySQL && system != "mariadb" })

@@ -11,7 +11,7 @@ import (
 
 // MySQL sorts JSON values with their rows, and its default buffer has 256 kB.
 func TestReportsSortAndEmbedLargeJSON(t *testing.T) {
-	testrun.Also(testrun.OnMySQL)
+	testrun.Also(testrun.OnMySQLInCI)
 	t.Parallel()
 	s := startJudged(t, servers.MariaDB(t).NewDatabase(t), docsWith(
 		"latest: SELECT name, doc FROM (SELECT name, doc, row_number() OVER (PARTITION BY name ORDER BY id DESC) r FROM docs) x WHERE r = 1",

@@ -14,7 +14,7 @@ import (
 
 // The key has AUTO_INCREMENT, because the server would store 0 there instead of refusing a null.
 func TestAnUpsertNeverChangesARowWithAnotherKey(t *testing.T) {
-	testrun.Also(testrun.OnMySQL)
+	testrun.Also(testrun.OnMySQLInCI)
 	t.Parallel()
 	s := newSets(t, servers.MariaDB(t).NewDatabase(t))
 	_, err := s.db.Exec("CREATE TABLE t (id int AUTO_INCREMENT, part int, n int NOT NULL UNIQUE, PRIMARY KEY (id, part)) SELECT 1 AS id, 1 AS part, 7 AS n")
@@ -49,7 +49,7 @@ func TestAnUpsertNeverChangesARowWithAnotherKey(t *testing.T) {
 
 // The guard surrounds the value of the first column, so the second one shows what the first must have.
 func TestTheGuardOfAnUpsertKeepsValuesOfAllTypes(t *testing.T) {
-	testrun.Also(testrun.OnMySQL)
+	testrun.Also(testrun.OnMySQLInCI)
 	t.Parallel()
 	s := newSets(t, servers.MariaDB(t).NewDatabase(t))
 	for i, c := range columnTypes {

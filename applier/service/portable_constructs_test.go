@@ -275,7 +275,7 @@ func (r *running) valuesOf(sql string, args ...any) (all []string, _ error) {
 
 func TestEachConstructGivesTheSameRowsOrAnErrorOrAWarning(t *testing.T) {
 	t.Parallel()
-	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
+	testrun.Also(testrun.OnMySQLInCI, testrun.OnPostgreSQL)
 	judge := withSpecimens(t, "postgresql")
 	members := map[string]systemSet{"postgresql": inPostgreSQL, "sqlite": inSQLite, "mariadb": inMariaDB}
 	if dbtest.IsMySQL() {

@@ -144,7 +144,7 @@ func TestLintNamesWhatADatabaseLacks(t *testing.T) {
 }
 
 func TestFunctionsGiveTheResultOfTheSelect(t *testing.T) {
-	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
+	testrun.Also(testrun.OnMySQLInCI, testrun.OnPostgreSQL)
 	cases := functionCases(t)
 	for _, system := range dbtest.Systems() {
 		t.Run(system, func(t *testing.T) {

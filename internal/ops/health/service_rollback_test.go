@@ -12,13 +12,13 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
-	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/poll"
 )
 
 func TestAfterARollbackTheVersionThatServesIsJudged(t *testing.T) {
 	t.Parallel()
-	for _, prefix := range []string{"", "current_"} {
+	for prefix, refusal := range map[string]error{"": servicedb.ErrWritten, "current_": servicedb.ErrActive} {
 		t.Run("prefix="+prefix, func(t *testing.T) {
 			t.Parallel()
 			db := "sqlite://" + filepath.Join(t.TempDir(), "shop.db")
@@ -50,12 +50,15 @@ func TestAfterARollbackTheVersionThatServesIsJudged(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, 1, plan.ServingVersion)
 
-			require.NoError(t, viewdb.With(db, func(db viewdb.DB) error {
-				_, err := db.Pool.ExecContext(t.Context(), "CREATE UNIQUE INDEX one_order ON orders (id > 0)")
-				return err
-			}))
+			require.NoError(t, sqldb.Exec(t.Context(), db, "CREATE UNIQUE INDEX one_order ON orders (id > 0)"))
 			old.order(t, 2)
 			w.await(PartViews, Bad, "dead letter")
+
+			// If version 2 was only restarting, it must not be dropped either.
+			restart := `UPDATE waltz_heartbeats SET state = '{"starting":true}', beat_at = beat_at + 3600000`
+			require.NoError(t, sqldb.Exec(t.Context(), found.Versions[1].Place.Address, restart))
+			_, err = servicedb.Drop(t.Context(), db, &found.Versions[1], servicedb.DropOptions{DryRun: true})
+			require.ErrorIs(t, err, refusal)
 		})
 	}
 }

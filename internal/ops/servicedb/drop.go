@@ -106,9 +106,15 @@ func (d *dropping) plan(ctx context.Context, o DropOptions) error {
 	if err != nil {
 		return err
 	}
-	if written && !o.Force {
+
+	// While a version restarts, a lower one may count as serving, as it does after a rollback.
+	instances, _ := InstancesOf(ctx, []Version{*d.version}) // heartbeats are optional
+	starting := func(b heartbeat.Beat) bool { return b.Alive() && b.Starting }
+	inUse := written || slices.ContainsFunc(instances.Beats, starting)
+	if inUse && !o.Force {
 		return ErrWritten
 	}
+
 	if d.existing, err = d.Catalog().Relations(ctx); err != nil {
 		return err
 	}

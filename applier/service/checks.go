@@ -28,7 +28,7 @@ func (d *Decision) checkEntities() error {
 
 // checkPut returns why the transaction of a decision must not be appended.
 func (d *Decision) checkPut() error {
-	if err := d.by.tables.checker.CheckIndexes(d.ctx, ownsql.Decision{Partition: d.partition, Put: d.put}); err != nil {
+	if err := d.by.tables.checker.CheckIndexes(d.ctx, d.put); err != nil {
 		return err
 	}
 	if d.put.Kind.Apply == nil && !d.readsEntity() {

@@ -112,7 +112,15 @@ func (c *Checker) dryRun(ctx context.Context, d Decision, ahead waltz.ID, work f
 		Partition: d.Partition, ID: max(end, waltz.None) + ahead, Time: time.Now().UTC().Truncate(time.Microsecond),
 		Header: d.Put.Kind.Header, Data: d.Put.Data, Key: d.Key,
 	}
-	err = c.Tables.Aside(ctx, false, func(ctx context.Context, tx model.View) error { return work(ctx, tx, t) })
+	return c.rolledBack(ctx, func(ctx context.Context, tx model.View) error { return work(ctx, tx, t) })
+}
+
+// rolledBack is like dryRun, for work that does not depend on the other rows, and so need not wait for the tables.
+func (c *Checker) rolledBack(ctx context.Context, work func(ctx context.Context, tx model.View) error) error {
+	ctx, cancel := context.WithTimeout(ctx, dryRunMax)
+	defer cancel()
+
+	err := c.Tables.Aside(ctx, false, work)
 	if err != nil && ctx.Err() != nil && c.misfit(err) == "" { // each driver reports a timeout in its own way
 		return ctx.Err()
 	}

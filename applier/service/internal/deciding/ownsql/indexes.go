@@ -12,7 +12,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // sqlIndex tells which rows an index of Table.SQLIndex might refuse for their size. Only the database
@@ -72,18 +71,18 @@ func (c *Checker) mayBeTooLong(r model.ChangedRow) bool {
 
 // CheckIndexes refuses a transaction with a row that is too long for an index of Table.SQLIndex.
 // Its dry run writes the rows that the decision has computed, since the tables may lack their old values.
-func (c *Checker) CheckIndexes(ctx context.Context, d Decision) error {
-	if !slices.ContainsFunc(d.Put.Rows, c.mayBeTooLong) {
+func (c *Checker) CheckIndexes(ctx context.Context, put *model.Put) error {
+	if !slices.ContainsFunc(put.Rows, c.mayBeTooLong) {
 		return nil
 	}
 
-	err := c.dryRun(ctx, d, farAhead, func(ctx context.Context, tx model.View, _ waltz.Committed) (err error) {
-		for _, r := range d.Put.Rows {
+	err := c.rolledBack(ctx, func(ctx context.Context, tx model.View) (err error) {
+		for _, r := range put.Rows {
 			if t := r.Of.Table; err == nil && c.mayBeTooLong(r) {
 				err = t.In(c.Dialect).Put(ctx, tx.Conn(), [][]schema.Value{t.Rows.Cells(nil, r.Key, r.After)})
 			}
 		}
 		return err
 	})
-	return c.checkResult(ctx, d.Put.Kind, err)
+	return c.checkResult(ctx, put.Kind, err)
 }

@@ -73,10 +73,19 @@ func (r *reader) useCheckout() {
 	require.NoError(r, err)
 	require.NoError(r, os.Symlink(checkout, filepath.Join(r.folder, "waltz")))
 	installed.Do(func() { r.inCheckout("go", "install", "./cmd/waltz") })
+
+	// With -trimpath, Go compiles a replaced module again, but not a module of the workspace. A workspace
+	// would hide a forgotten go get, so make check runs the pages without one.
+	useLibrary := "go mod edit -require " + module + "@v0.0.0 -replace '" + module + "=" + checkout + "'"
+	if testrun.SkipsLong() {
+		useLibrary += "\ngo work init . '" + checkout + "'"
+		r.env = append(r.env, "GOWORK=auto")
+	}
+
 	r.adapt = func(text string) string {
 		text = strings.ReplaceAll(text, "go get "+module+"@latest\n", "go get "+module+"@v0.0.0\n")
 		text = goInstall.ReplaceAllString(text, "go -C '"+checkout+"' install .$1")
-		return goModInit.ReplaceAllString(text, "$0\ngo mod edit -require "+module+"@v0.0.0 -replace '"+module+"="+checkout+"'")
+		return goModInit.ReplaceAllString(text, "$0\n"+useLibrary)
 	}
 }
 

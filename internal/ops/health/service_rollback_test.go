@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/poll"
 )
@@ -55,7 +56,7 @@ func TestAfterARollbackTheVersionThatServesIsJudged(t *testing.T) {
 			w.await(PartViews, Bad, "dead letter")
 
 			// If version 2 was only restarting, it must not be dropped either.
-			restart := `UPDATE waltz_heartbeats SET state = '{"starting":true}', beat_at = beat_at + 3600000`
+			restart := `UPDATE waltz_heartbeats SET state = '{"starting":true}', beat_at = ` + sqldialect.SQLite.Now()
 			require.NoError(t, sqldb.Exec(t.Context(), found.Versions[1].Place.Address, restart))
 			_, err = servicedb.Drop(t.Context(), db, &found.Versions[1], servicedb.DropOptions{DryRun: true})
 			require.ErrorIs(t, err, refusal)

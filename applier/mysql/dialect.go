@@ -184,6 +184,14 @@ var mySQLNumbers = map[uint16]number{
 	3100: {"ER_RUN_HOOK_ERROR", applier.ClassBackOff, plain}, // group replication, before COMMIT: the member left
 	4031: {"ER_CLIENT_INTERACTION_TIMEOUT", applier.ClassBackOff, plain},
 
+	// A value does not fit a JSON column, or an index on an expression.
+	3157: {"ER_JSON_DOCUMENT_TOO_DEEP", applier.ClassData, plain},
+	3751: {"ER_WARN_DATA_TRUNCATED_FUNCTIONAL_INDEX", applier.ClassData, plain},
+	3752: {"ER_WARN_DATA_OUT_OF_RANGE_FUNCTIONAL_INDEX", applier.ClassData, plain},
+	3905: {"ER_EXCEEDED_MV_KEYS_NUM", applier.ClassData, plain},
+	3906: {"ER_EXCEEDED_MV_KEYS_SPACE", applier.ClassData, plain},
+	3907: {"ER_FUNCTIONAL_INDEX_DATA_IS_TOO_LONG", applier.ClassData, plain},
+
 	// An expression has failed, and its SQLSTATE does not say so.
 	3143: {"ER_INVALID_JSON_PATH", applier.ClassData, values},
 	3149: {"ER_INVALID_JSON_PATH_WILDCARD", applier.ClassData, plain},

@@ -23,7 +23,7 @@ const (
 // checks are not among them, because they depend on the other rows.
 var misfits = map[string]string{
 	"22001": tooLong, "54000": tooLong, "1406": tooLong, "1118": tooLong,
-	"3751": badForm, "3906": tooLong, "3907": tooLong, // for an index on an expression
+	"3751": "a value is too long for an index, or has the wrong form", "3905": tooLong, "3906": tooLong, "3907": tooLong, // for an index on an expression
 	"22003": outOfRange, "1264": outOfRange, "1690": outOfRange, "1365": outOfRange,
 	"22021": badCharacter, "22P05": badCharacter, "1300": badCharacter, "3854": badCharacter, "3988": badCharacter,
 	"1267": badCharacter, "1270": badCharacter, "1271": badCharacter, // a text can't be compared with a column of another character set

@@ -157,6 +157,7 @@ func withRemedy(err error) error {
 	if stopped && stop.Fault.Class == applier.ClassData && stop.InARow == 0 && !errors.Is(err, applier.ErrTooManyDead) {
 		return fmt.Errorf("%w\nThe log keeps this transaction, so the same file stops there again.\n"+
 			"To set it aside and continue, write \"errors: dead_letter\" in the file, and start the sink: waltz sink run\n"+
+			"If an index or a constraint that was added by hand refuses it, drop that, and start the sink.\n"+
 			"If the transaction is right, correct the file's types or rules, and then: waltz sink rebuild --replace", err)
 	}
 

@@ -43,6 +43,11 @@ func TestErrorsInDataNameARemedyThatWorks(t *testing.T) {
 			data: []string{`{"at":1767225600123}`}, says: milliseconds,
 			wrong: "timestamp(d.at)", right: milliseconds, rows: "[[0 2026-01-01T00:00:00.123000Z]]",
 		},
+		"milliseconds in a timestamp": {
+			system: "sqlite", record: "at: timestamp", rule: "set: { v: d.at }",
+			data: []string{`{"at":1767225600123}`}, says: "declare a number as int64; for milliseconds since 1970, write " + milliseconds,
+			wrong: "timestamp", right: "int64", rows: "[[0 1767225600123]]",
+		},
 		"deep JSON": {
 			system: "mariadb", record: "doc: json", rule: "set: { v: d.doc }",
 			data: []string{`{"doc":` + deep + "}"}, says: "column v: the JSON is nested too deeply",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 const (
@@ -161,11 +162,16 @@ func (m *matcher) report(n int) {
 }
 
 func (r *unmatched) describe(columns []string) string {
+	const shownMax = 500 // characters of a value, which may be a document of megabytes
+
 	all := make([]string, len(columns))
 	for i, name := range columns {
 		all[i] = name + " null"
 		if r.cells[i].Valid {
-			all[i] = name + " " + r.cells[i].String
+			all[i] = fmt.Sprintf("%s %.*s", name, shownMax, r.cells[i].String)
+		}
+		if utf8.RuneCountInString(r.cells[i].String) > shownMax {
+			all[i] += "…"
 		}
 	}
 	if r.times > 0 {

@@ -157,6 +157,8 @@ func (d *Decoder) value(t *schema.Type, field string) (ref.Val, error) {
 	case t.Kind == schema.Bool && (kind == 't' || kind == 'f'):
 		token, err := d.json.ReadToken()
 		return types.Bool(token.Bool()), err
+	case t.Kind == schema.Timestamp && kind == '0':
+		return nil, fmt.Errorf("%w: declare a number as int64; %s", d.unexpected(field, t.String()), Milliseconds)
 	case kind != '"' && (kind != '0' || !number): // large numbers are often written as text, and so is all of CSV
 		return nil, d.unexpected(field, t.String())
 	}

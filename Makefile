@@ -129,7 +129,7 @@ docs: ## build the manual as a site with search, into site/ (needs Python 3, and
 	@scripts/site/build.sh
 
 .PHONY: docs-reference
-docs-reference: ## regenerate the manual's references of commands, metrics and sink files
+docs-reference: ## regenerate the manual's references of commands, metrics, alerts and sink files
 	WALTZ_UPDATE=1 scripts/test.sh -count 1 -run '^TestReference(Of|IsUpToDate)' ./cmd/waltz ./docs ./sinks
 
 .PHONY: vulncheck

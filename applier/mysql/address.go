@@ -90,8 +90,8 @@ type session struct {
 }
 
 // strictMode is the default sql_mode. With it, data that does not fit is an error,
-// and is never shortened or rounded.
-const strictMode = "STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION"
+// and is never shortened or rounded. The guard of an upsert needs that for all tables.
+const strictMode = "STRICT_TRANS_TABLES,STRICT_ALL_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION"
 
 // parse parses mysql://user:password@host:port/database?parameters. Its error lists
 // all mistakes.
@@ -186,6 +186,9 @@ func (s *session) set(name, value string) error {
 			return fmt.Errorf("sql_mode=%s: %w", value, err)
 		}
 		s.mode = mode
+		if !strings.Contains(mode, "STRICT_ALL_TABLES") { // see strictMode
+			s.mode += ",STRICT_ALL_TABLES"
+		}
 		return nil
 	case "innodb_lock_wait_timeout":
 		return seconds(name, value, &s.lockWait)

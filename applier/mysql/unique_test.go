@@ -47,6 +47,27 @@ func TestAnUpsertNeverChangesARowWithAnotherKey(t *testing.T) {
 	}
 }
 
+// For such a table, STRICT_TRANS_TABLES turns errors after the first row into warnings.
+func TestAnUpsertChangesNoOtherRowOfMyISAM(t *testing.T) {
+	testrun.Also(testrun.OnMySQLInCI)
+	t.Parallel()
+	s := newSets(t, servers.MariaDB(t).NewDatabase(t))
+	_, err := s.db.Exec("CREATE TABLE t (id int PRIMARY KEY, n int UNIQUE) ENGINE=MyISAM SELECT 1 AS id, 7 AS n")
+	require.NoError(t, err)
+
+	err = s.apply(t.Context(), func(ctx context.Context, tx *Tx) error {
+		set := Upsert{Table: "t", Key: []string{"id"}, Put: []string{"n"}}.For(tx)
+		set.Add(2, 2)
+		set.Add(3, 7)
+		return set.Exec(ctx)
+	})
+
+	require.ErrorContains(t, err, "unique index")
+	var n int
+	require.NoError(t, s.db.QueryRow("SELECT n FROM t WHERE id = 1").Scan(&n))
+	require.Equal(t, 7, n)
+}
+
 // The guard surrounds the value of the first column, so the second one shows what the first must have.
 func TestTheGuardOfAnUpsertKeepsValuesOfAllTypes(t *testing.T) {
 	testrun.Also(testrun.OnMySQLInCI)

@@ -81,8 +81,7 @@ func (w *writer) noteFlips(t *table, change, before, from string) string {
 
 // assignments returns the SET of a group whose row is old, for the change change.
 func (w *writer) assignments(t *table, old, change string) []string {
-	columns := t.with(counter, lookedUp)
-	return mapped(columns, func(c *column) string {
+	return mapped(t.with(counter, lookedUp), func(c *column) string {
 		to, value := w.col("", c), w.col(change, c)
 		if w.Dialect == sqldialect.MySQL {
 			to = w.col(old, c)
@@ -92,9 +91,6 @@ func (w *writer) assignments(t *table, old, change string) []string {
 		}
 		if w.Dialect == sqldialect.SQLite && c.sum && c.typ.kind == integer { // + would go on with a floating-point number, where sum fails
 			value = fmt.Sprintf("CASE typeof(%s) WHEN 'real' THEN abs(-9223372036854775807 - (%s IS NOT NULL)) ELSE %[1]s END", value, w.col(old, c))
-		}
-		if w.Dialect == sqldialect.MySQL && c == columns[0] {
-			value = sqldialect.GuardUpsert(value, old, w.upsertKey(t), sqldialect.Inserted)
 		}
 		return to + " = " + value
 	})
@@ -116,25 +112,17 @@ func (w *writer) mergePostgreSQL(t *table, d string) string {
 		w.insert(t, nil), commas(w.cols("m", t.columns)), count)
 }
 
-// upsertKey returns the columns by which an upsert finds a group. A conflict in any other unique index is an error.
-func (w *writer) upsertKey(t *table) []string {
-	if w.uniqueKey(t) {
-		return w.cols("", t.find)
-	}
-	return []string{[3]string{sqldialect.SQLite: "_rowid_", sqldialect.MySQL: "waltz_id"}[w.Dialect]}
-}
-
 // upsert returns the statement that adds changes to their groups. Without a unique key, it finds
 // the number of each row first.
 func (w *writer) upsert(t *table, d string) string {
 	var id, found []string
 	if !w.uniqueKey(t) {
-		id = w.upsertKey(t)
+		id = []string{[3]string{sqldialect.SQLite: "_rowid_", sqldialect.MySQL: "waltz_id"}[w.Dialect]}
 		found, d = []string{"s." + id[0]}, d+w.storedRow(t, true)
 	}
 	query := fmt.Sprintf("SELECT %s FROM %s", commas(slices.Concat(found, w.completed(t, true))), d)
 	if w.Dialect == sqldialect.SQLite {
-		return w.insert(t, id) + query + " WHERE true ON CONFLICT (" + commas(w.upsertKey(t)) + ") DO UPDATE SET " + commas(w.assignments(t, w.quote(t.name), "excluded"))
+		return w.insert(t, id) + query + " WHERE true ON CONFLICT DO UPDATE SET " + commas(w.assignments(t, w.quote(t.name), "excluded"))
 	}
 	if !w.primary(t) || len(t.with(lookedUp)) > 0 { // without it, MariaDB runs a lookup again for the UPDATE, with another row
 		query += unlimited

@@ -208,6 +208,18 @@ func TestInsertOnlyFindsARowThatIsThenDeleted(t *testing.T) {
 	require.ErrorContains(t, err, "SINK_EXISTS: rule users/insert")
 }
 
+func TestInsertOnlyFindsARowUnderAnyNameOfThePrimaryKey(t *testing.T) {
+	t.Parallel()
+	w := newWorkbench(t, servers.PostgreSQL(t).NewDatabase(t))
+	s := w.sink(everyOperation)
+	w.apply(s, `{"op":"set","id":1}`)
+	w.exec("ALTER INDEX users__v1_pkey RENAME TO pk_users")
+
+	_, err := runAll(t, s, given(`{"op":"set","id":1}`, `{"op":"insert","id":1}`), applier.Options{})
+
+	require.ErrorContains(t, err, "SINK_EXISTS: rule users/insert")
+}
+
 const everyOperation = `
 sink: users
 source: { record: { op: text, id: int64 } }

@@ -37,9 +37,9 @@ func (b *Batch) blame(v *rules.View, changes []rules.Change, err error) error {
 	deep := b.tooDeep(v, err)
 	switch columns := tooLarge(v, changes, err); {
 	case is(err, nullValue) && strings.Contains(err.Error(), partitionColumn), // see changes
-		keyExists(err) && b.Spread(v) == rules.Exclusive && !b.External: // it was not there when it was read
+		keyExists(v, err) && b.Spread(v) == rules.Exclusive && !b.External: // it was not there when it was read
 		e.Code, e.Text = rules.CodePartition, otherPartition
-	case keyExists(err) && len(ruleNames(v, changes, inserts)) > 0:
+	case keyExists(v, err) && len(ruleNames(v, changes, inserts)) > 0:
 		e.Code, e.Text, suspect = rules.CodeExists, existsAlready, inserts
 	case len(deep) > 0:
 		e.Code, e.Column = rules.CodeValue, strings.Join(deep, " or ")
@@ -156,10 +156,14 @@ func is(err error, c code) bool {
 }
 
 // keyExists reports whether a row was refused by the primary key, and not by another unique index.
-func keyExists(err error) bool {
+func keyExists(v *rules.View, err error) bool {
 	primary := true // SQLite has a code of its own for that
 	if e, is := errors.AsType[*pgconn.PgError](err); is {
-		primary = strings.Contains(e.ConstraintName, "_pkey")
+		// A key can have any name. The detail lists its columns, unless the user may not see the row.
+		list, _, listed := strings.Cut(e.Detail, ")=(")
+		_, list, _ = strings.Cut(strings.ReplaceAll(list, `"`, ""), "(")
+		lacks := func(key string) bool { return !slices.Contains(strings.Split(list, ", "), key) }
+		primary = !listed || !slices.ContainsFunc(v.KeyNames(), lacks)
 	}
 	if e, is := errors.AsType[*mysqldriver.MySQLError](err); is {
 		primary = strings.Contains(e.Message, "PRIMARY'")

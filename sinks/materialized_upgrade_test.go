@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
@@ -61,7 +62,7 @@ func TestAnUpgradeWithTablesOfYourOwn(t *testing.T) {
 	s.refusesToStart("SINK040", external+"\nerrors: { views: mark_broken }", recompiled)
 }
 
-// The third compiler gives new steps only to views that embed a value of json_each.
+// The third compiler gives new steps to views that embed a value of json_each.
 func TestAnUpgradeWithTablesOfYourOwnAndIsolatedViews(t *testing.T) {
 	const head = `target: { db: "sqlite:///nowhere.db", tables: external }` + "\nerrors: { views: mark_broken }"
 	s := newStockLog(newReport(t, "sqlite://"+t.TempDir()+"/view.db"))
@@ -73,23 +74,25 @@ func TestAnUpgradeWithTablesOfYourOwnAndIsolatedViews(t *testing.T) {
 	s.continues(head, strings.Replace(byGroup, "GROUP BY", ", json_each('[1]') x WHERE json_array(x.value) <> '' GROUP BY", 1))
 }
 
-// The third compiler gives a view that builds JSON new statements for the same steps.
-func TestAUserWithoutDDLStartsAfterACorrectionOfJSON(t *testing.T) {
+func TestACorrectionOfJSONWaitsForAUserWhoMayFillTheView(t *testing.T) {
 	t.Parallel()
-	const view = "lists: SELECT g, json_array(json_arrayagg(id)) AS ids FROM items GROUP BY g"
+	const view = "lists: SELECT json_array(g > 1) AS doc FROM items GROUP BY g > 1"
 	s := newStockLog(newReport(t, servers.MariaDB(t).NewDatabase(t)))
-	earlier := s.file(markBroken, view)
-	plan := earlier.spec.layout(s.dialect(), 2).ViewPlan()
-	plan.Compiler = 2
-	plan.Steps[0].Clear += " AND 1 = 1"
+	earlier := s.file("", view)
+	l := earlier.spec.layout(s.dialect(), 2)
+	catalog := l.Catalog()
+	catalog.Uncorrected = true
+	plan, _ := ivm.Compile(catalog)
+	*l.ViewPlan() = *plan
 	s.caughtUp(earlier)
 
 	restricted := s
 	_, restricted.report = s.user("SELECT, INSERT, UPDATE, DELETE")
-	s.add(stockChange{"items": {{"id": 3, "g": 9, "n": 10}}})
-	restricted.caughtUp(restricted.file(markBroken, view))
+	restricted.caughtUp(restricted.file("", view))
+	require.Equal(t, "[0], [1]", s.ask("SELECT doc FROM lists ORDER BY 1"))
 
-	require.Equal(t, "[[3]]", s.ask("SELECT ids FROM lists WHERE g = 9"))
+	s.caughtUp(s.file("", view))
+	require.Equal(t, "[false], [true]", s.ask("SELECT doc FROM lists ORDER BY 1"))
 }
 
 func TestAnUpgradeThatIsRefused(t *testing.T) {

@@ -13,12 +13,12 @@ import (
 // compiler plans one view.
 type compiler struct {
 	*Catalog
-	viewName  string
-	trees     map[string]*sqltree.Select // by view
-	steps     []*table
-	sources   int // how many were planned
-	problems  []Problem
-	corrected bool // the second [Compiler] may have given the view other statements
+	viewName   string
+	trees      map[string]*sqltree.Select // by view
+	steps      []*table
+	sources    int // how many were planned
+	problems   []Problem
+	buildsJSON bool
 
 	paddedSums []*column // counters that may have zeros which their values don't have
 	trims      bool      // the view would show those, so they are removed
@@ -28,20 +28,29 @@ type compiler struct {
 func Compile(catalog *Catalog) (plan *Plan, problems []Problem) {
 	plan = &Plan{Format: Format, Compiler: 2, Reads: map[string][]string{}}
 	trees := map[string]*sqltree.Select{}
+	buildsJSON := false
 	for i, v := range catalog.Views {
 		if v.Materialized {
 			c := &compiler{Catalog: catalog, viewName: v.Name, trees: trees}
 			c.compile(plan, catalog.Views[:i+1])
 			problems = union(problems, c.problems...)
-			if c.corrected {
-				plan.Compiler = Compiler
-			}
+			buildsJSON = buildsJSON || c.buildsJSON
 		}
+	}
+	if buildsJSON && plan.corrects(*catalog) {
+		plan.Compiler = Compiler
 	}
 	if catalog.Dialect == sqldialect.PostgreSQL {
 		plan.dropCoveredIndexes()
 	}
 	return plan, problems
+}
+
+// corrects reports whether the plan of a catalog has steps that the second [Compiler] did not make.
+func (p *Plan) corrects(catalog Catalog) bool {
+	catalog.Uncorrected = true
+	earlier, _ := Compile(&catalog)
+	return slices.ContainsFunc(p.Steps, func(s *Step) bool { return earlier.Step(s.Name) == nil })
 }
 
 // refuse ends the planning of a view.

@@ -146,7 +146,7 @@ func (w *writer) lookUp(t *table, l *lookup, hinted bool) string {
 	if l.value.column == nil {
 		w.costs = union(w.costs, "all rows of the changed groups")
 		name := func(e *expr) string { return w.col("v", e.column) }
-		if w.corrects && w.Dialect == sqldialect.MySQL && slices.Contains(documentLists, l.value.function()) {
+		if !w.Uncorrected && w.Dialect == sqldialect.MySQL && slices.Contains(documentLists, l.value.function()) {
 			return documentList(l.value, rows("v"), name)
 		}
 		return "(SELECT " + l.value.sql(name) + rows("v") + ")"

@@ -31,7 +31,7 @@ func isPredicate(e *sqltree.Expr) bool {
 // expressions. The template restores what the argument loses if a step stores it, or is "".
 func (c *compiler) restoring(e *sqltree.Expr) []string {
 	builders := [3][]string{sqldialect.SQLite: embedding, sqldialect.MySQL: documentBuilders}[c.Dialect]
-	if e.Kind != sqltree.Function || !slices.Contains(builders, e.Name) {
+	if c.Uncorrected || e.Kind != sqltree.Function || !slices.Contains(builders, e.Name) {
 		return nil
 	}
 	return mapped(e.Args, func(arg *sqltree.Expr) string {
@@ -53,7 +53,7 @@ func (c *compiler) withDocuments(e *expr) *expr {
 	if !e.has(func(part *expr) bool { return len(part.restored) > 0 }) {
 		return e
 	}
-	c.corrected = true
+	c.buildsJSON = true
 
 	out := *e
 	out.args = mapped(e.args, c.withDocuments)

@@ -3,6 +3,7 @@ package ivm
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -128,4 +129,29 @@ func (w *writer) upsert(t *table, d string) string {
 		query += unlimited
 	}
 	return w.insert(t, id) + "SELECT * FROM (" + query + ") AS m ON DUPLICATE KEY UPDATE " + commas(w.assignments(t, w.quote(t.name), "m"))
+}
+
+// Guarded returns a statement of [Step.Merge] as it must run: an upsert fails at a conflict in a unique index
+// that was added by hand. Plans lack that guard, because earlier releases must find their own statements there.
+func (s SQL) Guarded() SQL {
+	table, rest, _ := strings.Cut(strings.TrimPrefix(string(s), "INSERT INTO "), " (")
+	columns, _, _ := strings.Cut(rest, ") ")
+	const sqlite, mysql = " DO UPDATE SET ", " ON DUPLICATE KEY UPDATE "
+	at := max(strings.LastIndex(string(s), sqlite+`"waltz_count" = `+table), strings.LastIndex(string(s), mysql+table))
+	if at < 0 {
+		return s
+	}
+	insert, update := string(s[:at]), string(s[at:])
+
+	// A group is found by the number of its row, or else by the columns that are not assigned.
+	key := only(strings.Split(columns, ", "), func(column string) bool { return !strings.Contains(update, column+" = ") })
+	if key[0] == "_rowid_" || key[0] == "waltz_id" {
+		key = key[:1]
+	}
+
+	if strings.HasPrefix(update, sqlite) {
+		return SQL(insert + " (" + commas(key) + ")" + update)
+	}
+	count := table + ".`waltz_count` + m.`waltz_count`"
+	return SQL(insert + strings.Replace(update, count, sqldialect.GuardUpsert(count, table, key, sqldialect.Inserted), 1))
 }

@@ -19,7 +19,7 @@ const Format = 1
 // at it, because it would feed the steps of broken views.
 const FormatMax = 2
 
-// Compiler is raised when a release gives new statements to views whose SQL has not changed. The plans of
+// Compiler is raised when a release gives new steps to views whose SQL has not changed. The plans of
 // the first compiler have no such number. A plan without such views keeps its number, and so its stamp.
 const Compiler = 3
 
@@ -35,6 +35,8 @@ type Catalog struct {
 	Totals  bool   // on MySQL, a rollup without input has a row if the server gives one; otherwise it has none
 	Tables  []Table
 	Views   []Definition // each reads only tables and the views before it
+
+	Uncorrected bool // views that build JSON get the steps of the second [Compiler]
 
 	Objects
 }

@@ -46,7 +46,7 @@ var hashed = regexp.MustCompile(`waltz_[0-9a-f]{12}`)
 // sink's tables, and "sql" also all statements. To write the results again, run this test with -rewrite.
 //
 // A changed definition gives a step another name, so users' databases fill it again, and those with tables of their
-// own need a migration. Changed statements for the same definition cost nothing.
+// own need a migration. Changed statements for the same definition change the stamp, which stops users without DDL.
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -96,7 +96,7 @@ func transcribe(out *strings.Builder, plan *Plan, statements bool) {
 			fmt.Fprintf(&b, "  %s %s: %s\n", map[bool]string{false: "before", true: "after"}[f.After], f.On, f.SQL)
 		}
 		for _, merge := range s.Merge {
-			fmt.Fprintf(&b, "  merge: %s\n", merge)
+			fmt.Fprintf(&b, "  merge: %s\n", merge.Guarded())
 		}
 	}
 	for _, index := range plan.Indexes {
@@ -144,4 +144,25 @@ func FuzzCompile(f *testing.F) {
 			require.Equal(t, every(problems, func(p Problem) bool { return p.Warning }), plan.View("v") != nil)
 		}
 	})
+}
+
+// Other names make a database fill the steps again, and an unchanged plan needs no privilege.
+func TestOnlyCorrectedViewsGetAnotherPlan(t *testing.T) {
+	for query, corrected := range map[string]bool{
+		"SELECT customer, count(*) AS n FROM orders GROUP BY customer":                false,
+		"SELECT json_object('n', count(*)) AS doc FROM orders GROUP BY customer":      false,
+		"SELECT json_array(json_arrayagg(note)) AS doc FROM orders GROUP BY customer": true,
+		"SELECT json_array(id > 7) AS doc, count(*) AS n FROM orders GROUP BY id > 7": true,
+	} {
+		catalog := shop(sqldialect.MySQL, query)
+		plan, _ := Compile(catalog)
+		catalog.Uncorrected = true
+		earlier, _ := Compile(catalog)
+
+		require.Equal(t, corrected, plan.Result("v") != earlier.Result("v"), query)
+		require.Equal(t, corrected, plan.Compiler != earlier.Compiler, query)
+		for _, s := range plan.Steps {
+			require.NotContains(t, fmt.Sprint(s.Merge), sqldialect.OtherRow, query)
+		}
+	}
 }

@@ -67,7 +67,7 @@ const member = "member"
 
 // member returns that expression if a column is such a value, and otherwise nil.
 func (c *compiler) member(e *sqltree.Expr, s *scope) *expr {
-	if !s.has(e) || e.Name != "value" {
+	if c.Uncorrected || !s.has(e) || e.Name != "value" {
 		return nil
 	}
 	fields := s.visible(s.named(e)[0].table)

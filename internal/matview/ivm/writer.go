@@ -19,10 +19,6 @@ type writer struct {
 	reads   map[string][]string
 	costs   []string                     // of the current step
 	known   map[*block]map[*item][]*item // see parents
-
-	// corrects is set once the steps have their names. Corrections that keep the names of released
-	// steps need no new tables, which a process may lack the privilege to create.
-	corrects bool
 }
 
 // unlimited makes MySQL compute a subquery before the query around it.
@@ -170,10 +166,11 @@ func (w *writer) rounded(c *column) bool {
 func (w *writer) write() (steps []*Step) {
 	w.reads = map[string][]string{}
 	w.known = map[*block]map[*item][]*item{}
-	w.nameSteps()
-	w.corrects = true
 	for _, t := range w.steps {
 		t.changeAll(w.withDocuments)
+	}
+	w.nameSteps()
+	for _, t := range w.steps {
 		definition := w.definition(t)
 		s := &Step{Name: t.name, Method: t.method(), Assumptions: w.assumptions(t)}
 		w.costs = nil

@@ -128,7 +128,7 @@ func (b *Batch) around(ctx context.Context, write func() error) error {
 
 func (b *Batch) merge(ctx context.Context, s *ivm.Step) error {
 	for _, statement := range s.Merge {
-		if _, err := b.run(ctx, s, statement); err != nil {
+		if _, err := b.run(ctx, s, statement.Guarded()); err != nil {
 			return err
 		}
 	}

@@ -18,7 +18,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
@@ -138,39 +137,12 @@ func (h Host) unlessUpgrade(ctx context.Context, err error) error {
 	default:
 		return err
 	}
-	upgraded, failed := h.Upgraded(ctx)
-	if !upgraded && registry.Refused(err) {
-		upgraded, failed = h.onlyMergesDiffer(ctx)
-	}
-	if failed != nil || !upgraded {
+	if upgraded, failed := h.Upgraded(ctx); failed != nil || !upgraded {
 		return err
 	}
 	h.registry.Log.Warn("the materialized views stay as an earlier release has compiled them, without later corrections or edits of their SQL",
 		"sink", h.Sink.Name, "remedy", remedy, "error", err)
 	return nil
-}
-
-// onlyMergesDiffer reports whether the stored plan has the file's views, with another release's statements for writing them.
-func (h Host) onlyMergesDiffer(ctx context.Context) (bool, error) {
-	v, err := h.registry.Find(ctx, h.Sink.Name, h.Sink.Version)
-	if err != nil {
-		return false, err
-	}
-	h.Partitions = len(v.Start)
-	stored, err := h.StoredPlan(ctx, sqltable.Standard(h.registry.DB))
-	if err != nil || h.ViewPlan() == nil {
-		return false, err
-	}
-
-	earlier := *h.ViewPlan()
-	earlier.Steps = slices.Clone(earlier.Steps)
-	for i, step := range earlier.Steps {
-		if kept := stored.Step(step.Name); kept != nil {
-			earlier.Steps[i] = new(*step)
-			earlier.Steps[i].Merge = kept.Merge
-		}
-	}
-	return v.Stamp == upkeep.Stamp(&earlier) && v.Stamp != upkeep.Stamp(h.ViewPlan()), nil
 }
 
 // Upgraded reports whether the stored plan comes from an earlier compiler, and seems to come from the

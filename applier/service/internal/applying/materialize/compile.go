@@ -65,11 +65,15 @@ type compiled struct {
 }
 
 // compile plans the reports of a program. schema is that of its tables.
-func compile(s *report.Site, schema string) (*compiled, error) {
+func compile(s *report.Site, schema string) (*compiled, error) { return compileAs(s, schema, false) }
+
+// compileAs is like compile, with a choice of [ivm.Catalog.Uncorrected].
+func compileAs(s *report.Site, schema string, uncorrected bool) (*compiled, error) {
 	p := s.Program
 	d := s.Dialect
 	catalog := &ivm.Catalog{Dialect: d, Prefix: viewstate.ReportsPrefix(s.Service), Schema: schema, Eager: true, Typed: true, Service: true}
 	catalog.Totals = s.Totals
+	catalog.Uncorrected = uncorrected
 	var views []plain.View
 	for _, t := range p.Tables {
 		table := t.In(d)

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -42,33 +43,53 @@ type keeper struct {
 	closed  sync.Once
 
 	inherited map[string]string // the digests of the SQL views at the start
+	corrects  bool              // those views are the same reports, without the corrections of this release
 	bypassed  atomic.Bool       // a look has seen that the tables were written without the reports
 	standing  atomic.Bool       // the lease says that the instance stands by
 }
 
 // Open implements report.Query.
 func (Query) Open(ctx context.Context, s *report.Site) (report.Keeper, error) {
+	k, err := OpenAs(ctx, s, false)
+	if errors.Is(err, errCorrection) {
+		s.Logger.Warn("the reports stay as an earlier release has compiled them, without later corrections",
+			"remedy", "run service.Migrate as the owner of the tables, and start the service again", "error", err)
+		return OpenAs(ctx, s, true)
+	}
+	return k, err
+}
+
+// errCorrection means that only an upgrade needs the statement that was refused. That must not stop a service.
+var errCorrection = errors.New("correct the reports that build JSON")
+
+// OpenAs is one attempt of [Query.Open], with a choice of [ivm.Catalog.Uncorrected].
+func OpenAs(ctx context.Context, s *report.Site, uncorrected bool) (report.Keeper, error) {
 	db, err := s.OpenDB()
 	if err != nil {
 		return nil, err
 	}
 	k := &keeper{Site: s, db: db, instance: rand.Text()}
-	if err := k.prepare(ctx); err != nil {
+	if err := k.prepare(ctx, uncorrected); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	if err := k.start(ctx); err != nil {
+
+	err = k.start(ctx)
+	if k.corrects && k.refused(err) {
+		err = fmt.Errorf("%w: %w", errCorrection, err)
+	}
+	if err != nil {
 		return nil, errors.Join(err, k.Close())
 	}
 	return k, nil
 }
 
 // prepare compiles the reports, and lets the database check their SELECTs. It changes nothing.
-func (k *keeper) prepare(ctx context.Context) error {
+func (k *keeper) prepare(ctx context.Context, uncorrected bool) error {
 	schema, err := sqlcatalog.On(sqltable.Standard(k.db), k.Dialect).Schema(ctx)
 	if err != nil {
 		return err
 	}
-	k.compiled, err = compile(k.Site, schema)
+	k.compiled, err = compileAs(k.Site, schema, uncorrected)
 	if err != nil {
 		return err
 	}
@@ -88,6 +109,12 @@ func (k *keeper) prepare(ctx context.Context) error {
 		}
 	}
 	k.inherited, err = k.Published(ctx, k.db)
+	if err != nil || k.plan.Compiler < ivm.Compiler {
+		return err
+	}
+
+	earlier, err := compileAs(k.Site, schema, true)
+	k.corrects = err == nil && maps.Equal(k.inherited, report.Digests(viewsOf(k.Site, earlier.plan)))
 	return err
 }
 
@@ -124,6 +151,9 @@ func (k *keeper) start(ctx context.Context) error {
 	large, err := k.filler.ReadsLarge(ctx)
 	if err == nil && !large {
 		err = k.complete(ctx)
+	}
+	if err == nil && large && k.corrects { // a missing privilege must show now, and not in the background
+		err = k.Locked(ctx, k.db, func(ctx context.Context) error { return k.filler.Create(ctx, true) })
 	}
 	if err != nil && (ctx.Err() != nil || !k.passes(err)) {
 		return err

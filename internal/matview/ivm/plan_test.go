@@ -166,3 +166,13 @@ func TestOnlyCorrectedViewsGetAnotherPlan(t *testing.T) {
 		}
 	}
 }
+
+// A service that may not create tables must find the steps of the earlier release.
+func TestUncorrectedStepsHaveTheirReleasedNames(t *testing.T) {
+	catalog := shop(sqldialect.MySQL, "SELECT customer, json_array(json_arrayagg(note)) AS notes FROM orders GROUP BY customer")
+	catalog.Uncorrected = true
+
+	plan, _ := Compile(catalog)
+
+	require.Equal(t, "waltz_98f16db46aa0", plan.Result("v"))
+}

@@ -3,6 +3,7 @@ package ivm
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -81,8 +82,7 @@ func (w *writer) noteFlips(t *table, change, before, from string) string {
 
 // assignments returns the SET of a group whose row is old, for the change change.
 func (w *writer) assignments(t *table, old, change string) []string {
-	columns := t.with(counter, lookedUp)
-	return mapped(columns, func(c *column) string {
+	return mapped(t.with(counter, lookedUp), func(c *column) string {
 		to, value := w.col("", c), w.col(change, c)
 		if w.Dialect == sqldialect.MySQL {
 			to = w.col(old, c)
@@ -92,9 +92,6 @@ func (w *writer) assignments(t *table, old, change string) []string {
 		}
 		if w.Dialect == sqldialect.SQLite && c.sum && c.typ.kind == integer { // + would go on with a floating-point number, where sum fails
 			value = fmt.Sprintf("CASE typeof(%s) WHEN 'real' THEN abs(-9223372036854775807 - (%s IS NOT NULL)) ELSE %[1]s END", value, w.col(old, c))
-		}
-		if w.Dialect == sqldialect.MySQL && c == columns[0] {
-			value = sqldialect.GuardUpsert(value, old, w.upsertKey(t), sqldialect.Inserted)
 		}
 		return to + " = " + value
 	})
@@ -116,28 +113,45 @@ func (w *writer) mergePostgreSQL(t *table, d string) string {
 		w.insert(t, nil), commas(w.cols("m", t.columns)), count)
 }
 
-// upsertKey returns the columns by which an upsert finds a group. A conflict in any other unique index is an error.
-func (w *writer) upsertKey(t *table) []string {
-	if w.uniqueKey(t) {
-		return w.cols("", t.find)
-	}
-	return []string{[3]string{sqldialect.SQLite: "_rowid_", sqldialect.MySQL: "waltz_id"}[w.Dialect]}
-}
-
 // upsert returns the statement that adds changes to their groups. Without a unique key, it finds
 // the number of each row first.
 func (w *writer) upsert(t *table, d string) string {
 	var id, found []string
 	if !w.uniqueKey(t) {
-		id = w.upsertKey(t)
+		id = []string{[3]string{sqldialect.SQLite: "_rowid_", sqldialect.MySQL: "waltz_id"}[w.Dialect]}
 		found, d = []string{"s." + id[0]}, d+w.storedRow(t, true)
 	}
 	query := fmt.Sprintf("SELECT %s FROM %s", commas(slices.Concat(found, w.completed(t, true))), d)
 	if w.Dialect == sqldialect.SQLite {
-		return w.insert(t, id) + query + " WHERE true ON CONFLICT (" + commas(w.upsertKey(t)) + ") DO UPDATE SET " + commas(w.assignments(t, w.quote(t.name), "excluded"))
+		return w.insert(t, id) + query + " WHERE true ON CONFLICT DO UPDATE SET " + commas(w.assignments(t, w.quote(t.name), "excluded"))
 	}
 	if !w.primary(t) || len(t.with(lookedUp)) > 0 { // without it, MariaDB runs a lookup again for the UPDATE, with another row
 		query += unlimited
 	}
 	return w.insert(t, id) + "SELECT * FROM (" + query + ") AS m ON DUPLICATE KEY UPDATE " + commas(w.assignments(t, w.quote(t.name), "m"))
+}
+
+// Guarded returns a statement of [Step.Merge] as it must run: an upsert fails at a conflict in a unique index
+// that was added by hand. Plans lack that guard, because earlier releases must find their own statements there.
+func (s SQL) Guarded() SQL {
+	table, rest, _ := strings.Cut(strings.TrimPrefix(string(s), "INSERT INTO "), " (")
+	columns, _, _ := strings.Cut(rest, ") ")
+	const sqlite, mysql = " DO UPDATE SET ", " ON DUPLICATE KEY UPDATE "
+	at := max(strings.LastIndex(string(s), sqlite+`"waltz_count" = `+table), strings.LastIndex(string(s), mysql+table))
+	if at < 0 {
+		return s
+	}
+	insert, update := string(s[:at]), string(s[at:])
+
+	// A group is found by the number of its row, or else by the columns that are not assigned.
+	key := only(strings.Split(columns, ", "), func(column string) bool { return !strings.Contains(update, column+" = ") })
+	if key[0] == "_rowid_" || key[0] == "waltz_id" {
+		key = key[:1]
+	}
+
+	if strings.HasPrefix(update, sqlite) {
+		return SQL(insert + " (" + commas(key) + ")" + update)
+	}
+	count := table + ".`waltz_count` + m.`waltz_count`"
+	return SQL(insert + strings.Replace(update, count, sqldialect.GuardUpsert(count, table, key, sqldialect.Inserted), 1))
 }

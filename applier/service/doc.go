@@ -47,7 +47,7 @@
 //   - The kinds of events, as Go types, each with a function that says how the event changes
 //     rows. See [Apply].
 //   - The decisions: functions that read rows, and then commit an event or decline. See
-//     [Service.Decide], [Handle], [Respond] and [Do]. A [Sandbox] tests them.
+//     [Route] for HTTP, and [Command] for other callers. A [Sandbox] tests them.
 //
 // Waltz notes which rows a decision reads and which rows its event changes. If another event has
 // changed one of those rows in the meantime, the log rejects the new event, and Waltz runs the

@@ -39,7 +39,9 @@ func publicAPI(t *testing.T, r *release) *apidiff.Module {
 	public := slices.DeleteFunc(strings.Fields(listed), private.MatchString)
 	require.NotEmpty(t, public)
 	config := &packages.Config{Context: t.Context(), Dir: r.source, BuildFlags: r.compileFlags(), Mode: packages.NeedName | packages.NeedTypes}
+	r.compiling.Lock()
 	loaded, err := packages.Load(config, public...)
+	r.compiling.Unlock()
 	require.NoError(t, err)
 	m := &apidiff.Module{Path: module}
 	for _, p := range loaded {

@@ -34,6 +34,9 @@ type release struct {
 	source string
 	bin    string // folder of its programs
 	built  sync.Map
+
+	// Two go commands at once would each compile the packages that the cache lacks.
+	compiling sync.Mutex
 }
 
 const checkout = "checkout"
@@ -99,7 +102,11 @@ func (r *release) build(t *testing.T, name string, sources ...string) string {
 	path := filepath.Join(r.bin, name)
 	args := []string{"-C", r.source, "build", "-buildvcs=false", "-ldflags=-s -w -X main.builtWith=" + r.name, "-o", path}
 	cmd := exec.Command("go", slices.Concat(args, r.compileFlags(), sources)...)
-	once, _ := r.built.LoadOrStore(name, sync.OnceValues(cmd.CombinedOutput))
+	once, _ := r.built.LoadOrStore(name, sync.OnceValues(func() ([]byte, error) {
+		r.compiling.Lock()
+		defer r.compiling.Unlock()
+		return cmd.CombinedOutput()
+	}))
 	out, err := once.(func() ([]byte, error))()
 	require.NoError(t, err, "build %s of %s: %s", name, r.name, out)
 	return path

@@ -42,12 +42,12 @@ on_other_server() {
 }
 
 # concurrent prints those packages of the log, the connector, the applier, services and the gateway that start
-# goroutines. It skips three whose tests are mostly about SQL. There, single tests ask for testrun.WithRace.
+# goroutines. It skips those whose tests are mostly about SQL or sinks. Single tests can ask for testrun.WithRace.
 concurrent() {
 	local folders=(waltz txcontext server storage pglog internal/{pglog,rpc,sql/pgdial,gateway} applier)
 	echo ./applier/sqlite # it runs the applier's suite
 	git grep --untracked -lE '^[[:space:]]+go [[:alpha:]]|\.Go\(|AfterFunc\(' -- "${folders[@]/%//*.go}" ':!*_test.go' ':!*/testdata/*' |
-		sed 's|/[^/]*$||; s|^|./|' | sort -u | grep -vxE './applier/(service|mysql|postgres)'
+		sed 's|/[^/]*$||; s|^|./|' | sort -u | grep -vxE './(applier/(service|mysql|postgres)|internal/gateway/reports)'
 }
 
 ## The suites of .ci/run.

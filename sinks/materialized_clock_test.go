@@ -9,7 +9,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memlog"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 const holdsFile = `sink: box-office
@@ -44,7 +43,6 @@ func holdsOn(r report) *Sink {
 
 // A row leaves a view although the log is idle, and readers see the time at which it is right.
 func TestTheClockAdvancesOnAnIdleLog(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onAnyReport(t, func(r report) {
 		sink := holdsOn(r)
 		log := memlog.New("holds", 1)

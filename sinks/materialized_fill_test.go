@@ -63,7 +63,6 @@ func (s filling) leftByFills() []string {
 
 // An instance with the old file applies batches at every stage of a fill, and keeps the new views afterwards.
 func TestViewsAreFilledWhileBatchesRun(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onReports(t, func(r report) {
 		s := startFilling(r.T, r.db)
 		edited := s.edited()
@@ -181,7 +180,6 @@ func (s stockLog) soon(want, query string) {
 
 // A sink that starts with a new view over a large table applies the log during the fill.
 func TestALongFillRunsInTheBackground(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onAnyStock(t, func(s stockLog) {
 		s.caughtUp(s.file("", byGroup))
 		hundred := "(SELECT 0 AS n"

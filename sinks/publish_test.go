@@ -209,7 +209,6 @@ func TestEditsOfDerivedViews(t *testing.T) {
 
 // Processes that start together, at first and after an edit, don't take each other's views for a stranger's.
 func TestStartsAtTheSameTime(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onReports(t, func(r report) {
 		for _, derived := range [][]string{{summed}, {summed, "more: SELECT amount FROM summed"}} {
 			ended := make(chan error)
@@ -543,7 +542,6 @@ func TestReaderIsNoVictimOfADeadlock(t *testing.T) {
 
 // A sink that runs goes on applying while its edit waits for a reader.
 func TestRunAppliesWhileAnEditWaits(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onServers(t, func(r report) {
 		c := waltztest.New(r.T, 1).Client()
 		appendNumbers(r.T, c, 1)

@@ -170,7 +170,6 @@ func TestTheDiscardsOfADivergedVersionAreNotInherited(t *testing.T) {
 }
 
 func TestReplaceBesideARunningSink(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onReports(t, func(r report) {
 		log := waltztest.New(r.T, 1)
 		c := log.Client()

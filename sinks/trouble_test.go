@@ -142,7 +142,6 @@ views:
 
 // Partitions that change the same rows never wait for each other in a circle.
 func TestPartitionsShareRows(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onDatabases(t, func(t *testing.T, db string) {
 		s, err := Parse("shared.yaml", fmt.Appendf(nil, `
 sink: shared

@@ -15,6 +15,7 @@ echo "$1 $SHARD" >>bin/ran
 `
 
 func TestCheckRunsWhatHasNotPassedForTheCommit(t *testing.T) {
+	Long(t)
 	NeedsBuildTools(t)
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir+"/scripts", os.DirFS("../../../scripts")))

@@ -452,6 +452,8 @@ func TestContextsShareNoSlices(t *testing.T) {
 	v, err := memory.New(h, h, memory.Options{Changes: changes})
 	require.NoError(t, err)
 	run(t, v)
+	require.NoError(t, v.WaitFor(t.Context(), 0, 0)) // or that transaction may change the bag during the snapshots
+
 	reading, goOn := make(chan struct{}), make(chan struct{})
 	slow := memory.NewEntity("slow", func(context.Context, tables, []int) (map[int]int, error) {
 		select {

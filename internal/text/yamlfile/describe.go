@@ -11,6 +11,10 @@ import (
 // types whose values are allowed, in place of their own.
 type Shaped interface{ Shape() []any }
 
+// MappingOrText is like [Shaped], for a mapping in whose place a string is allowed, too. Its schema
+// keeps the form of the mapping's.
+type MappingOrText interface{ Mapping() any }
+
 // JSONSchema returns the JSON Schema of a file that is declared by the struct v.
 func JSONSchema(v any, title string) map[string]any {
 	g := &generator{defs: map[string]any{}}
@@ -42,6 +46,10 @@ func (g *generator) of(t reflect.Type) map[string]any {
 		return g.of(t.Elem())
 	case reflect.PointerTo(t).Implements(reflect.TypeFor[Shaped]()):
 		return g.shaped(t)
+	case reflect.PointerTo(t).Implements(reflect.TypeFor[MappingOrText]()):
+		s := g.of(reflect.TypeOf(reflect.New(t).Interface().(MappingOrText).Mapping()))
+		s["type"] = []string{"object", "string"}
+		return s
 	case t.Kind() == reflect.Slice && strings.HasPrefix(t.Name(), "Pairs["):
 		value, _ := t.Elem().FieldByName("Value")
 		return map[string]any{"type": "object", "additionalProperties": g.of(value.Type)}

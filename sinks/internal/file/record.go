@@ -67,8 +67,8 @@ func (c *contents) Read(d *yamlfile.Decoder, n ast.Node, what string) {
 	d.Value(&c.Fields, n, what)
 }
 
-// Shape implements [yamlfile.Shaped].
-func (c *contents) Shape() []any { return []any{yamlfile.Text{}, yamlfile.Pairs[FieldType]{}} }
+// Mapping implements [yamlfile.MappingOrText].
+func (c *contents) Mapping() any { return yamlfile.Pairs[FieldType]{} }
 
 // Read implements [yamlfile.Reader].
 func (f *FieldType) Read(d *yamlfile.Decoder, n ast.Node, what string) {

@@ -10,6 +10,11 @@ buf) version=1.66.0 package=github.com/bufbuild/buf/cmd/buf ;;
 *) echo "usage: $0 golangci-lint|buf [ARGUMENT...]" >&2; exit 2 ;;
 esac
 
+# golangci-lint caches findings by the content of a package, but with absolute paths. A second checkout would get
+# the paths of the first, where the exclusions and the nolint comments no longer apply. So each has its own cache.
+checkout=$(cd "$(dirname "$0")/.." && pwd -P | cksum | cut -d ' ' -f 1)
+export GOLANGCI_LINT_CACHE=${GOLANGCI_LINT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/golangci-lint}/checkout-$checkout
+
 if bin=$("$(dirname "$0")/get-conda.sh" "$1=$version"); then
 	exec "$bin/$1" "${@:2}"
 fi

@@ -26,6 +26,8 @@ type Build struct {
 	Tables        []*Table     `json:"tables,omitempty"` // without those that Follow changes
 	Ignored       []txn.Header `json:"ignored,omitempty"`
 	BlocksUnknown bool         `json:"blocks_unknown,omitempty"`
+	// Keys is nil without erasable fields. Releases before 0.7.0 don't publish it, and drop it from other builds.
+	Keys *Keys `json:"keys,omitempty"`
 
 	// Samples has what the functions do to some chains of committed transactions, by the positions of each chain.
 	Samples map[string]*Sample `json:"samples,omitempty"`

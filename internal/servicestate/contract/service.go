@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -59,6 +60,7 @@ func (c *Catalog) SignOn(b *Build, instance string, now time.Time) {
 		listed = s.add(*b, now)
 	}
 	listed.Served = listed.Served || b.Served
+	listed.Keys = cmp.Or(listed.Keys, b.Keys)
 	if s.Retired && b.Served {
 		s.Retired = false
 		s.Suspended = nil

@@ -48,6 +48,7 @@ func complete(o service.Options, getenv func(string) string, inFolder embedded.O
 		}
 	}
 	o.KeysSecret = cmp.Or(o.KeysSecret, setting(getenv, "keys-secret"))
+	o.KeysEraseOld = cmp.Or(o.KeysEraseOld, setting(getenv, "keys-erase-old"))
 	if address := setting(getenv, "keys-db"); o.KeysDatabase == nil && address != "" {
 		if o.KeysDatabase, err = databaseAt(address); err != nil {
 			return o, usage.Errorf("%s: %w", variable("keys-db"), err)

@@ -28,6 +28,7 @@ Commands:
   migrate  create and change the tables, as their owner
   commit   commit one transaction, to correct rows; takes a kind and its JSON
   reaction list, pause, resume, retry, discard, dead-letter or release; each has its own --help
+  keys     for personal data: "missing" lists the people whose key is lost, and "adopt" lets a restored log erase
 %[2]s
 Examples:
   %[1]s dev
@@ -36,8 +37,9 @@ Examples:
   %[1]s status --strict
   %[1]s reaction pause --reaction charge
   %[1]s commit booked '{"Seat":"A1","Customer":17}' --dry-run
+  %[1]s keys missing
 
-The exit code is 1 if plan refuses the build, if verify finds a difference or status a problem, and after an error.
+The exit code is 1 if plan refuses the build, if verify, status or keys finds a problem, and after an error.
 It is 2 after a mistake in the command line.
 
 Flags:
@@ -62,6 +64,7 @@ const (
 	commandMigrate  = "migrate"
 	commandCommit   = "commit"
 	commandReaction = "reaction"
+	commandKeys     = "keys"
 )
 
 // commandLine is what the arguments and the environment ask for.
@@ -159,14 +162,16 @@ func (c *commandLine) parse(args []string, getenv func(string) string) error {
 		return flag.ErrHelp
 	case err != nil:
 		return usage.Errorf("%w: see --help", err)
-	case builtIn && !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandStatus, commandMigrate, commandCommit, commandReaction}, c.command):
+	case builtIn && !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandStatus, commandMigrate, commandCommit, commandReaction, commandKeys}, c.command):
 		own := xslices.Join(c.commands, "", func(own Command) string { return own.Name + ", " })
-		return usage.Errorf("unknown command %q: want %sdev, plan, verify, status, migrate, commit or reaction, or no command to serve", safeurl.Show(c.command), own)
+		return usage.Errorf("unknown command %q: want %sdev, plan, verify, status, migrate, commit, reaction or keys, or no command to serve", safeurl.Show(c.command), own)
 	case builtIn && c.command == commandCommit && len(c.args) != 2:
 		return usage.Errorf("commit takes a kind and its JSON: see --help")
 	case builtIn && c.command == commandReaction && (c.reaction == nil || len(c.args) > 1):
 		return usage.Errorf("reaction takes one command and its flags, as in reaction pause --reaction NAME: see --help")
-	case builtIn && c.command != commandCommit && c.reaction == nil && len(c.args) > 0:
+	case builtIn && c.command == commandKeys && !slices.Contains([]string{"missing", "adopt"}, strings.Join(c.args, " ")):
+		return usage.Errorf("keys takes the command missing or adopt: see --help")
+	case builtIn && c.command != commandCommit && c.command != commandKeys && c.reaction == nil && len(c.args) > 0:
 		return usage.Errorf("unexpected argument %q: see --help", safeurl.Show(c.args[0]))
 	case c.output != "text" && c.output != "json":
 		return usage.Errorf("--output %q: want text or json", safeurl.Show(c.output))

@@ -118,6 +118,8 @@ func (p *program) run(ctx context.Context, args []string) (err error) {
 		return p.commit(ctx)
 	case commandReaction:
 		return p.operateReactions(ctx)
+	case commandKeys:
+		return p.operateKeys(ctx)
 	}
 	return p.migrate(ctx)
 }
@@ -187,7 +189,7 @@ func (p *program) configure() (err error) {
 	inDatabase := pglog.Options{Opened: p.database.Opened}
 	inDatabase.Guest = p.line.command != commandServe && p.line.command != commandDev
 	commits := p.line.command == commandCommit && p.line.ownCommand() == nil || p.line.reaction != nil
-	judges := p.line.command == commandStatus && p.line.ownCommand() == nil
+	judges := slices.Contains([]string{commandStatus, commandKeys}, p.line.command) && p.line.ownCommand() == nil
 	if p.line.command == commandPlan || p.line.command == commandVerify || judges || commits {
 		inFolder = schemes.ExistingFolder()
 		inDatabase.Existing = true

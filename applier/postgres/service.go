@@ -23,7 +23,7 @@ import (
 
 // At returns the database at an address, for package service. [Open] describes the address.
 func At(url string) service.Database {
-	return at(func() (pgdial.Config, error) {
+	return at(url, func() (pgdial.Config, error) {
 		c, err := pgdial.Parse(url)
 		if err != nil {
 			return c, fmt.Errorf("open the database: %w", err)
@@ -36,13 +36,13 @@ func At(url string) service.Database {
 // describes the configuration. A password that BeforeConnect sets also serves a log with the same user, hosts and database.
 func AtConfig(config *pgxpool.Config) service.Database {
 	pgdial.SharePassword(config.ConnConfig, config.BeforeConnect)
-	return at(sync.OnceValues(func() (pgdial.Config, error) { return pgdial.Adopt(config) }))
+	return at(config.ConnString(), sync.OnceValues(func() (pgdial.Config, error) { return pgdial.Adopt(config) }))
 }
 
-// at returns a database. configure is called at each use.
-func at(configure func() (pgdial.Config, error)) service.Database {
+// at returns a database. configure is called at each use, and url only tells databases apart.
+func at(url string, configure func() (pgdial.Config, error)) service.Database {
 	return service.Driver[*Tx, *Snapshot]{
-		Dialect: migrations.Postgres,
+		Address: url, Dialect: migrations.Postgres,
 		OpenDB: func(string) (*sql.DB, error) {
 			c, err := configure()
 			if err != nil {
@@ -98,7 +98,7 @@ func beside(ctx context.Context, configure func() (pgdial.Config, error), suffix
 	}
 
 	c.Schema = name
-	return at(func() (pgdial.Config, error) { return c, nil }), "the schema " + name, nil
+	return at("", func() (pgdial.Config, error) { return c, nil }), "the schema " + name, nil
 }
 
 // handled makes a service.SQL of a Tx or a Snapshot.

@@ -21,6 +21,7 @@ import (
 // applier/postgres or applier/mysql returns one.
 type Database interface {
 	dialect() sqldialect.Dialect
+	address() string
 	openDB() (*sql.DB, error)
 	existing(ctx context.Context, alone bool) (map[int]*sql.DB, error)
 	beside(ctx context.Context, suffix string) (Database, string, error)
@@ -50,6 +51,7 @@ func (d Driver[W, R]) Database() Database { return database[W, R]{d} }
 type database[W, R any] struct{ d Driver[W, R] }
 
 func (b database[W, R]) dialect() sqldialect.Dialect { return sqldialect.Of(b.d.Dialect) }
+func (b database[W, R]) address() string             { return b.d.Address }
 func (b database[W, R]) openDB() (*sql.DB, error)    { return b.d.OpenDB(b.d.Address) }
 
 func (b database[W, R]) beside(ctx context.Context, suffix string) (Database, string, error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
+	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 )
 
 // Decision is one execution of a function that decides. It reads rows with [Table.Read] and entities with
@@ -28,8 +29,9 @@ type Decision struct {
 	put      *model.Put
 	putReads int // how many of the reads Put has made
 	answer   answerState
-	ids      uint64 // number of new IDs
-	err      error  // the first error; it counts whatever the function returns
+	ids      uint64         // number of new IDs
+	err      error          // the first error; it counts whatever the function returns
+	work     extension.Work // may be nil
 
 	shared   sync.Mutex // for those who reach it through its context
 	ended    bool

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,8 +9,10 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -27,7 +30,7 @@ type extensionKey struct{}
 func ExtensionOf(caller any) any {
 	switch c := caller.(type) {
 	case *Decision:
-		return extension.Caller{State: c.by.extension.State, Placing: c.placing, Key: c.key, Fail: c.fail}
+		return extension.Caller{State: c.by.extension.State, Placing: c.placing, Key: c.key, Fail: c.fail, Work: &c.work}
 	case Event:
 		return c.extension
 	case *Service:
@@ -36,6 +39,43 @@ func ExtensionOf(caller any) any {
 		return extension.Caller{State: c.decider.extension.State}
 	}
 	return extension.Caller{State: caller.(context.Context).Value(extensionKey{})}
+}
+
+// InspectExtension calls do with the state of a program's extension, and opens no instance. See [Extend].
+func InspectExtension(ctx context.Context, o Options, all []Event, do func(state any) error) error {
+	c, err := newCandidate(ctx, o, all, nil)
+	if err != nil {
+		return err
+	}
+	return c.inspect(ctx, all, func() error { return do(c.extension.State) })
+}
+
+// inspect calls do while the extension is open without an instance. Then it closes the log.
+func (c candidate) inspect(ctx context.Context, all []Event, do func() error) (err error) {
+	if c.extension, err = c.openExtension(ctx, c.options, all, nil); err == nil {
+		err = do()
+	}
+	return errors.Join(err, c.extension.Close(), c.log.Close())
+}
+
+// openKeys connects to the database of keys. With existing, it creates no file.
+func openKeys(ctx context.Context, d Database, existing bool) (t keytable.Table, err error) {
+	if d == nil {
+		return t, errors.New("the keys of personal data need a database: set WALTZ_KEYS_DB or Options.KeysDatabase")
+	}
+	t = keytable.Table{Dialect: d.dialect(), Address: d.address()}
+	if !existing {
+		t.DB, err = d.openDB()
+		return t, err
+	}
+
+	pools, err := d.existing(ctx, true)
+	defer survey.Close(pools)
+	if t.DB = pools[1]; t.DB == nil {
+		return t, cmp.Or(err, errors.New("the file in WALTZ_KEYS_DB does not exist"))
+	}
+	delete(pools, 1)
+	return t, nil
 }
 
 // OpenDB returns a pool that borrows the connections of the process, within its limit. The caller closes it.
@@ -56,8 +96,10 @@ func checkExtension(p *model.Program, all []Event) error {
 }
 
 // openExtension returns a Part that does nothing if there is no extension. enclosing finds the decision of a caller, or nil.
+// If enclosing is nil itself, the extension is only inspected.
 func (e *environment) openExtension(ctx context.Context, o *Options, all []Event, enclosing func(context.Context) *Decision) (extension.Part, error) {
-	host := extension.Host{Program: e.program, Log: e.log, Migrating: o.migrating}
+	host := extension.Host{Program: e.program, Signature: e.signature, Log: e.log, Migrating: o.migrating, Inspecting: enclosing == nil}
+	host.OpenKeys = func() (keytable.Table, error) { return openKeys(ctx, o.KeysDatabase, host.Inspecting) }
 	host.ForbidPut = func(ctx context.Context, reason error) {
 		if d := enclosing(ctx); d != nil {
 			d.shared.Lock()
@@ -88,6 +130,31 @@ func (e *environment) extend(part extension.Part, reactions []*reaction) {
 	}
 }
 
+func (d *Decision) finishWork(ctx context.Context) error {
+	if d.work == nil {
+		return nil
+	}
+	return d.work.Finish(ctx)
+}
+
+// confirmWork is called after a commit. So its error must claim neither a success, nor that nothing was done.
+func (c *call) confirmWork(ctx context.Context) error {
+	if confirm := c.by.extension.Confirm; confirm != nil && c.appended != nil {
+		if err := confirm(ctx, c.appended.work, c.appended.put.Value); err != nil {
+			return &waltz.UnknownError{Partition: c.partition, Err: err}
+		}
+	}
+	return nil
+}
+
+func (s *instance) runExtension(ctx context.Context) {
+	admitted := func() bool {
+		standing, _ := s.tables.fences.Standing() // the status may not know yet of a fence that judge has passed
+		return s.owner.Status().Decides && standing == fence.Admitted
+	}
+	s.part.Run(ctx, extension.Instance{Judge: s.tables.judge, Admitted: admitted})
+}
+
 // judge implements extension.Judge. It has its own decoder, because that of the tables learns from the order of its calls.
 func (t *tables) judge(ctx context.Context, c waltz.Committed) (_ any, err error) {
 	o := t.decoder.DecoderOptions
@@ -99,14 +166,5 @@ func (t *tables) judge(ctx context.Context, c waltz.Committed) (_ any, err error
 	}
 	o.Observe = func(*waltz.Committed) (*fence.Terms, error) { return terms, nil }
 
-	read, err := project.NewDecoder(o).Understand(c)
-	switch _, outdated := errors.AsType[*model.Stop](err); {
-	case outdated:
-		return nil, err
-	case read.Superseded:
-		return nil, model.Outdated(&c, "a later release must judge it")
-	case err == nil && (read.Failed == nil || read.Own): // a broken apply function does not undo the service's own decision
-		return read.Value, nil
-	}
-	return nil, nil
+	return project.NewDecoder(o).Accepted(c)
 }

@@ -29,8 +29,8 @@ type instance struct {
 }
 
 func openInstance(ctx context.Context, c candidate, kept *lasting) (*instance, error) {
+	c.extend(kept.part, c.reactions)
 	s := &instance{environment: c.environment, lasting: kept, checks: &preflight.Start{Candidate: c.forChecks()}}
-	s.extend(kept.part, c.reactions)
 	ctx = retry.WithBoard(ctx, s.board)
 
 	// Some parts wait for as long as the instance lives, so a canceled Open must end it.

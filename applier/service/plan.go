@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
@@ -28,13 +27,13 @@ func Plan(ctx context.Context, o Options, all ...Event) (*DeployPlan, error) {
 		return nil, err
 	}
 
-	result, err := preflight.Plan(ctx, c.forChecks())
-	if err := errors.Join(err, c.log.Close()); err != nil {
+	var result *preflight.Result
+	err = c.inspect(ctx, all, func() (err error) {
+		result, err = preflight.Plan(ctx, c.forChecks())
+		return err
+	})
+	if err != nil {
 		return nil, fmt.Errorf("plan service %s: %w", o.Name, err)
-	}
-
-	if slices.ContainsFunc(all, func(e Event) bool { return e.extension != nil }) {
-		result.Found.Add(findings.Unchecked, findings.Service, o.Name, "the keys of personal data and their master secret, which the start checks")
 	}
 
 	plan := newDeployPlan(c.options, result.Found)

@@ -18,6 +18,12 @@ type User struct {
 	Login       personal.Token // of the address
 }
 
+// Leaving asks for a user's erasure.
+type Leaving struct {
+	ID    string
+	Email personal.Text
+}
+
 // Left erases a user.
 type Left struct{ ID string }
 
@@ -28,6 +34,7 @@ var (
 
 var events = []service.Event{
 	service.Apply("registered", func(w *service.Writes, u User) { users.Insert(w, u.ID, u) }, users),
+	service.Apply("leaving", func(*service.Writes, Leaving) {}),
 	service.Apply("left", func(w *service.Writes, l Left) { users.Delete(w, l.ID) }, users),
 	personal.Keys(personal.ErasedBy(func(l Left) string { return l.ID })),
 }
@@ -69,10 +76,30 @@ func welcome(send func(to string) error) service.Event {
 	})
 }
 
+// leave begins an erasure. The address stays taken until the mail provider has forgotten it, so that a new
+// sign-up with the same address is not removed there.
+func leave(d *service.Decision, r Left) error {
+	u, err := users.Read(d, r.ID)
+	if err != nil {
+		return err
+	}
+	return d.Put(Leaving{u.ID, u.Email})
+}
+
+func unsubscribe(remove func(address string) error) service.Event {
+	return service.Effect("unsubscribe", func(ctx context.Context, _ string, l Leaving) (any, error) {
+		address, err := personal.OfEffect(ctx).Open(ctx, l.Email)
+		if err != nil {
+			return nil, err
+		}
+		return Left{l.ID}, remove(address)
+	})
+}
+
 // routes has no login, to stay short. In a real program, only the user may read or erase the profile.
 func routes(s *service.Service, mux *http.ServeMux) {
 	mux.Handle("POST /users", service.Handle(s, register))
-	mux.Handle("POST /erasures", service.Handle(s, func(d *service.Decision, l Left) error { return d.Put(l) }))
+	mux.Handle("POST /erasures", service.Handle(s, leave))
 	mux.HandleFunc("POST /search", func(w http.ResponseWriter, r *http.Request) {
 		profile, err := find(r.Context(), s, r.FormValue("email"))
 		s.Answer(w, profile, err)
@@ -80,6 +107,6 @@ func routes(s *service.Service, mux *http.ServeMux) {
 }
 
 func main() {
-	send := func(string) error { return nil } // stands for a mail provider
-	app.Main(service.Options{Name: "privacy"}, routes, append(events, welcome(send))...)
+	provider := func(string) error { return nil } // stands for the calls of a mail provider
+	app.Main(service.Options{Name: "privacy"}, routes, append(events, welcome(provider), unsubscribe(provider))...)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/app"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/service/personal"
 )
 
 // found returns which of some texts are in any file of a folder.
@@ -56,6 +58,28 @@ func TestAnErasureFreesTheAddressAndEndsTheMail(t *testing.T) {
 
 	require.NoError(t, err)
 	require.Equal(t, []string{"ANN@example.com"}, sent)
+}
+
+func TestTheProviderForgetsAnAddressBeforeItsKeyIsDestroyed(t *testing.T) {
+	var calls []string
+	box := app.NewSandbox(append(events, unsubscribe(func(address string) error {
+		if calls = append(calls, address); len(calls) == 1 {
+			return errors.New("the provider is down")
+		}
+		return nil
+	}))...)
+	ann, err := box.When(func(d *service.Decision) error { return register(d, SignUp{"Ann", "ann@example.com"}) })
+	require.NoError(t, err)
+
+	_, err = box.When(func(d *service.Decision) error { return leave(d, Left{ann.(User).ID}) })
+	require.NoError(t, err)
+	_, _ = box.Advance(0) // the first call fails
+	_, err = box.Advance(time.Hour)
+
+	require.NoError(t, err)
+	require.Equal(t, []string{"ann@example.com", "ann@example.com"}, calls)
+	_, err = personal.Of(box).Open(t.Context(), ann.(User).Email)
+	require.ErrorIs(t, err, personal.ErrErased)
 }
 
 func TestNoFileHasANameOrAnAddress(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -44,7 +45,7 @@ func TestServicesSharePersonsOnlyWithinARealm(t *testing.T) {
 	o.Name = "renamed"
 	o.Database = newFile(t)
 	_, err := service.Open(t.Context(), o, events()...)
-	require.ErrorIs(t, err, errRealm)
+	require.ErrorContains(t, err, "set Options.KeysRealm to the realm under which they were sealed")
 
 	o.KeysRealm = "users"
 	renamed, _ := start(t, o)
@@ -70,9 +71,9 @@ func TestAnOutdatedInstanceLeavesAnErasureToTheNextRelease(t *testing.T) {
 	t.Parallel()
 	for _, data := range []string{`{"ID":"ann","KeepData":true}`, `{"ID":["ann"]}`} {
 		o, log := newSite(t, "sqlite")
-		spy := judgeSpy{declaration{ErasedBy(func(l left) string { return l.ID })}, make(chan extension.Judge, 1)}
+		spy := judgeSpy{declaration{[]Erasure{byLeaving()}, time.Second}, make(chan extension.Instance, 1)}
 		s, _ := start(t, o, append(events()[:2], service.Extend(spy))...)
-		judge := <-spy.judges
+		in := <-spy.instances
 		join(t, s, "ann")
 		put(t, s, left{"ann"})
 		f := Of(s).store.(*follower)
@@ -80,14 +81,16 @@ func TestAnOutdatedInstanceLeavesAnErasureToTheNextRelease(t *testing.T) {
 
 		// Only the follower sees the newer data, because the applier would end the instance.
 		ctx, cancel := context.WithCancel(t.Context())
-		err := f.follow(ctx, p, func(ctx context.Context, c waltz.Committed) (any, error) {
+		judge := in.Judge
+		in.Judge = func(ctx context.Context, c waltz.Committed) (any, error) {
 			c.Data = []byte(data)
 			return judge(ctx, c)
-		}, cancel)
+		}
+		err := f.follow(ctx, p, in, cancel)
 		cancel()
 
 		require.ErrorAs(t, err, new(*model.Stop))
-		rows, err := f.get(t.Context(), f.marks[p])
+		rows, err := f.Get(t.Context(), f.marks[p])
 		require.NoError(t, err)
 		require.Empty(t, rows[f.marks[p]])
 	}
@@ -96,13 +99,13 @@ func TestAnOutdatedInstanceLeavesAnErasureToTheNextRelease(t *testing.T) {
 // judgeSpy hands out the service's judge instead of following the log.
 type judgeSpy struct {
 	declaration
-	judges chan extension.Judge
+	instances chan extension.Instance
 }
 
 func (j judgeSpy) Open(ctx context.Context, o *service.Options, host extension.Host) (extension.Part, error) {
 	part, err := j.declaration.Open(ctx, o, host)
-	part.Run = func(ctx context.Context, judge extension.Judge) {
-		j.judges <- judge
+	part.Run = func(ctx context.Context, in extension.Instance) {
+		j.instances <- in
 		<-ctx.Done()
 	}
 	return part, err
@@ -115,7 +118,7 @@ func TestAKeyThatNoStandbyHasSealsNothing(t *testing.T) {
 	server := dbtest.PostgreSQL(t)
 	o.KeysDatabase = postgres.At(server.NewDatabase(t))
 	s, _ := start(t, o)
-	db := Of(s).store.(*follower).db
+	db := Of(s).store.(*follower).DB
 	exec := func(statements ...string) {
 		for _, statement := range statements {
 			_, err := db.ExecContext(t.Context(), statement)
@@ -183,22 +186,6 @@ func TestErasuresAreRepeatedPastAHole(t *testing.T) {
 
 	require.Equal(t, "erased", shown(t, s, ann))
 	require.Equal(t, "name of bob", shown(t, s, bob))
-}
-
-func TestNewKeysGetOnlyTheSecretInUse(t *testing.T) {
-	t.Parallel()
-	o, _ := newSite(t, "sqlite")
-	old, _ := start(t, o)
-	o.Database = newFile(t)
-	o.KeysSecret = strings.Repeat("22", 32) + "," + o.KeysSecret
-	both, _ := start(t, o)
-	require.Equal(t, "name of ann", shown(t, old, join(t, both, "ann")))
-
-	require.NoError(t, service.Migrate(t.Context(), o, events()...))
-
-	_, err := tryJoin(t, old, "", "bob")
-	require.ErrorContains(t, err, "the master secret is wrong")
-	require.Equal(t, "name of bob", shown(t, both, join(t, both, "bob")))
 }
 
 func TestEqualRequestsLookUnrelatedAndRepeatUnderAnAlias(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
 
 // This file has all the cryptography. Its formats never change: docs/reference/sealed-values.md defines them.
@@ -36,6 +37,9 @@ func parse(t Text) sealed {
 	}
 	return sealed{}
 }
+
+// realm returns the ID of the realm of a well-formed Text, or of a Token that was converted to one.
+func (t Text) realm() string { return strings.Split(string(t), ".")[1] }
 
 // key is a person's key, the root key of the table, or the key of a realm.
 type key struct {
@@ -61,6 +65,18 @@ func (k key) mac(parts ...string) string {
 // realm derives the key of a realm from the root key.
 func (k key) realm(name string) key {
 	return key{k.mac("realm id", name)[:8], []byte(k.mac("realm", name))}
+}
+
+// person returns what stands for a subject of a realm, in values and in the table.
+func (k key) person(subject string) string { return k.mac("person", subject)[:32] }
+
+// wrapSecond wraps a further key of a person with their first key. Its prefix keeps it out of rotations.
+func (k key) wrapSecond(name string, second key) string {
+	return "key2" + strings.TrimPrefix(masters{k.secret}.wrap(name, second), "key1")
+}
+
+func (k key) unwrapSecond(name, content string) (key, error) {
+	return masters{k.secret}.unwrap(name, "key1"+strings.TrimPrefix(content, "key2"), "")
 }
 
 // seal pads a text to a multiple of 16 bytes, and encrypts it.
@@ -94,10 +110,10 @@ func parseSecrets(list string) (all masters, _ error) {
 }
 
 // wrapNew wraps a new key with the secret that opens the vault's row. Any other may be mistyped or retired.
-func (m masters) wrapNew(name, vault string) (_ string, err error) {
+func (m masters) wrapNew(name, vault string, k key) (_ string, err error) {
 	for i := range m {
-		if _, err = m[i:i+1].unwrap(vaultRow, vault, ""); err == nil || vault == "" {
-			return m[i:].wrap(name, newKey()), nil
+		if _, err = m[i:i+1].unwrap(keytable.RootRow, vault, ""); err == nil || vault == "" {
+			return m[i:].wrap(name, k), nil
 		}
 	}
 	return "", err
@@ -109,11 +125,16 @@ func (m masters) wrap(name string, k key) string {
 	return header + encrypt(m[0], k.secret, header+name)
 }
 
+// root returns the root key among some rows.
+func (m masters) root(rows map[string]string) (key, error) {
+	return m.unwrap(keytable.RootRow, rows[keytable.RootRow], "")
+}
+
 // unwrap returns the key in a row. It must have the given ID, unless that is "".
 func (m masters) unwrap(name, content, id string) (key, error) {
 	parts := keyFormat.FindStringSubmatch(content)
 	switch {
-	case content == erased:
+	case content == keytable.Erased:
 		return key{}, service.Decline(ErrErased)
 	case parts == nil, id != "" && id != parts[2]:
 		return key{}, ErrKeyMissing
@@ -124,7 +145,7 @@ func (m masters) unwrap(name, content, id string) (key, error) {
 			return key{parts[2], secret}, nil
 		}
 	}
-	return key{}, fmt.Errorf("the master secret is wrong, or the row %s of the keys is damaged: check WALTZ_KEYS_SECRET or Options.KeysSecret", name)
+	return key{}, fmt.Errorf("the master secret is wrong, or the row %s of the keys is damaged: check WALTZ_KEYS_SECRET or Options.KeysSecret; a new secret works alone only after migrate has replaced the old one", name)
 }
 
 func encrypt(secret, plain []byte, associated string) string {

@@ -23,11 +23,12 @@ const (
 func goldenVault(t *testing.T) *Vault {
 	m, err := parseSecrets(strings.Repeat("11", 32))
 	require.NoError(t, err)
-	root, err := m.unwrap(vaultRow, goldenRoot, "")
+	root, err := m.unwrap("vault", goldenRoot, "")
 	require.NoError(t, err)
 
 	host := extension.Host{ForbidPut: func(context.Context, error) {}}
-	return &Vault{host: host, masters: m, realm: root.realm("users"), store: memory{goldenRow: goldenKey}}
+	realm := root.realm("users")
+	return &Vault{host: host, masters: m, realm: realm, realms: map[string]key{"users": realm}, store: memory{goldenRow: goldenKey}}
 }
 
 func TestTheStoredFormatsStay(t *testing.T) {
@@ -90,6 +91,6 @@ func TestNoChangedBitIsAccepted(t *testing.T) {
 		require.Error(t, err)
 	}
 
-	_, err := v.masters.unwrap(personRows+v.person("18"), goldenKey, "")
+	_, err := v.masters.unwrap("person."+v.realm.person("18"), goldenKey, "")
 	require.Error(t, err, "a key is valid only in its own row")
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -23,13 +24,21 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
-var servers dbtest.Servers
+var (
+	servers  dbtest.Servers
+	programs testrun.Programs
+)
 
-func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
+func TestMain(m *testing.M) {
+	code := servers.Run(m)
+	programs.Remove()
+	os.Exit(code)
+}
 
 type (
 	user struct {
@@ -45,7 +54,50 @@ func events() []service.Event {
 	return []service.Event{
 		service.Apply("joined", func(w *service.Writes, u user) { users.Put(w, u.ID, u) }, users),
 		service.Apply("left", func(w *service.Writes, l left) { users.Delete(w, l.ID) }, users),
-		Keys(ErasedBy(func(l left) string { return l.ID })),
+		quickKeys(byLeaving()),
+	}
+}
+
+func byLeaving() Erasure { return ErasedBy(func(l left) string { return l.ID }) }
+
+// quickKeys is like Keys, but checks the table more often.
+func quickKeys(erasures ...Erasure) service.Event {
+	return service.Extend(declaration{erasures, 100 * time.Millisecond})
+}
+
+func followerOf(s *service.Service) *follower { return Of(s).store.(*follower) }
+
+// runWaltz runs the command waltz, which must succeed.
+func runWaltz(t *testing.T, args ...string) {
+	t.Helper()
+	path, err := programs.Path("./cmd/waltz", testrun.ProgramFlags()...)
+	require.NoError(t, err)
+	out, err := exec.CommandContext(t.Context(), path, args...).CombinedOutput()
+	require.NoError(t, err, "waltz %s: %s", args, out)
+}
+
+// countRows counts the rows of the table of keys that meet a condition.
+func countRows(t *testing.T, o service.Options, where string) (n int) {
+	db, _, err := service.OpenDB(o.KeysDatabase)
+	require.NoError(t, err)
+	defer db.Close()
+
+	require.NoError(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM waltz_personal_keys WHERE "+where).Scan(&n))
+	return n
+}
+
+func livingKeys(t *testing.T, o service.Options) int {
+	return countRows(t, o, "name LIKE 'person.%' AND content LIKE 'key1.%'")
+}
+
+// awaitMarks waits until the table has a mark for all that the log has.
+func awaitMarks(t *testing.T, s *service.Service) {
+	t.Helper()
+	for p := range followerOf(s).marks {
+		eventually(t, func() bool {
+			at, err := followerOf(s).catchUp(t.Context(), waltz.Partition(p))
+			return err == nil && at.stored == at.seen
+		})
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
@@ -44,16 +45,27 @@ func unmarshal[T ~string](t *T, format *regexp.Regexp, data []byte) error {
 type Erasure struct {
 	kind    reflect.Type
 	subject func(any) string
+	realm   string // "" for the service's own
 }
 
 // ErasedBy says that each transaction with the Go type T erases a subject, unless that is "". This includes the
-// transactions that the log has already. subject must depend only on the transaction, and never change its results.
+// transactions that the log has already, which Options.KeysEraseOld must confirm. subject must depend only on the
+// transaction, and never change its results.
 func ErasedBy[T any](subject func(T) string) Erasure {
-	return Erasure{reflect.TypeFor[T](), func(v any) string { return subject(v.(T)) }}
+	return Erasure{kind: reflect.TypeFor[T](), subject: func(v any) string { return subject(v.(T)) }}
+}
+
+// In says that the subject is a person of another realm, which by default is another service's name. The service
+// can then open that realm's values, too. It needs the same table of keys, and all erasing kinds of that realm.
+func (e Erasure) In(realm string) Erasure {
+	e.realm = realm
+	return e
 }
 
 // Keys gives a service or a sandbox a [Vault]. Pass the result with the other events.
-func Keys(erasures ...Erasure) service.Event { return service.Extend(declaration(erasures)) }
+func Keys(erasures ...Erasure) service.Event {
+	return service.Extend(declaration{erasures: erasures, checkEvery: 5 * time.Second})
+}
 
 // Of returns the vault of a decision, a service or a sandbox. It panics if their events lack [Keys].
 func Of[In *service.Decision | *service.Service | *service.Sandbox](in In) *Vault { return vaultOf(in) }
@@ -70,11 +82,12 @@ func vaultOf(caller any) *Vault {
 }
 
 // Seal is [Vault.Seal] in a decision. If it fails, the decision ends with that error, whatever its function returns.
+// A new key is stored only if the decision succeeds.
 func Seal(d *service.Decision, subject, text string) Text {
 	v := Of(d)
 	caller := service.ExtensionOf(d).(extension.Caller)
 	if caller.Placing { // this execution commits nothing, so any key will do
-		return newKey().seal(v.realm.id, v.person(subject), text)
+		return newKey().seal(v.realm.id, v.realm.person(subject), text)
 	}
 
 	// The caller's key follows the route. A shorter text could be in a random key by chance.
@@ -83,7 +96,15 @@ func Seal(d *service.Decision, subject, text string) Text {
 		return ""
 	}
 
-	t, err := v.Seal(d.Context(), subject, text)
+	seal := v.Seal
+	if v.host.Log != nil { // a sandbox appends nothing
+		if *caller.Work == nil {
+			*caller.Work = &sealing{vault: v, keys: map[string]key{}}
+		}
+		seal = (*caller.Work).(*sealing).seal
+	}
+
+	t, err := seal(d.Context(), subject, text)
 	if err != nil {
 		_ = caller.Fail(err)
 	}
@@ -91,10 +112,13 @@ func Seal(d *service.Decision, subject, text string) Text {
 }
 
 // declaration implements extension.Declaration.
-type declaration []Erasure
+type declaration struct {
+	erasures   []Erasure
+	checkEvery time.Duration // how often the marks advance, and the table is checked
+}
 
 func (d declaration) Check(p *model.Program) error {
-	for _, e := range d {
+	for _, e := range d.erasures {
 		if p.ByType[e.kind] == nil {
 			return fmt.Errorf("personal.ErasedBy is for a %s, and the service has no such kind of transaction: declare it with Apply", e.kind)
 		}
@@ -135,24 +159,38 @@ func has[T any](t reflect.Type, above ...reflect.Type) bool {
 }
 
 // collect returns each well-formed Text and Token in a decoded value.
-func collect(v reflect.Value) (all []Text) {
+func collect(value any) (all []Text) {
+	walk(reflect.ValueOf(value), func(v reflect.Value) {
+		isText := v.Type() == reflect.TypeFor[Text]() && textFormat.MatchString(v.String())
+		isToken := v.Type() == reflect.TypeFor[Token]() && tokenFormat.MatchString(v.String())
+		if isText || isToken {
+			all = append(all, Text(v.String()))
+		}
+	})
+	return all
+}
+
+// walk visits a decoded value, and its parts at any depth.
+func walk(v reflect.Value, visit func(reflect.Value)) {
 	switch v.Kind() {
+	case reflect.Invalid:
+		return
 	case reflect.Pointer:
-		return collect(v.Elem())
+		walk(v.Elem(), visit)
 	case reflect.Slice, reflect.Array, reflect.Map:
+		if v.Kind() != reflect.Map && v.Type().Elem().Kind() == reflect.Uint8 { // bytes may be many
+			break
+		}
 		for key, element := range v.Seq2() {
-			all = append(append(all, collect(key)...), collect(element)...)
+			walk(key, visit)
+			walk(element, visit)
 		}
 	case reflect.Struct:
 		for f, field := range v.Fields() {
 			if f.IsExported() || f.Anonymous {
-				all = append(all, collect(field)...)
+				walk(field, visit)
 			}
 		}
-	case reflect.String:
-		if s := v.String(); has[Text](v.Type()) && textFormat.MatchString(s) || has[Token](v.Type()) && tokenFormat.MatchString(s) {
-			return []Text{Text(s)}
-		}
 	}
-	return all
+	visit(v)
 }

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/base/xslices"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -22,96 +22,78 @@ var (
 	// error ends its task.
 	ErrErased = errors.New("this person's data was erased")
 	// ErrKeyMissing means that a key was lost, although its person was not erased.
-	ErrKeyMissing = errors.New("keys of personal data are missing: check WALTZ_KEYS_DB and WALTZ_KEYS_SECRET, or load a dump of the table waltz_personal_keys")
+	ErrKeyMissing = keytable.ErrKeyMissing
 
-	errRealm  = errors.New("a sealed value is of another realm: if the service was renamed or reads the values of another, set Options.KeysRealm to the name under which they were sealed")
+	errRealm  = errors.New("a sealed value is of another realm: to open another service's values, use its table of keys, and " + adviceForRealms)
 	errOpened = errors.New("the decision has opened a personal.Text before it has put its transaction, which could leak the value into the log: compare tokens, or open it outside of the decision or after PutOnce")
 )
 
-// Vault seals and opens the values of one service. It caches no person's key. Its methods may be called concurrently.
+const adviceForRealms = `follow its erasing kinds, and declare each with personal.ErasedBy(…).In("its realm")`
+
+// Vault seals and opens the values of one service. It asks the table for each key. Its methods may be called concurrently.
 type Vault struct {
 	host     extension.Host
 	erasures []Erasure
 	masters  masters
-	realm    key
+	declared *contract.Keys
+	realm    key            // in which it seals
+	realms   map[string]key // whose values it opens, by name
 	store    store
+	recent   recentKeys
 }
 
 // store has the rows of a vault: a follower in a service, and memory in a sandbox.
 type store interface {
-	// get returns rows as they are, and current returns them after all erasures that were committed before the call.
-	get(ctx context.Context, names ...string) (map[string]string, error)
+	// Get returns rows as they are, and current returns them after all erasures that were committed before the call.
+	Get(ctx context.Context, names ...string) (map[string]string, error)
 	current(ctx context.Context, names ...string) (map[string]string, error)
-	write(ctx context.Context, swaps ...swap) error
+	Write(ctx context.Context, swaps ...swap) error
+	noteMissing(ctx context.Context, texts []Text) error
 }
 
 type memory map[string]string
 
-func (m memory) get(context.Context, ...string) (map[string]string, error)     { return m, nil }
+func (m memory) noteMissing(context.Context, []Text) error                     { return nil }
+func (m memory) Get(context.Context, ...string) (map[string]string, error)     { return m, nil }
 func (m memory) current(context.Context, ...string) (map[string]string, error) { return m, nil }
 
-func (m memory) write(_ context.Context, swaps ...swap) error {
+func (m memory) Write(_ context.Context, swaps ...swap) error {
 	for _, s := range swaps {
-		m[s.name] = s.content
+		m[s.Name] = s.Content
 	}
 	return nil
 }
 
-func (d declaration) Open(ctx context.Context, o *service.Options, host extension.Host) (extension.Part, error) {
-	v := &Vault{host: host, erasures: d}
-	part := extension.None()
-	part.State = v
-	part.CheckRequest = checkRequest
-	part.Conceal = v.conceal
-
-	if host.Log == nil {
-		v.realm = key{"00000000", make([]byte, 32)} // tokens are the same in each run of a test
-		v.masters = masters{make([]byte, 32)}
-		v.store = memory{}
-		part.Committed = func(transaction any) { _ = v.store.write(ctx, v.erasedBy(transaction)...) }
-		return part, nil
+func (v *Vault) deriveRealms(root key) {
+	v.realms = map[string]key{}
+	for name := range v.declared.Erasing {
+		v.realms[name] = root.realm(name)
 	}
-
-	if o.KeysDatabase == nil {
-		return part, errors.New("the keys of personal data need a database: set WALTZ_KEYS_DB or Options.KeysDatabase")
-	}
-	db, dialect, err := service.OpenDB(o.KeysDatabase)
-	if err != nil {
-		return part, err
-	}
-
-	t := table{db: db, dialect: sqldialect.Of(dialect)}
-	f := newFollower(v, t, o)
-	v.store = f
-	part.Run = f.run
-	part.Close = t.db.Close
-
-	// Migrate needs a secret only to replace another.
-	if host.Migrating && !strings.Contains(o.KeysSecret, ",") {
-		return part, t.create(ctx)
-	}
-	if v.masters, err = parseSecrets(o.KeysSecret); err != nil {
-		return part, err
-	}
-	if host.Migrating {
-		// Instances wrap new keys with the old secret until the first pass ends.
-		return part, cmp.Or(t.create(ctx), t.rewrap(ctx, v.masters), t.rewrap(ctx, v.masters))
-	}
-	return part, f.unlock(ctx)
+	v.realm = v.realms[v.declared.Realm]
 }
 
-// person returns what stands for a subject in values and in the table.
-func (v *Vault) person(subject string) string { return v.realm.mac("person", subject)[:32] }
+// opens reports whether the service follows the erasures of the realm with an ID.
+func (v *Vault) opens(id string) bool {
+	for _, realm := range v.realms {
+		if realm.id == id {
+			return true
+		}
+	}
+	return false
+}
 
 // conceal keeps a reader of the log from testing guesses against the hash of a request, or comparing two requests.
 func (v *Vault) conceal(scopedKey string, lock waltz.LockID) waltz.LockID {
 	return model.RequestLock.Text(v.realm.mac("request", scopedKey, fmt.Sprintf("%016x", lock.Hash())))
 }
 
-func (v *Vault) erasedBy(transaction any) (all []swap) {
+// erasedBy returns the rows of the people whom a transaction erases.
+func (v *Vault) erasedBy(transaction any) map[string]rule {
+	all := map[string]rule{}
 	for _, e := range v.erasures {
 		if e.kind == reflect.TypeOf(transaction) && e.subject(transaction) != "" {
-			all = append(all, swap{name: personRows + v.person(e.subject(transaction)), content: erased})
+			by := rule{cmp.Or(e.realm, v.declared.Realm), v.host.Program.ByType[e.kind].Name}
+			all[keytable.PersonRows+v.realms[by.realm].person(e.subject(transaction))] = by
 		}
 	}
 	return all
@@ -126,41 +108,7 @@ func (v *Vault) Token(purpose, value string) Token {
 // Seal encrypts a string with the key of a subject, which is the ID of a person. A new key is durable before Seal
 // returns. Each call gives another Text. Once the key is destroyed, the error is [ErrErased].
 func (v *Vault) Seal(ctx context.Context, subject, text string) (Text, error) {
-	if subject == "" {
-		return "", errors.New("seal a value: the subject is empty: pass the ID of the person")
-	}
-	person := v.person(subject)
-	k, err := v.durableKey(ctx, personRows+person)
-	if err != nil {
-		return "", err
-	}
-	return k.seal(v.realm.id, person, text), nil
-}
-
-// durableKey returns the key in a row, and creates it if there is none. Of several callers that insert one, the first wins.
-//
-// A failed commit may be visible although no standby has it. So a key is unconfirmed until a write of its row has succeeded.
-func (v *Vault) durableKey(ctx context.Context, name string) (key, error) {
-	unconfirmed := unconfirmedRows + name
-	rows, err := v.store.get(ctx, name, unconfirmed)
-	if err != nil {
-		return key{}, err
-	}
-
-	if rows[name] == "" || rows[unconfirmed] != "" {
-		wrapped, err := v.masters.wrapNew(name, rows[vaultRow])
-		if err == nil {
-			err = v.store.write(ctx, swap{name, "", wrapped}, swap{unconfirmed, "", "-"})
-		}
-		if err == nil {
-			_ = v.store.write(ctx, swap{unconfirmed, "-", ""}) // after a failure, the next caller confirms the key again
-			rows, err = v.store.get(ctx, name)
-		}
-		if err != nil {
-			return key{}, err
-		}
-	}
-	return v.masters.unwrap(name, rows[name], "")
+	return v.sealWith(subject, text, func(row string) (key, error) { return v.durableKey(ctx, row, newKey()) })
 }
 
 // Open returns the string in a Text. The error is [ErrErased] if an erasure of its person was committed before the
@@ -177,6 +125,21 @@ func (v *Vault) Open(ctx context.Context, t Text) (string, error) {
 // OpenAll is like [Vault.Open], with one query for up to 500 values. The result lacks the values of erased persons,
 // which is no error. With [ErrKeyMissing], it has all values that could be opened.
 func (v *Vault) OpenAll(ctx context.Context, texts ...Text) (map[Text]string, error) {
+	opened, complete, err := v.open(ctx, texts)
+	if !complete {
+		err = errors.Join(err, ErrKeyMissing)
+	}
+	return opened, err
+}
+
+// OpenAvailable is like [Vault.OpenAll], but treats a person whose key is missing like an erased one. Use it for
+// lists, which one lost key should not break. The status reports the loss.
+func (v *Vault) OpenAvailable(ctx context.Context, texts ...Text) (map[Text]string, error) {
+	opened, _, err := v.open(ctx, texts)
+	return opened, err
+}
+
+func (v *Vault) open(ctx context.Context, texts []Text) (_ map[Text]string, complete bool, _ error) {
 	v.host.ForbidPut(ctx, errOpened)
 	keys, missing, err := v.keysOf(ctx, v.store.current, texts)
 
@@ -186,7 +149,7 @@ func (v *Vault) OpenAll(ctx context.Context, texts ...Text) (map[Text]string, er
 		case t == "" || err != nil:
 		case s.header == "":
 			err = errNotSealed
-		case s.realm != v.realm.id: // this service does not follow its erasures
+		case !v.opens(s.realm):
 			err = errRealm
 		case keys[t].id != "":
 			opened[t], err = keys[t].open(s)
@@ -194,27 +157,36 @@ func (v *Vault) OpenAll(ctx context.Context, texts ...Text) (map[Text]string, er
 	}
 
 	if err == nil && len(missing) > 0 {
-		err = errors.Join(ErrKeyMissing, v.store.write(ctx, missing...))
+		err = v.store.noteMissing(ctx, missing)
 	}
-	return opened, err
+	return opened, len(missing) == 0, err
 }
 
-// keysOf returns the keys that exist, and the rows that record the missing ones. It skips strings that are not sealed.
-func (v *Vault) keysOf(ctx context.Context, read func(context.Context, ...string) (map[string]string, error), texts []Text) (_ map[Text]key, missing []swap, _ error) {
+// keysOf returns the keys that exist, and the values whose keys are missing. It skips tokens and other realms.
+func (v *Vault) keysOf(ctx context.Context, read func(context.Context, ...string) (map[string]string, error), texts []Text) (_ map[Text]key, missing []Text, _ error) {
 	keys := map[Text]key{}
-	for page := range slices.Chunk(texts, pageRows) {
+	for page := range slices.Chunk(texts, keytable.PageRows) {
 		values := xslices.Map(page, parse)
-		rows, err := read(ctx, xslices.Map(values, func(s sealed) string { return personRows + s.person })...)
+		names := xslices.Map(values, func(s sealed) string { return keytable.PersonRows + s.person })
+		rows, err := read(ctx, names...)
 		if err != nil {
 			return nil, nil, err
 		}
 
-		// A key that no secret unwraps counts as missing, so that it stops no erasure.
 		for i, s := range values {
-			if k, err := v.masters.unwrap(personRows+s.person, rows[personRows+s.person], s.key); err == nil {
+			k, err := v.masters.unwrap(names[i], rows[names[i]], s.key)
+			if errors.Is(err, ErrKeyMissing) {
+				k, err = v.recoverKey(ctx, s, rows[names[i]])
+			}
+
+			// A key that no secret unwraps counts as missing, so that it stops no erasure.
+			switch {
+			case err == nil:
 				keys[page[i]] = k
-			} else if s.header != "" && !errors.Is(err, ErrErased) {
-				missing = append(missing, swap{name: missingRows + s.person + "." + s.key, content: s.header + "-"})
+			case errors.Is(err, waltz.ErrUnavailable):
+				return nil, nil, err
+			case v.opens(s.realm) && !errors.Is(err, ErrErased):
+				missing = append(missing, page[i])
 			}
 		}
 	}

@@ -32,9 +32,10 @@ func TestAnErasureReachesEveryInstanceAndSurvivesLostCommits(t *testing.T) {
 }
 
 func eraseOnTwoInstances(t *testing.T, o service.Options) {
-	first, _ := start(t, o)
+	all := append(events()[:2], Keys(byLeaving())) // no regular check is likely to notice the loss first
+	first, _ := start(t, o, all...)
 	o.Database = newFile(t)
-	second, _ := start(t, o)
+	second, _ := start(t, o, all...)
 	both := []*service.Service{first, second}
 
 	// All callers race for the person's first key.
@@ -83,7 +84,7 @@ func TestARoleWithoutDDLErasesThroughAPooler(t *testing.T) {
 	require.Equal(t, "name of ann", shown(t, s, ann))
 	put(t, s, left{"ann"})
 	require.Equal(t, "erased", shown(t, s, ann))
-	require.ErrorContains(t, Of(s).store.(*follower).db.QueryRow("CREATE TABLE other (n int)").Scan(), "permission denied")
+	require.ErrorContains(t, Of(s).store.(*follower).DB.QueryRow("CREATE TABLE other (n int)").Scan(), "permission denied")
 }
 
 func TestOldKeysReviveNobodyAndReportWhomTheyLack(t *testing.T) {
@@ -103,9 +104,6 @@ func TestOldKeysReviveNobodyAndReportWhomTheyLack(t *testing.T) {
 	f := Of(s).store.(*follower)
 
 	require.Equal(t, "erased", shown(t, s, ann))
-	for p := range f.progress {
-		f.progress[p].Load().wake()
-	}
 	eventually(t, func() bool { return errors.Is(f.checkMissing(t.Context()), ErrKeyMissing) })
 
 	// A new key does not hide the loss, and an erasure settles it.
@@ -155,7 +153,7 @@ func TestOnlyTheRightKeysAndSecretStart(t *testing.T) {
 		{right.KeysDatabase, "hunter2", "64 hexadecimal digits"},
 		{right.KeysDatabase, strings.Repeat("22", 32), "the master secret is wrong"},
 		{empty.KeysDatabase, right.KeysSecret, "are missing"},
-		{other.KeysDatabase, right.KeysSecret, "are missing"},
+		{other.KeysDatabase, right.KeysSecret, "in another table"},
 	} {
 		o := right
 		o.KeysDatabase = c.keys

@@ -9,11 +9,17 @@ import (
 // Logger returns a logger that passes only warnings and errors on to log.
 func Logger(log *slog.Logger) *slog.Logger { return slog.New(warnings{log.Handler()}) }
 
+type exemptKey struct{}
+
+// Exempt returns a context for a line that every reader needs, although it is no warning.
+func Exempt(ctx context.Context) context.Context { return context.WithValue(ctx, exemptKey{}, true) }
+
 type warnings struct{ slog.Handler }
 
 // Enabled implements slog.Handler.
 func (w warnings) Enabled(ctx context.Context, level slog.Level) bool {
-	return level >= slog.LevelWarn && w.Handler.Enabled(ctx, level)
+	wanted := level >= slog.LevelWarn || ctx.Value(exemptKey{}) != nil
+	return wanted && w.Handler.Enabled(ctx, level)
 }
 
 // WithAttrs implements slog.Handler.

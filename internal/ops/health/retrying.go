@@ -18,7 +18,7 @@ func retrying(about string, f retry.Failure) Finding {
 	case f.Job == heartbeat.JobDecide:
 		found.Text = fmt.Sprintf("It can't %s: %d have failed lately. The last error: %.300q.", f.Job, f.Attempts, f.Error)
 		found.stage = 0
-	case f.Job == "find all keys of personal data": // no further attempt brings a key back
+	case f.Job == heartbeat.JobFindKeys, f.Job == heartbeat.JobDestroyKeys, f.Job == heartbeat.JobOpenValues:
 		found.Level = Bad
 		found.stage = 0
 	case strings.HasPrefix(f.Job, "log in to "):

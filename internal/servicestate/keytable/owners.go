@@ -18,8 +18,8 @@ import (
 // begins without an owner.
 const ownerRows = "owner."
 
-// RecordsOwners is a row which says that the table's owners are recorded, so a location without one is free. Whoever
-// puts the root key into a table adds this row. A table of an earlier release lacks it, and may belong to anybody.
+// RecordsOwners is a row which says that the table's owners are recorded, so a location without one is free. The first
+// claim adds it, and so does a restore into an empty table. A table of an earlier release may belong to anybody.
 var RecordsOwners = Swap{Name: ownerRows + "recorded", Content: "-"}
 
 // ErrOtherLog means that a log must neither destroy nor replace a key in a table.

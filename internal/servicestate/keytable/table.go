@@ -42,7 +42,7 @@ type Table struct {
 
 // KeyID returns the ID of a wrapped key, or "" for any other content.
 func KeyID(content string) string {
-	if parts := strings.Split(content, "."); len(parts) == 3 && parts[0] == "key1" {
+	if parts := strings.Split(content, "."); len(parts) == 3 && strings.HasPrefix(parts[0], "key") {
 		return parts[1]
 	}
 	return ""

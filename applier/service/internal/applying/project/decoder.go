@@ -2,6 +2,7 @@ package project
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -121,6 +122,24 @@ func (d *Decoder) Understand(c waltz.Committed) (*model.Transaction, error) {
 		return t, nil
 	}
 	return t, d.checkLocks(t, own)
+}
+
+// Accepted returns the value of a transaction, or nil if the applier refuses it. After an error, there is no verdict.
+func (d *Decoder) Accepted(c waltz.Committed) (any, error) {
+	t, err := d.Understand(c)
+	own := d.Signature.Own(&c)
+	if err == nil && t.Superseded && !own { // the release that has judged it may be rolled back forever
+		err = d.checkLocks(t, own)
+	}
+
+	_, outdated := errors.AsType[*model.Stop](err)
+	if lacksFence := err != nil && t.Parsed == skipped; outdated || lacksFence {
+		return nil, err
+	}
+	if stands := t.Failed == nil || t.Own; err == nil && stands { // a broken apply function does not undo the service's own decision
+		return t.Value, nil
+	}
+	return nil, nil
 }
 
 // undecodable decides what becomes of a transaction whose data can't be decoded.

@@ -18,7 +18,7 @@ import (
 )
 
 // Describe returns what a release publishes, without samples.
-func Describe(service string, p *model.Program, r *release.Release, partitions int, blocksUnknown bool) *contract.Build {
+func Describe(service string, p *model.Program, r *release.Release, partitions int, blocksUnknown bool, keys *contract.Keys) *contract.Build {
 	b := &contract.Build{
 		Service: service, ID: r.Build, Terms: r.Terms, BlocksUnknown: blocksUnknown,
 		Kinds: xslices.Map(p.Kinds, describeKind), Ignored: slices.Sorted(maps.Keys(p.Ignored)),
@@ -28,7 +28,10 @@ func Describe(service string, p *model.Program, r *release.Release, partitions i
 		b.Tables = append(b.Tables, describeTable(p.Subjects[lock][0], partitions))
 	}
 
-	text, _ := json.Marshal(b) // its types can't fail
+	text, _ := json.Marshal(b)      // its types can't fail
+	if b.Keys = keys; keys != nil { // a plan may not know the root key
+		text = fmt.Append(text, keys.Realm, keys.Erasing)
+	}
 	b.ID = fmt.Sprintf("%012x", xxh3.Hash(text)>>16)
 	return b
 }

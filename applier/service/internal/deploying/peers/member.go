@@ -110,6 +110,10 @@ func (m *Member) Join(ctx context.Context, seen Seen) error {
 	}
 
 	err := m.update(ctx, wait, func(ctx context.Context, c *contract.Catalog) error {
+		if err := c.CheckRoot(m.Build.Keys); err != nil {
+			checked = true
+			return &model.Stop{Text: err.Error()}
+		}
 		if NeedsCheck(c, m.Build) {
 			checked = true
 			m.sample(ctx, c, samplesWait)

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/reactioncheck"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
+	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
@@ -32,6 +33,7 @@ type Candidate struct {
 	Metadata  *deploy.Metadata // keeps what the checks have learnt for the start
 	Peers     peers.Seen       // likewise
 	Decoding  project.DecoderOptions
+	Extension extension.Part
 
 	Log            *waltz.Client
 	Set            partset.Set // the partitions that the database has
@@ -86,7 +88,7 @@ func (c *Candidate) Functions() samples.Release {
 
 // Contract returns what the candidate publishes for other services.
 func (c *Candidate) Contract() *contract.Build {
-	b := peers.Describe(c.Name, c.Program, c.Metadata.Release(c.Terms), c.Log.Partitions(), c.Decoding.BlockUnknownKinds)
+	b := peers.Describe(c.Name, c.Program, c.Metadata.Release(c.Terms), c.Log.Partitions(), c.Decoding.BlockUnknownKinds, c.Extension.Keys)
 	b.Partitions = c.Set
 	return b
 }

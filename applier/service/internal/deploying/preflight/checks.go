@@ -68,6 +68,7 @@ func checksFor(now occasion) []check {
 		{name: "changes by hand", when: inPlan, stored: checkChangesByHand},
 		{name: "indexes and grants by hand", when: inPlan, stored: checkAdditions},
 		{name: "other services", when: inPlan | atOpen, stored: checkOtherServices},
+		{name: "keys of personal data", when: inPlan | atOpen, stored: checkKeys},
 		{name: "withdrawn releases", when: inPlan, stored: checkWithdrawn},
 		{name: "restore", when: inPlan, stored: checkRestore},
 		{name: "subjects", when: inPlan | atOpen, stored: checkSubjects},
@@ -82,6 +83,7 @@ func checksFor(now occasion) []check {
 		{name: "snapshots", when: beforeTakeover, running: checkSnapshots},
 		{name: "privileges", when: beforeServing | beforeTakeover, running: checkWritable},
 		{name: "reactions since Open", when: beforeServing | beforeTakeover, running: recheckReactions, needsLog: true},
+		{name: "erasures since Open", when: beforeServing | beforeTakeover, running: recheckKeys},
 	}
 	return slices.DeleteFunc(all, func(c check) bool { return c.when&now == 0 })
 }

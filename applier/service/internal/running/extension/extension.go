@@ -6,6 +6,9 @@ import (
 	"reflect"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -18,9 +21,12 @@ type Declaration[O any] interface {
 
 // Host is what an extension knows of its service.
 type Host struct {
-	Program   *model.Program
-	Log       *waltz.Client // nil in a sandbox
-	Migrating bool          // only the tables are wanted
+	Program    *model.Program
+	Signature  model.Signature
+	Log        *waltz.Client // nil in a sandbox
+	Migrating  bool          // only the tables are wanted
+	Inspecting bool          // no instance follows, so nothing is to be created
+	OpenKeys   func() (keytable.Table, error)
 	// ForbidPut fails the decision that encloses the caller, if that puts a transaction afterwards.
 	ForbidPut func(ctx context.Context, reason error)
 }
@@ -28,15 +34,41 @@ type Host struct {
 // Part is an open extension. It lasts through all instances of its service.
 type Part struct {
 	State        any
-	Run          func(context.Context, Judge) // a job of each instance
+	Keys         *contract.Keys                       // is published with the build
+	Review       func(context.Context, Release) error // a check of the plan and the start
+	Run          func(context.Context, Instance)      // a job of each instance
 	Close        func() error
 	CheckRequest func(reflect.Type) error
 	Conceal      func(key string, lock waltz.LockID) waltz.LockID // replaces each lock of a request's fingerprint
 	Committed    func(transaction any)                            // stands in for the log in a sandbox
+	// Confirm is called between a commit and its answer, with the decision's Work or nil.
+	Confirm func(ctx context.Context, w Work, transaction any) error
 }
 
 // Judge returns the value of a transaction, or nil if the applier refuses it. After an error, there is no verdict yet.
 type Judge func(context.Context, waltz.Committed) (any, error)
+
+// Instance is a running instance.
+type Instance struct {
+	Judge    Judge
+	Admitted func() bool // its build has passed all checks, and is not fenced
+}
+
+// Release is a build that is being checked.
+type Release struct {
+	Found    *findings.List
+	Catalog  *contract.Catalog // empty if it could not be read
+	Judge    Judge
+	Effects  map[waltz.Header][]string // their names, by the kind of their cause
+	Planning bool
+	Warn     func(text string)
+}
+
+// Work is what an extension has put off during one execution of a decision.
+type Work interface {
+	// Finish is called just before the append. It may return txcontext.Again.
+	Finish(context.Context) error
+}
 
 // Caller describes who calls an extension. Outside of a decision, it has only the State of the part.
 type Caller struct {
@@ -44,12 +76,13 @@ type Caller struct {
 	Placing bool   // the execution only finds the partition
 	Key     string // the idempotency key, as the log will have it
 	Fail    func(error) error
+	Work    *Work // the extension may set it
 }
 
-// None returns the part of a service without an extension. Only its State and Conceal are nil.
+// None returns the part of a service without an extension. Its State, Keys, Review, Conceal and Confirm are nil.
 func None() Part {
 	return Part{
-		Run: func(context.Context, Judge) {}, Close: func() error { return nil },
+		Run: func(context.Context, Instance) {}, Close: func() error { return nil },
 		CheckRequest: func(reflect.Type) error { return nil }, Committed: func(any) {},
 	}
 }

@@ -1,0 +1,49 @@
+package preflight
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// checkKeys lets package personal check what the release would do to the keys of personal data.
+func checkKeys(ctx context.Context, f *inspection) error {
+	r := extension.Release{
+		Found: f.found, Catalog: cmp.Or(f.Peers.Catalog, &contract.Catalog{}), Planning: f.planning, Effects: map[waltz.Header][]string{},
+		Judge: func(_ context.Context, c waltz.Committed) (any, error) { return f.decoder.Accepted(c) },
+	}
+	for _, one := range f.Reactions {
+		if one.Effect {
+			r.Effects[one.Header] = append(r.Effects[one.Header], one.Name)
+		}
+	}
+
+	// At a start, a finding would stay among the risks, even after another service's deploy has ended it.
+	r.Warn = func(text string) { f.Logger.Once("keys", text, text) }
+	if f.planning {
+		r.Warn = func(text string) { f.found.Add(findings.Warning, findings.Service, f.Name, text) }
+	}
+
+	if f.Extension.Review != nil {
+		return f.Extension.Review(ctx, r)
+	}
+	hadKeys := slices.ContainsFunc(r.Catalog.Entry(f.Name).Builds, func(b *contract.Build) bool { return b.Keys != nil })
+	if hadKeys && f.planning {
+		r.Warn("the release lacks personal.Keys, so its events no longer erase anybody")
+	}
+	return nil
+}
+
+// recheckKeys also sees the events that the serving release has committed since Open. No edition skips it,
+// because a destroyed key is lost forever.
+func recheckKeys(ctx context.Context, c *openInstance) error {
+	if c.Extension.Review == nil {
+		return nil
+	}
+	return c.repeat(ctx, check{stored: checkKeys})
+}

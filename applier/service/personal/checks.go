@@ -1,0 +1,101 @@
+package personal
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// missingRows each have the start of a Text whose key was not found.
+const missingRows = "missing."
+
+const adviceForCopies = "in staging or a trial, set WALTZ_KEYS_DB to a copy of the keys; if no other log needs this table, as after a real restore, run the program's command keys adopt"
+
+func missingSwaps(texts []Text) []swap {
+	return xslices.Map(texts, func(t Text) swap {
+		s := parse(t)
+		return swap{Name: missingRows + s.person + "." + s.key, Content: s.header + "-"}
+	})
+}
+
+// checkMissing fails while a key is known to be missing. It forgets those that were restored or erased.
+func (f *follower) checkMissing(ctx context.Context) error {
+	return f.Each(ctx, missingRows, func(name, text string) error {
+		if !f.vault.opens(parse(Text(text)).realm) {
+			return nil
+		}
+		if _, missing, err := f.vault.keysOf(ctx, f.Table.Get, []Text{Text(text)}); err != nil || len(missing) > 0 {
+			return cmp.Or(err, fmt.Errorf("%w; the program's command keys missing lists the people", ErrKeyMissing))
+		}
+		return f.Write(ctx, swap{Name: name, Old: text})
+	})
+}
+
+// checkOpens fails while the instance can open no value.
+func (f *follower) checkOpens(ctx context.Context, admitted bool) error {
+	f.vault.recent.expire()
+	rows, err := f.Get(ctx, rotationRow)
+	if err != nil {
+		return err
+	}
+	_, err = f.vault.masters.root(rows)
+	if err := cmp.Or(err, f.objectToRotation(ctx, rows[rotationRow])); err != nil || !admitted {
+		return err
+	}
+
+	for p := range f.progress {
+		if at := f.progress[p].Load(); at == nil || at.behind {
+			return fmt.Errorf("it has not read all erasures of partition %d yet", p)
+		}
+	}
+	return nil
+}
+
+// checkOwner fails while the table is not this log's.
+func (f *follower) checkOwner(ctx context.Context) error {
+	err := f.claim(ctx, false)
+	if !errors.Is(err, keytable.ErrOtherLog) {
+		return err
+	}
+
+	var waiting int
+	for _, at := range f.followed() {
+		waiting += at.waiting
+	}
+	return fmt.Errorf("%w (waiting erasures: %d): %s", err, waiting, adviceForCopies)
+}
+
+// claim returns keytable.ErrOtherLog unless the log may destroy keys in the table.
+func (f *follower) claim(ctx context.Context, force bool) error {
+	ctx, cancel := context.WithTimeout(ctx, f.options.RequestMax)
+	defer cancel()
+	err := f.Claim(ctx, keytable.Claim{Log: f.vault.host.Log, Realms: slices.Sorted(maps.Keys(f.vault.realms)), HasUsed: f.hasUsed, Force: force})
+	if err == nil || errors.Is(err, keytable.ErrOtherLog) {
+		f.foreign.Store(err != nil)
+	}
+	return err
+}
+
+// hasUsed reports whether the table has a mark of this log. If it has followed an ancestor beyond the backup,
+// that ancestor may be production, and this log a trial.
+func (f *follower) hasUsed(ctx context.Context, ancestors []waltz.Ancestor) (bool, error) {
+	for _, a := range ancestors {
+		marks := f.marksOf(a.LogID)
+		rows, err := f.Get(ctx, marks...)
+		for p, name := range marks {
+			if err != nil || parseMark(rows[name]).id > a.Cuts[p] {
+				return false, err
+			}
+		}
+	}
+
+	rows, err := f.Get(ctx, f.marks...)
+	return len(rows) > 1, err // the root key's row is always there
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/backup/writerlock"
 	dbidentity "github.com/waltz-log/waltz/internal/pglog/identity"
 	"github.com/waltz-log/waltz/internal/pglog/logdb"
@@ -23,7 +24,7 @@ import (
 
 type backupRunFlags struct {
 	options          backup.Options
-	to               string
+	to, keysDB       string
 	checkRate        string
 	verificationFile string
 }
@@ -64,6 +65,8 @@ be repaired, the exit code is 1.
 	f.DurationVar(&flags.options.CheckEvery, "check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next; edition 2 has 720h for S3")
 	f.StringVar(&flags.checkRate, "check-rate", "8MiB", "with packs and --follow, the most that a check reads in a second")
 	f.StringVar(&flags.verificationFile, "verification-file", "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
+	f.StringVar(&flags.keysDB, "keys-db", "", "also copy the wrapped keys of personal data from this database: sqlite://, postgres:// or mysql://; WALTZ_KEYS_DB does not set it")
+	config.IgnoreVariable(f, "keys-db") // it is set for services, also where backups must have no keys
 	need(cmd, "to")
 	config.Check(f.Lookup("to"), orEmpty(checkDestination))
 	config.Check(f.Lookup("check-rate"), func(text string) error {
@@ -119,6 +122,14 @@ func (flags *backupRunFlags) run(ctx context.Context, cmd *invocation, _ []strin
 	store, err := openDestination("to", flags.to)
 	if err != nil {
 		return err
+	}
+	if cmd.given("keys-db") {
+		table, err := openKeys(flags.keysDB)
+		if err != nil {
+			return usagef("--keys-db: %w", err)
+		}
+		defer table.DB.Close()
+		o.SaveKeys = (&keys.Saver{Table: table}).Save
 	}
 	metrics := o.Monitor.Collectors()
 	if file := flags.verificationFile; file != "" {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 )
@@ -135,6 +136,9 @@ func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) erro
 	found, err := backup.Verify(ctx, store, func(objects, of int64) {
 		show(fmt.Sprintf("%d of %d objects are checked", objects, max(objects, of)))
 	})
+	if outline, _ := backup.ReadOutline(ctx, store); outline.HasKeys && err == nil && len(found.Damage) == 0 {
+		err = keys.Verify(ctx, store)
+	}
 	stop()
 	if err != nil {
 		return err

@@ -11,6 +11,8 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/migrations"
@@ -30,6 +32,13 @@ func openDB(addr string) (*sql.DB, migrations.Dialect, error) {
 	}
 	db, err := sqldb.Share(addr)
 	return db, dialect, asUsage(err)
+}
+
+// openKeys returns the table in the database that --keys-db names. It does not connect yet.
+func openKeys(addr string) (keytable.Table, error) {
+	dialect, _ := sqldb.DialectOf(addr) // Share returns the same error
+	db, err := sqldb.Share(addr)
+	return keytable.Table{DB: db, Dialect: sqldialect.Of(dialect), Address: addr}, err
 }
 
 // checkDB checks the address of a database without connecting to it.

@@ -71,6 +71,7 @@ var addressKinds = []addressKind{
 		name: "command on tables", onMySQL: true, covers: "--db sqldb.Share",
 		start: func(u *dbUser) dbWork { return commandWork("migrate", "up", "--db", u.address) },
 	},
+	{name: "keys of a backup", onMySQL: true, start: (*dbUser).startKeyBackups, covers: "--keys-db"},
 	{name: "backup and restore", start: (*dbUser).startRestores, covers: "--log --into"},
 	{
 		name: "baseline of a benchmark", start: (*dbUser).startBaseline,
@@ -227,6 +228,17 @@ func (u *dbUser) startRestores() dbWork {
 			return err
 		}
 		return commandWork("restore", "--from", dir, "--into", u.address+"&log-schema=restored_"+filepath.Base(dir))(ctx)
+	}
+}
+
+// startKeyBackups loads from an empty folder, which fails in this way only after the table has answered.
+func (u *dbUser) startKeyBackups() dbWork {
+	return func(ctx context.Context) error {
+		err := commandWork("restore", "--from", u.TempDir(), "--keys-db", u.address)(ctx)
+		if err != nil && strings.Contains(err.Error(), "has no keys of personal data") {
+			return nil
+		}
+		return err
 	}
 }
 

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
+	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/backup/restore"
 	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -65,6 +67,9 @@ ever writes to it.
 --allow-holes restores a damaged backup with all its sound packs. Readers of the new log
 stop at each hole. The log reads what precedes a hole from the backup, as with --adopt.
 
+--keys-db first loads the backup's keys of personal data. It overwrites no key and no
+erasure. Without a place for a new log, the command loads only the keys.
+
 If the command is stopped, run it again: it continues where it stopped. Until it has
 finished, nobody can use the new log.
 
@@ -91,6 +96,7 @@ finished, nobody can use the new log.
 	f.StringArrayVar(&flags.storages, "storage", nil, "a storage node of the new cluster, name=host:port/group; repeat the flag for each storage node")
 	f.IntVar(&flags.replicas, "replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
 	f.StringVar(&flags.name, "name", "", "name of the new log, shown to people (default: that of the old one)")
+	f.StringVar(&flags.options.KeysDB, "keys-db", "", "load the keys of personal data that this database lacks: sqlite://, postgres:// or mysql://; WALTZ_KEYS_DB does not set it")
 	tlsFlags(cmd)
 	need(cmd, "from")
 	return cmd
@@ -124,7 +130,15 @@ type restoredLog struct {
 
 func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
 	began := time.Now()
+	// Without a flag that concerns the new log, only the keys are wanted.
+	if cmd.given("keys-db") && !slices.ContainsFunc([]string{"dir", "into", "storage", "zk", "metadata", "until", "move-from"}, cmd.given) {
+		return flags.loadKeys(ctx)
+	}
+
 	into, err := flags.restorePlace(ctx, cmd)
+	if err == nil && cmd.given("keys-db") {
+		err = flags.loadKeys(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -172,6 +186,17 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		defer fmt.Fprintln(cmd.stderr, effectsAdvice)
 	}
 	return printObject(cmd, out)
+}
+
+// loadKeys loads the backup's keys of personal data.
+func (flags *restoreFlags) loadKeys(ctx context.Context) error {
+	store, storeErr := openDestination("from", flags.options.From)
+	table, err := openKeys(flags.options.KeysDB)
+	if err != nil || storeErr != nil {
+		return cmp.Or(storeErr, usagef("--keys-db: %w", err))
+	}
+	defer table.DB.Close()
+	return keys.Load(ctx, store, table)
 }
 
 // planMove compares the plan with the old log.

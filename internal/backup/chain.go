@@ -114,10 +114,7 @@ type chainEnd struct {
 
 // findEnd returns the end of the chain: what the head says, and the objects after it.
 func findEnd(ctx context.Context, s Store) (chainEnd, error) {
-	head, err := get(ctx, s, headName)
-	if isMissing(err) {
-		return chainEnd{}, withoutHead(ctx, s, err)
-	}
+	head, err := getHead(ctx, s)
 	if err != nil {
 		return chainEnd{}, err
 	}
@@ -170,12 +167,15 @@ func (p *position) advanceToEnd(ctx context.Context, s Store) error {
 	}
 }
 
-// withoutHead returns ErrNoBackup for an empty store, and otherwise missing.
-func withoutHead(ctx context.Context, s Store, missing error) error {
-	if empty, _ := isEmpty(ctx, s); !empty {
-		return missing
+// getHead reads the head. For an empty store, the error is ErrNoBackup.
+func getHead(ctx context.Context, s Store) (*object, error) {
+	head, err := get(ctx, s, headName)
+	if isMissing(err) {
+		if empty, _ := isEmpty(ctx, s); empty {
+			return nil, fmt.Errorf("%w in %s", ErrNoBackup, s)
+		}
 	}
-	return fmt.Errorf("%w in %s", ErrNoBackup, s)
+	return head, err
 }
 
 // isEmpty reports whether a store lacks the first objects of a backup.

@@ -358,12 +358,7 @@ func (c *copier) flush(ctx context.Context, endOfRound bool) error {
 func (c *copier) seal() (s sealed, current time.Time, newStamp bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	current = c.partitions[0].current
-	for _, p := range c.partitions {
-		if p.current.Before(current) {
-			current = p.current
-		}
-	}
+	current = slices.MinFunc(c.partitions, func(a, b progress) int { return a.current.Compare(b.current) }).current
 	c.reachLocked()
 	s, newStamp, c.newStamp = c.w.seal(), c.newStamp, false
 	select {
@@ -397,6 +392,12 @@ func (c *copier) store(ctx context.Context, s sealed, newStamp, endOfRound bool)
 	// A full object is stored without this request, but not all of a long round.
 	if endOfRound || withHead {
 		if err := c.r.checkPresent(ctx); err != nil {
+			return err
+		}
+	}
+	// The keys come first, so that no crash leaves a record without its key.
+	if c.r.SaveKeys != nil {
+		if err := c.r.SaveKeys(ctx, c.r.client, presentStore{c.r.store}, s.records[min(prefixSize, len(s.records)):], endOfRound && !c.r.Follow); err != nil {
 			return err
 		}
 	}

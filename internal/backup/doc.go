@@ -21,6 +21,8 @@
 //	check                     the place of the background check, and known damage (JSON, type checkState)
 //	writer                    in the archive of an embedded log: see package writerlock
 //
+// With the keys of personal data, it has keys/, which older releases ignore: see package keys.
+//
 // Objects, the head and checkpoints have the same layout, little endian:
 //
 //	size
@@ -59,7 +61,7 @@
 // pack is made again from the log, or from the chain.
 //
 // [Prune] reads the packs up to a checkpoint, copies that to "pruned", and only then deletes the
-// objects below it, except object 0. Nothing else is ever deleted.
+// objects below it, except object 0. Outside keys/, nothing else is ever deleted.
 //
 // A deleted name can be created again, so the creation alone is no longer the commit: a writer that
 // has slept may succeed with object 5 when the chain is at 500. But the checkpoint was there before

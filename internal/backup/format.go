@@ -29,6 +29,7 @@ const (
 	headName      = archive.HeadName
 	prunedName    = "pruned"
 	objectsDir    = "objects/"
+	KeysDir       = "keys/" // see package keys
 	// stateEvery says which objects are sure to have a state: those whose number it divides. A
 	// reader can begin after each of them.
 	stateEvery = 64

@@ -20,6 +20,7 @@ type Heartbeat struct {
 	// Nearing says that the backup lacks transactions, but fewer than at the head before.
 	Nearing  bool            `json:"nearing,omitempty"`
 	Failures []retry.Failure `json:"failures,omitempty"`
+	Keys     bool            `json:"keys,omitempty"` // the writer copies the keys of personal data
 }
 
 // Outline is what a few small reads tell about a backup.
@@ -27,14 +28,12 @@ type Outline struct {
 	State
 	Heartbeat *Heartbeat               // nil from releases before 0.5.0
 	Needs     *metadata.EarlierArchive // as in [Result]
+	HasKeys   bool                     // it has keys of personal data, or should have
 }
 
 // ReadOutline reads a backup's head. Errors can be [ErrNoBackup] and a [*DamageError].
 func ReadOutline(ctx context.Context, s Store) (Outline, error) {
-	head, err := get(ctx, s, headName)
-	if isMissing(err) {
-		err = withoutHead(ctx, s, err)
-	}
+	head, err := getHead(ctx, s)
 	if err != nil {
 		return Outline{}, err
 	}
@@ -42,10 +41,13 @@ func ReadOutline(ctx context.Context, s Store) (Outline, error) {
 	if end.Earlier != nil {
 		end.base, _, err = lastCheckpoint(ctx, s, head.Checkpoints)
 	}
-	return Outline{end.State, head.Heartbeat, end.Needs()}, err
+
+	keys, _ := s.List(ctx, KeysDir, "", 1) // a backup without keys needs no right to list
+	copiesKeys := head.Heartbeat != nil && head.Heartbeat.Keys
+	return Outline{end.State, head.Heartbeat, end.Needs(), copiesKeys || len(keys) > 0}, err
 }
 
-// DecodeOutline is [ReadOutline] for the bytes of a head. The result has no Needs.
+// DecodeOutline is [ReadOutline] for the bytes of a head. The result has neither Needs nor HasKeys.
 func DecodeOutline(head []byte) (Outline, error) {
 	o, err := decode(head)
 	if err == nil && o.State == nil {
@@ -65,7 +67,7 @@ func (c *copier) heartbeat(s *State) *Heartbeat {
 	for p, mark := range c.logEnds {
 		lacks += max(0, mark-s.Ends[p].Last)
 	}
-	h := &Heartbeat{At: c.r.now().UTC(), Period: c.r.period, Failures: c.r.Board.Failures()}
+	h := &Heartbeat{At: c.r.now().UTC(), Period: c.r.period, Failures: c.r.Board.Failures(), Keys: c.r.SaveKeys != nil}
 	h.Nearing = lacks > 0 && (c.headAt.IsZero() || lacks < c.lacked)
 	c.lacked = lacks
 	return h

@@ -54,10 +54,7 @@ func Prune(ctx context.Context, s Store, o PruneOptions) (PruneResult, error) {
 
 // roughEnd returns the head or the last checkpoint, whichever is later. It reads no incremental object.
 func roughEnd(ctx context.Context, s Store) (chainEnd, error) {
-	head, err := get(ctx, s, headName)
-	if isMissing(err) {
-		err = withoutHead(ctx, s, err)
-	}
+	head, err := getHead(ctx, s)
 	if err != nil {
 		return chainEnd{}, err
 	}

@@ -61,6 +61,10 @@ type Options struct {
 	// one moment. The servers of such an idle log are not asked for their marks.
 	EndsAt func(context.Context, []txn.ID, []txn.SessionID) bool
 
+	// SaveKeys, if set, stores the keys of personal data that some records need, or with all set, every key. The
+	// records wait until it succeeds. It is also called without records while the log is idle. See package keys.
+	SaveKeys func(_ context.Context, _ *waltz.Client, _ Store, records record.Frame, all bool) error
+
 	// Monitor tells other goroutines how the backup is doing. It may be nil.
 	Monitor *Monitor
 	// Board gets the jobs that keep failing. It may be nil.
@@ -271,8 +275,7 @@ func (r *run) count(s sealed) {
 
 // final reports whether trying again does not help.
 func final(err error) bool {
-	_, damaged := errors.AsType[*DamageError](err)
-	return damaged || slices.ContainsFunc([]error{ErrOtherLog, ErrOtherHistory, ErrOutrun, ErrOverwrites, ErrNewerFormat, ErrNoPacks, waltz.ErrOtherCluster, waltz.ErrClosed},
+	return asDamage(err) != nil || slices.ContainsFunc([]error{ErrOtherLog, ErrOtherHistory, ErrOutrun, ErrOverwrites, ErrNewerFormat, ErrNoPacks, waltz.ErrOtherCluster, waltz.ErrClosed},
 		func(e error) bool { return errors.Is(err, e) })
 }
 

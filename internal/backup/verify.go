@@ -119,10 +119,7 @@ func (v *verifier) run(ctx context.Context) (*Reader, error) {
 
 // open reads the head, and finds the position from which small objects are needed.
 func (v *verifier) open(ctx context.Context) (headDamage *DamageError, err error) {
-	head, err := get(ctx, v.store, headName) // first, since a writer adds only after what it says
-	if isMissing(err) {
-		err = withoutHead(ctx, v.store, err)
-	}
+	head, err := getHead(ctx, v.store) // first, since a writer adds only after what it says
 	if headDamage = asDamage(err); err != nil && headDamage == nil {
 		return nil, err
 	}

@@ -107,7 +107,8 @@ func found(ctx context.Context, s Store, m Manifest) (chainEnd, error) {
 	if err != nil {
 		return chainEnd{}, err
 	}
-	if err := s.Create(ctx, headName, p.head()); err != nil && !errors.Is(err, fs.ErrExist) {
+	head, _ := finish(begin(nil), p.index(), &p.Manifest)
+	if err := s.Create(ctx, headName, head); err != nil && !errors.Is(err, fs.ErrExist) {
 		return chainEnd{}, fmt.Errorf("write %s in %s: %w", headName, s, err)
 	}
 	return findEnd(ctx, s)
@@ -176,11 +177,6 @@ func (p *position) index() index {
 		Number: p.objects, Previous: p.sum, Complete: p.Complete(), State: &p.State, Point: p.storedPoint(),
 		Checkpoints: p.checkpoints,
 	}
-}
-
-func (p *position) head() []byte {
-	data, _ := finish(begin(nil), p.index(), &p.Manifest)
-	return data
 }
 
 // Add adds a copy of a frame, which must begin where its partition ends.

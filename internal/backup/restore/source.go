@@ -44,6 +44,9 @@ func (p *Plan) openBackups(ctx context.Context) error {
 	if p.Backup, err = p.openRestored(ctx, own.store); err != nil {
 		return err
 	}
+	if outline, _ := backup.ReadOutline(ctx, own.store); outline.HasKeys && p.request.KeysDB == "" {
+		p.warnf("the backup has keys of personal data: to load them, run waltz restore with only --from and --keys-db")
+	}
 	opened := map[string]objectstore.Store{}
 	p.request.Status("looking at the earlier backups")
 	err = p.Backup.OpenEarlier(ctx, func(address string) (store backup.Store, err error) {

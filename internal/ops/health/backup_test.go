@@ -1,6 +1,7 @@
 package health
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -10,7 +11,9 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -64,4 +67,36 @@ func TestABackupNeedsEvidence(t *testing.T) {
 	c.Begin = nil
 	c.ClusterKey = "other"
 	want(0, following, Bad)
+}
+
+func TestABackupWithoutKeysIsAProblemOnlyIfItHadThem(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, embedded.Options{})
+	store := objectstore.Folder(t.TempDir())
+	judge := func(b *contract.Build, o backup.Options) []Level {
+		b.Served = true
+		_, err := contract.Update(t.Context(), w.client, func(c *contract.Catalog) error {
+			c.Services = []*contract.Service{{Name: "users", Builds: []*contract.Build{b}}}
+			return nil
+		})
+		require.NoError(t, err)
+		_, err = backup.Run(t.Context(), w.client, store, o)
+		require.NoError(t, err)
+
+		c := logCopy{client: w.client}
+		c.Outline, err = backup.ReadOutline(t.Context(), store)
+		require.NoError(t, err)
+		return xslices.Map(c.judge(t.Context()), func(f Finding) Level { return f.Level })
+	}
+	sealing := &contract.Build{Keys: &contract.Keys{}}
+	earlier := &contract.Build{Kinds: []*contract.Kind{{Fields: []contract.Field{{GoType: "[]personal.Text#0badcafe"}}}}}
+	withKeys := backup.Options{SaveKeys: func(ctx context.Context, _ *waltz.Client, s backup.Store, _ record.Frame, _ bool) error {
+		return s.Replace(ctx, backup.KeysDir+"vault/1", nil)
+	}}
+
+	require.Empty(t, judge(&contract.Build{}, backup.Options{}))
+	require.Equal(t, []Level{Note}, judge(earlier, backup.Options{}))
+	require.Equal(t, []Level{Note}, judge(sealing, backup.Options{}))
+	require.Empty(t, judge(sealing, withKeys))
+	require.Equal(t, []Level{Warn}, judge(sealing, backup.Options{}))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
@@ -69,6 +70,13 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 	for _, f := range beat.Failures {
 		all = append(all, retrying("", f))
 	}
+	// Only a note, unless the operator has asked for keys: they may be in dumps, or in another backup.
+	if !beat.Keys && c.HasKeys {
+		all = add(Warn, c.run+` --keys-db "$WALTZ_KEYS_DB"`, "Its keys of personal data are no longer followed, so it misses new people and erasures.")
+	} else if !beat.Keys && contract.MentionsKeys(c.Declarations) {
+		all = add(Note, "", "It lacks the keys of personal data. Keep dumps of them, or a backup with --keys-db.")
+	}
+
 	age, err := c.compare(ctx)
 	if err == nil && slices.Max(c.First()) > 0 {
 		all = append(all, Finding{Level: Note, Text: "It begins after the log's first transactions, which the log no longer has."})

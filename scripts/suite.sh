@@ -118,7 +118,7 @@ suite_s3() {
 	local bin
 	bin=$(scripts/get-conda.sh seaweedfs=4.18)
 	use_disk
-	PATH=$bin:$PATH RACE=1 scripts/test.sh -tags s3 -run SeaweedFS ./internal/archive/objectstore/s3 ./embedded/s3archive ./internal/test/e2e
+	PATH=$bin:$PATH RACE=1 scripts/test.sh -tags s3 -run SeaweedFS ./internal/archive/objectstore/s3 ./embedded/s3archive ./internal/test/e2e ./cmd/waltz
 }
 
 # The alert rules, with promtool.

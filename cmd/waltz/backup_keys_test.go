@@ -278,3 +278,15 @@ func TestASlowSecondBackupNeitherLosesNorRevivesKeys(t *testing.T) {
 	require.NoError(t, save(store))
 	require.NotContains(t, k.stored(), wrappedAnn)
 }
+
+func TestKeysThatShareTheDatabaseOfTheLogAreRestoredWithIt(t *testing.T) {
+	t.Parallel()
+	k := newKeyBackup(t, "postgresql")
+	old, empty := k.table.Address, k.open("postgresql")
+	restored(t, "--from", backUpLog(t, dialFolder(t, k.log)), "--into", old)
+
+	require.NoError(t, k.run("backup", "run", "--log", old, "--to", k.dir, "--keys-db", old))
+	restored(t, "--from", k.dir, "--into", empty.Address, "--keys-db", empty.Address)
+
+	require.Subset(t, k.rowsOf(empty), keyRows{"vault": wrappedRoot, annRow: wrappedAnn})
+}

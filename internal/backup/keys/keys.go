@@ -30,7 +30,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// savedMax bounds the memory of a [Saver] to about 150 MB. With more keys, it is slower.
+// savedMax bounds the memory of a [Saver]. It reads the shards of further keys each time, which is slow.
 const savedMax = 3 << 20
 
 // prefixLen leaves three digits of a person in a shard's name: 4,096 shards, of 35 kB for a million people.

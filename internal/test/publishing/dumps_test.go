@@ -58,6 +58,40 @@ func TestManualsDumpLoadsAsAnotherUser(t *testing.T) {
 	}
 }
 
+func TestManualsDumpKeepsTheEarlierOneWhenItFails(t *testing.T) {
+	t.Parallel()
+	testrun.NeedsProgram(t, "the database's clients")
+	down := dbtest.FreeAddress(t)
+	_, clients := (&site{T: t, address: "mysql://app:secret@" + down + "/app"}).clients("mysqldump", "mariadb-dump")
+	programs := os.Getenv("WALTZ_TEST_MYSQL_BIN") + ":" + filepath.Dir(dbtest.Pgbench(t)) + ":" + os.Getenv("PATH")
+
+	for heading, c := range map[string]struct{ old, dump, failure string }{
+		"PostgreSQL": {"postgres://app@" + down + "/app", "app.dump", "connection"},
+		"MySQL":      {"app", "app.sql", "connect|set-gtid-purged"}, // MariaDB's mysqldump lacks that option
+		"MariaDB":    {"app", "app.sql", "connect"},
+		"SQLite":     {"missing.db", "copy.db", "unable to open"},
+	} {
+		t.Run(heading, func(t *testing.T) {
+			command, _, _ := strings.Cut(commandsBelow(t, heading), "\n")
+			shell := exec.CommandContext(t.Context(), "bash", "-c", clients+command)
+			shell.Dir = t.TempDir()
+			shell.Env = append(os.Environ(), "OLD="+c.old, "NEW="+c.dump, "PATH="+programs)
+			dump := filepath.Join(shell.Dir, c.dump)
+			require.NoError(t, exec.CommandContext(t.Context(), "sqlite3", dump, "CREATE TABLE earlier (n)").Run()) // sqlite3 overwrites only databases
+			earlier, err := os.ReadFile(dump)
+			require.NoError(t, err)
+
+			output, err := shell.CombinedOutput()
+
+			assert.Error(t, err)
+			assert.Regexp(t, c.failure, string(output))
+			kept, err := os.ReadFile(dump)
+			require.NoError(t, err)
+			assert.True(t, slices.Equal(earlier, kept), "the earlier dump has changed")
+		})
+	}
+}
+
 func TestStartFinishesAFailedLoad(t *testing.T) {
 	t.Parallel()
 	testrun.NeedsProgram(t, "the database's clients")
@@ -188,10 +222,15 @@ func (s *site) manualsCommands() string {
 	if s.dialect == sqldialect.MySQL && dbtest.IsMySQL() {
 		heading = "MySQL"
 	}
+	return commandsBelow(s.T, heading)
+}
+
+// commandsBelow returns the commands of a section of the manual's page on dumps. The first line makes the dump.
+func commandsBelow(t *testing.T, heading string) string {
 	page, err := os.ReadFile("../../../docs/reference/dumps.md")
-	require.NoError(s, err)
+	require.NoError(t, err)
 	_, section, found := strings.Cut(string(page), "\n## "+heading+"\n")
-	require.True(s, found, heading)
+	require.True(t, found, heading)
 	return regexp.MustCompile(`(?m)(^    .*\n)+`).FindString(section)
 }
 

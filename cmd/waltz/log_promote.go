@@ -29,7 +29,7 @@ with what providers have done. Never promote a trial or a staging copy. If the a
 transactions that the database lacks, also name an empty one with "waltz cluster retention
 --archive".
 
-With --move-to, announce an upgrade or a move before the database is copied. The first
+With --move-to, announce an upgrade, a switchover or a move beforehand. The first
 other database that instances then find at that address is production.`,
 		Example: `  waltz log promote --log postgres://app@restored/app
   waltz log promote --log postgres://app@blue/app --move-to postgres://app@green/app`,

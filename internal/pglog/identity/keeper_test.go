@@ -111,6 +111,7 @@ func TestAnIdleProcessAsksOnceInAMinute(t *testing.T) {
 
 func TestNeitherAPromotionNorAnAnnouncementHidesARecovery(t *testing.T) {
 	d := newDatabase(t)
+	d.Branch = "a"
 	require.Empty(t, doubtOf(t, d.process(), true))
 	d.System = "8"
 	_, err := d.process().Promote(t.Context())
@@ -118,9 +119,44 @@ func TestNeitherAPromotionNorAnAnnouncementHidesARecovery(t *testing.T) {
 	_, err = d.process().Announce(t.Context(), d.Endpoint, time.Hour)
 	require.NoError(t, err)
 
-	d.Run, d.Timeline = "2", 2
+	d.Run = "2"
+	restarted := d.Facts
 
+	for name, change := range map[string]func(){
+		"to a point in time":   func() { d.Timeline, d.Rewound = 2, true },
+		"after the switchover": func() { d.Timeline = 3 },
+		"on Neon":              func() { d.Branch = "b" },
+	} {
+		d.Facts = restarted
+		change()
+		require.Equal(t, OtherTimeline, doubtOf(t, d.process(), true), name)
+	}
+}
+
+func TestAnAnnouncementCoversOneSwitchover(t *testing.T) {
+	d := newDatabase(t)
+	require.Empty(t, doubtOf(t, d.process(), true))
+	_, err := d.process().Announce(t.Context(), d.Endpoint, time.Hour)
+	require.NoError(t, err)
+
+	d.Run, d.Timeline = "2", 2
+	require.Empty(t, doubtOf(t, d.process(), true))
+
+	d.Run, d.Timeline = "3", 3
 	require.Equal(t, OtherTimeline, doubtOf(t, d.process(), true))
+}
+
+func TestARecordOfAnEarlierReleaseLearnsNeonsTimeline(t *testing.T) {
+	for _, runAtUpgrade := range []string{"1", "2"} {
+		d := newDatabase(t)
+		require.Empty(t, doubtOf(t, d.process(), true))
+
+		d.Run, d.Branch = runAtUpgrade, "a"
+		require.Empty(t, doubtOf(t, d.process(), true))
+
+		d.Run, d.Branch = "3", "b"
+		require.Equal(t, OtherTimeline, doubtOf(t, d.process(), true))
+	}
 }
 
 func TestMoreUsersThanTheRecordHoldsComeToRest(t *testing.T) {

@@ -10,7 +10,7 @@
 //	the timeline            a failover, a point-in-time recovery   only with a [Witness]
 //	the origin              a dump, a template, a major upgrade    no
 //
-// A log without a record adopts its database. An operator can promote any database, or announce a move.
+// A log without a record adopts its database. An operator can promote any database, or announce a move or a switchover.
 // The package prevents accidents, and is no fence: an old primary still takes itself for production.
 package identity
 
@@ -32,14 +32,22 @@ type Facts struct {
 	Timeline int64  `json:"timeline"` // each promotion and each point-in-time recovery raises it
 	Run      string `json:"run"`      // the microsecond at which the server has started
 
+	// Branch is Neon's own timeline, which each restore replaces. PostgreSQL's timeline is always 1 there.
+	Branch string `json:"branch,omitempty"`
+
 	Endpoint string    `json:"-"` // how this process reaches the database; it has no secrets
 	Standby  bool      `json:"-"`
+	Rewound  bool      `json:"-"` // the server has started with a recovery target
 	Now      time.Time `json:"-"`
 }
 
 // sameOrigin reports whether two databases are the same, or physical copies of each other.
 func (f Facts) sameOrigin(other Facts) bool {
 	return agree(f.System, other.System) && f.Schema == other.Schema && f.Tables == other.Tables
+}
+
+func (f Facts) sameTimeline(other Facts) bool {
+	return agree(f.Timeline, other.Timeline) && agree(f.Branch, other.Branch)
 }
 
 // agree compares two facts, of which either may be hidden.
@@ -104,13 +112,16 @@ func (r Record) judge(f Facts) Verdict {
 	case r.Run == f.Run:
 	case !slices.Contains(r.Endpoints, f.Endpoint):
 		v.Doubt = OtherServer
-	case !agree(r.Timeline, f.Timeline) && r.Policy != 0: // only services with reactions are witnesses
+	case !r.sameTimeline(f) && r.Policy != 0: // only services with reactions are witnesses
 		v.Doubt = OtherTimeline
 	}
 
+	// A recovery can bring back an announcement that a switchover has used up. It then skips that switchover's timeline.
+	switchedOver := f.Timeline == r.Timeline+1 && !f.Rewound
+	mayBePlanned := v.Doubt != OtherTimeline || switchedOver
 	if v.Doubt == "" {
 		v.accept()
-	} else if v.Doubt != OtherTimeline && r.MovesTo == f.Endpoint && f.Now.Before(r.MovesBy) {
+	} else if mayBePlanned && r.MovesTo == f.Endpoint && f.Now.Before(r.MovesBy) {
 		v.promote()
 	}
 	return v
@@ -125,6 +136,7 @@ func (v *Verdict) accept() {
 	if v.Record.Run != v.Run { // within a run, roles that see different facts must not overwrite each other
 		v.Record.Facts = v.Facts
 	}
+	v.Record.Branch = v.Branch // every role sees it, and an earlier release drops it whenever it writes the record
 }
 
 // listEndpoint adds this process's endpoint to the record. A full list loses its oldest one.

@@ -31,11 +31,12 @@ func (db *DB) Identify(ctx context.Context) (f identity.Facts, record []byte, ve
 
 	query := db.SQL(`SELECT ` + system + `, coalesce(` + timeline + `, 0), oid || '/' || $2::text,
 		current_setting('server_version_num')::int / 10000 || '/' || to_regclass('{schema}.metadata')::oid,
-		pg_postmaster_start_time(), pg_is_in_recovery(), now(), value, coalesce(version, -1)
+		pg_postmaster_start_time(), pg_is_in_recovery(), now(), value, coalesce(version, -1), coalesce(current_setting('neon.timeline_id', true), ''),
+		EXISTS (SELECT FROM unnest(ARRAY['', '_time', '_lsn', '_xid', '_name']) AS kind WHERE current_setting('recovery_target' || kind, true) <> '')
 		FROM pg_database LEFT JOIN {schema}.metadata ON key = $1 WHERE datname = current_database()`)
 	var started time.Time
 	row := db.Urgent().QueryRow(ctx, query, identity.Key, db.schema)
-	if err := row.Scan(&f.System, &f.Timeline, &f.Schema, &f.Tables, &started, &f.Standby, &f.Now, &record, &version); err != nil {
+	if err := row.Scan(&f.System, &f.Timeline, &f.Schema, &f.Tables, &started, &f.Standby, &f.Now, &record, &version, &f.Branch, &f.Rewound); err != nil {
 		return f, nil, version, pgdial.OneLine(err)
 	}
 

@@ -34,7 +34,7 @@ func (db *DB) explain(err error) error {
 	return fmt.Errorf("open the log in %s: %w", db.address, err)
 }
 
-// refuseStandby makes an error of connecting final if the only host is a standby. One of several
+// refuseStandby returns errStandby if the only host is a standby. One of several
 // hosts may be about to be promoted.
 func refuseStandby(err error, c *pgconn.Config) error {
 	if errors.Is(err, pgconn.ErrStandbyConnection) && !pgdial.SeveralHosts(c) {

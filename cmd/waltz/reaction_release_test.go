@@ -66,9 +66,11 @@ func holdAndRelease(t *testing.T, db string) {
 	p, log := restoredWithOpenTask(t)
 	require.Contains(t, p.plan(log, db, 2), "waltz reaction release --service pay")
 	require.Contains(t, p.plan(log, db, 1), "will run at once")
-	s, stop := p.start(log, db, service.Options{Edition: 2})
+	var output lines
+	s, stop := p.start(log, db, loggingTo(&output))
 	p.ask(s, "invoice 2", 2)
 	awaitHold(t, db)
+	require.Regexp(t, "ERROR.*the log was restored", output.String())
 	require.True(t, s.Stats().Reactions[0].AwaitsRelease)
 	status := statustest.New(t, &built.Programs, "--log", log.address, "--db", db)
 	status.Turns(runbook.Reactions, "restored")

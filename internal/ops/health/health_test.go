@@ -412,6 +412,7 @@ func checkReactions(t *testing.T, db string, at service.Database) {
 
 	// An instance that holds its reactions keeps the view well. The timers are not due yet.
 	s = w.openShop(service.Options{Database: at, HoldReactions: true}, &down, time.Hour)
+	w.await(PartReactions, Warn, "All its instances run with --hold-reactions")
 	w.advance(time.Hour)
 	v := w.awaitStill("The running instances hold their reactions")
 	require.NotContains(t, fmt.Sprint(partOf(v, PartReactions).Findings), "remind")

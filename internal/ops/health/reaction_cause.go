@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/pglog/identity"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/shell"
@@ -17,10 +18,16 @@ func (t *tally) addStopped(all []*Reaction) {
 		command = fmt.Sprintf("waltz reaction %s %s %s --service %s", command, t.source.dbFlag(), t.o.LogFlags, shell.Quote(t.view.Name))
 		t.ReactionFindings = append(t.ReactionFindings, Finding{Level: Bad, About: "service " + t.view.Name, Text: text, Command: command})
 	}
+	held := slices.ContainsFunc(all, func(r *Reaction) bool { return r.AwaitsRelease && !r.Dropped })
 	if t.lost {
 		add("The log has lost committed transactions, as after a failover of its database, so any reactions are held. Find out what callers and providers were told. Then:", "release")
 		t.ReactionFindings[len(t.ReactionFindings)-1].Runbook = runbook.LostTail
-	} else if !t.copied && slices.ContainsFunc(all, func(r *Reaction) bool { return r.AwaitsRelease && !r.Dropped }) {
+	} else if held && t.copied {
+		t.ReactionFindings = append(t.ReactionFindings, Finding{
+			Level: Bad, About: "service " + t.view.Name, Runbook: runbook.DatabaseCopy, Command: identity.Command + " " + t.o.LogFlags,
+			Text: "Its reactions are held, because the log's database may be a copy. If this is production, compare the open tasks with what providers have done. Then:",
+		})
+	} else if held {
 		add("The log was restored, so its reactions are held. Unless this is a trial, compare the open tasks with what providers have done. Then:", "release")
 	}
 	byCause := map[string][]string{}
@@ -31,6 +38,12 @@ func (t *tally) addStopped(all []*Reaction) {
 			deliberate[cause] = len(t.beats) > 0 && !slices.ContainsFunc(t.declaring(r), func(b heartbeat.Beat) bool { return !b.Held })
 			byCause[cause] = append(byCause[cause], fmt.Sprintf("%s (due for %s)", r.Name, roughly(r.overdue)))
 		}
+	}
+	allHold := len(t.beats) > 0 && !slices.ContainsFunc(t.beats, func(b heartbeat.Beat) bool { return !b.Held })
+	declared := slices.ContainsFunc(all, func(r *Reaction) bool { return !r.Dropped && len(t.declaring(r)) > 0 })
+	if allHold && declared && len(byCause) == 0 {
+		add("All its instances run with --hold-reactions, WALTZ_HOLD_REACTIONS or Options.HoldReactions, so no task runs. To see what waits:", "list --open")
+		t.ReactionFindings[len(t.ReactionFindings)-1].Level = Warn
 	}
 	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
 		add(fmt.Sprintf("No instance runs %s. %s To see what is due:", strings.Join(byCause[cause], ", "), cause), "list --open")

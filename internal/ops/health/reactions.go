@@ -67,7 +67,7 @@ type tally struct {
 	byName   map[string]*Reaction
 	settled  map[reaction.Lane]waltz.ID
 	lost     bool             // the log has lost its tail, and no operator has accepted that
-	copied   bool             // reactions are held in a copy of the database, for which the log has the finding
+	copied   bool             // reactions are held in a copy of the database
 	beats    []heartbeat.Beat // of the instances that run, in all versions
 }
 

@@ -65,10 +65,12 @@ func (g *copyGuard) notify(v identity.Verdict) {
 	r.pause.set(byCopy, v.Unconfirmed() && r.HoldRestored)
 
 	if v.Unconfirmed() && g.warning.due() {
+		report := r.Logger.Error
 		result := "so no effect, timer or follow-up runs. "
 		if !r.HoldRestored {
+			report = r.Logger.Warn
 			result = "and only Options.Edition 2 would hold its reactions. "
 		}
-		r.Logger.Warn("the database may be a copy, "+result+identity.Advice+" the command", "reason", v.Doubt, "command", identity.Command)
+		report("the database may be a copy, "+result+identity.Advice+" the command", "reason", v.Doubt, "command", identity.Command)
 	}
 }

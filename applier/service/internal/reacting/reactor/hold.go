@@ -31,7 +31,7 @@ func (r *Reactor) learn(change func(*restoreHold)) {
 	r.pause.set(byRestore, r.HoldRestored && h.state.Applies())
 	lost := h.losses.Open() != nil
 	if lost && !r.pause.has(byLoss) {
-		r.Logger.Warn("the log has lost transactions, so no effect, timer or follow-up runs: compare the open tasks "+
+		r.Logger.Error("the log has lost transactions, so no effect, timer or follow-up runs: compare the open tasks "+
 			"with what providers have done, and then release the reactions", "command", reaction.ReleaseCommand(r.Service))
 	}
 	r.pause.set(byLoss, lost)
@@ -130,7 +130,7 @@ func (r *Reactor) warnOfRestore() {
 	r.hold.mu.Unlock()
 	switch {
 	case applies && r.HoldRestored:
-		r.Logger.Warn("the log was restored, so no effect, timer or follow-up runs: unless this is a trial, compare the open tasks "+
+		r.Logger.Error("the log was restored, so no effect, timer or follow-up runs: unless this is a trial, compare the open tasks "+
 			"with what providers have done, and then release the reactions", "command", reaction.ReleaseCommand(r.Service))
 	case applies && !r.Held && parallel.Closed(r.hold.complete):
 		r.Logger.Warn("the log was restored, and its open tasks run now, although providers may have done them: " +

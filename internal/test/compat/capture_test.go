@@ -99,6 +99,14 @@ func TestCapturerOfARelease(t *testing.T) {
 			s.scrape()
 			sink.stop(t)
 			capturer.stop(t)
+			if r == now { // a rollback
+				execute(t, source, "UPDATE orders SET total = 2 WHERE id = 3")
+				capturer = start(t, old.waltz(t), "log", "capture", file)
+				sink, _ = startCapturedSink(t, r, file)
+				awaitRows(t, sink, db, revenue, "DE|2", "PT|7")
+				sink.stop(t)
+				capturer.stop(t)
+			}
 			s.show("source remove", file)
 			return s.shown
 		}

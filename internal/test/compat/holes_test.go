@@ -47,5 +47,8 @@ func TestHoles(t *testing.T) {
 			require.ErrorContains(t, err, "transactions 0 to ")
 			require.Contains(t, run(t, now.waltz(t), "log", "read", "--log", log, "--partition", "0", "--from", "39"), "added")
 		}
+
+		_, err := try(patient(t), old.waltz(t), "log", "read", "--log", "file://"+restored, "--partition", "0", "--from", "0")
+		require.ErrorContains(t, err, "transactions 0 to ", "after a rollback")
 	})
 }

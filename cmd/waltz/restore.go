@@ -132,12 +132,16 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	began := time.Now()
 	// Without a flag that concerns the new log, only the keys are wanted.
 	if cmd.given("keys-db") && !slices.ContainsFunc([]string{"dir", "into", "storage", "zk", "metadata", "until", "move-from"}, cmd.given) {
-		return flags.loadKeys(ctx)
+		loaded, err := flags.loadKeys(ctx, cmd)
+		if err != nil {
+			return err
+		}
+		return printObject(cmd, loaded)
 	}
 
 	into, err := flags.restorePlace(ctx, cmd)
 	if err == nil && cmd.given("keys-db") {
-		err = flags.loadKeys(ctx)
+		_, err = flags.loadKeys(ctx, cmd)
 	}
 	if err != nil {
 		return err
@@ -188,15 +192,23 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	return printObject(cmd, out)
 }
 
+// loadedKeys is what restore prints if it loads only keys.
+type loadedKeys struct {
+	Inserted int `json:"keys_inserted"` // of people, including those who were erased
+}
+
 // loadKeys loads the backup's keys of personal data.
-func (flags *restoreFlags) loadKeys(ctx context.Context) error {
+func (flags *restoreFlags) loadKeys(ctx context.Context, cmd *invocation) (out loadedKeys, _ error) {
 	store, storeErr := openDestination("from", flags.options.From)
 	table, err := openKeys(flags.options.KeysDB)
 	if err != nil || storeErr != nil {
-		return cmp.Or(storeErr, usagef("--keys-db: %w", err))
+		return out, cmp.Or(storeErr, usagef("--keys-db: %w", err))
 	}
 	defer table.DB.Close()
-	return keys.Load(ctx, store, table)
+
+	defer progress(ctx, cmd.stderr, func() string { return "loading the keys of personal data" })()
+	out.Inserted, err = keys.Load(ctx, store, table)
+	return out, err
 }
 
 // planMove compares the plan with the old log.

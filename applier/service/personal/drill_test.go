@@ -27,11 +27,11 @@ type drill struct {
 	pair   *dbtest.Pair
 	base   service.Options
 
-	log, keys, userTables, staffTables string   // the names of databases
-	databases                          []string // also those that are no longer used
-	secret                             string
-	fence, highestFence                int
-	backup, backupSecret               string
+	log, keys, tables    string   // the names of databases
+	databases            []string // also those that are no longer used
+	secret               string
+	fence, highestFence  int
+	backup, backupSecret string
 
 	users, staff *service.Service
 	stop         func()
@@ -75,8 +75,7 @@ func newDrill(t *testing.T, seed uint64) *drill {
 	d.secret = d.base.KeysSecret
 	d.log = d.newDatabase()
 	d.keys = d.log
-	d.userTables = d.log
-	d.staffTables = d.newDatabase()
+	d.tables = d.log
 
 	d.start()
 	d.signUp()
@@ -95,7 +94,7 @@ func (d *drill) newDatabase() string {
 func (d *drill) options() service.Options {
 	o := d.base
 	o.Log = withParameter(d.pair.URL(d.log), "partitions=2")
-	o.Database = postgres.At(d.pair.URL(d.userTables))
+	o.Database = postgres.At(d.pair.URL(d.tables))
 	o.KeysDatabase = postgres.At(d.pair.URL(d.keys))
 	o.KeysSecret = d.secret
 	o.Fence = d.fence
@@ -109,7 +108,6 @@ func (d *drill) start() {
 
 	o.Name = "staff"
 	o.Fence = 0
-	o.Database = postgres.At(d.pair.URL(d.staffTables))
 	staff, stopStaff := start(d.t, o, staffEvents(byLeaving().In("users"))...)
 	put(d.t, staff, fired{"nobody"})
 
@@ -174,7 +172,7 @@ func (d *drill) rollBack() {
 	d.erased[id] = true
 	put(d.t, d.users, left{id})
 
-	runWaltz(d.t, "service", "fence", "users", "--back", "--log", d.pair.URL(d.log), "--db", d.pair.URL(d.userTables))
+	runWaltz(d.t, "service", "fence", "users", "--back", "--log", d.pair.URL(d.log), "--db", d.pair.URL(d.tables))
 	d.fence = before
 	d.restart()
 }
@@ -199,8 +197,7 @@ func (d *drill) backUp() {
 func (d *drill) restore() {
 	d.stop()
 	d.log = d.newDatabase()
-	d.userTables = d.log
-	d.staffTables = d.newDatabase()
+	d.tables = d.log
 	command := []string{"restore", "--from", d.backup, "--until", "complete", "--into", d.pair.URL(d.log)}
 
 	if keysAreLost := d.random.IntN(2) == 0; keysAreLost {
@@ -225,7 +222,12 @@ func (d *drill) move() {
 	runWaltz(d.t, "log", "seal", "--log", old)
 	d.backUp()
 	d.log = d.newDatabase()
-	runWaltz(d.t, "restore", "--from", d.backup, "--move-from", old, "--into", d.pair.URL(d.log))
+	command := []string{"restore", "--from", d.backup, "--move-from", old, "--into", d.pair.URL(d.log)}
+	if keysMoveToo := d.random.IntN(2) == 0; keysMoveToo {
+		d.keys = d.log
+		command = append(command, "--keys-db", d.pair.URL(d.keys))
+	}
+	runWaltz(d.t, command...)
 
 	d.start()
 	d.backup = d.t.TempDir()
@@ -253,14 +255,21 @@ func (d *drill) eraseInACopy() {
 	require.Equal(d.t, "erased", shown(d.t, s, name))
 }
 
-// failOver loses a sign-up and an erasure, while the instances keep running.
+// failOver loses a sign-up and an erasure. The instances keep running if their tables are in the log's database.
+// Elsewhere, they could still apply a lost event, and would then need a rebuild.
 func (d *drill) failOver() {
 	d.dropUnusedDatabases()
 	d.pair.KillPrimary(d.t, func() {
 		d.signUp()
 		d.erase()
+		if d.tables != d.log {
+			d.stop()
+		}
 	})
 	d.pair.NewStandby(d.t)
+	if d.tables != d.log {
+		d.start()
+	}
 
 	for s, e := range map[*service.Service]any{d.users: left{"nobody"}, d.staff: fired{"nobody"}} {
 		eventually(d.t, func() bool {
@@ -277,7 +286,7 @@ func (d *drill) dropUnusedDatabases() {
 	defer db.Close()
 
 	d.databases = slices.DeleteFunc(d.databases, func(name string) bool {
-		if slices.Contains([]string{d.log, d.keys, d.userTables, d.staffTables}, name) {
+		if slices.Contains([]string{d.log, d.keys, d.tables}, name) {
 			return false
 		}
 		_, err := db.ExecContext(d.t.Context(), "DROP DATABASE "+name+" WITH (FORCE)")

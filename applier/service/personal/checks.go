@@ -76,26 +76,21 @@ func (f *follower) checkOwner(ctx context.Context) error {
 func (f *follower) claim(ctx context.Context, force bool) error {
 	ctx, cancel := context.WithTimeout(ctx, f.options.RequestMax)
 	defer cancel()
-	err := f.Claim(ctx, keytable.Claim{Log: f.vault.host.Log, Realms: slices.Sorted(maps.Keys(f.vault.realms)), HasUsed: f.hasUsed, Force: force})
+	err := f.Claim(ctx, keytable.Claim{Log: f.vault.host.Log, Realms: slices.Sorted(maps.Keys(f.vault.realms)), ReadPast: f.readPast, Force: force})
 	if err == nil || errors.Is(err, keytable.ErrOtherLog) {
 		f.foreign.Store(err != nil)
 	}
 	return err
 }
 
-// hasUsed reports whether the table has a mark of this log. If it has followed an ancestor beyond the backup,
-// that ancestor may be production, and this log a trial.
-func (f *follower) hasUsed(ctx context.Context, ancestors []waltz.Ancestor) (bool, error) {
-	for _, a := range ancestors {
-		marks := f.marksOf(a.LogID)
-		rows, err := f.Get(ctx, marks...)
-		for p, name := range marks {
-			if err != nil || parseMark(rows[name]).id > a.Cuts[p] {
-				return false, err
-			}
+// readPast implements [keytable.Claim.ReadPast] with the marks of this declaration.
+func (f *follower) readPast(ctx context.Context, logID string, cuts []waltz.ID) (bool, error) {
+	marks := f.marksOf(logID)
+	rows, err := f.Get(ctx, marks...)
+	for p, name := range marks {
+		if isPast := cuts == nil || parseMark(rows[name]).id > cuts[p]; isPast && rows[name] != "" {
+			return true, nil
 		}
 	}
-
-	rows, err := f.Get(ctx, f.marks...)
-	return len(rows) > 1, err // the root key's row is always there
+	return false, err
 }

@@ -119,9 +119,14 @@ func (d *drill) start() {
 	}
 }
 
+// restart is a rolling deploy, unless the fence moves, which can end the old instances with an error.
 func (d *drill) restart() {
-	d.stop()
+	stopOld := d.stop
+	if followerOf(d.users).options.Fence != d.fence {
+		stopOld()
+	}
 	d.start()
+	stopOld()
 }
 
 func (d *drill) signUp() {

@@ -52,11 +52,11 @@ type follower struct {
 
 // progress says that the table and erased have all erasures up to seen, as long as the table's mark is at least stored.
 type progress struct {
-	seen, stored waltz.ID
-	behind       bool      // it has not reached the end of the log once
-	erased       *sync.Map // the rows whose erasure waits
-	waiting      int       // how many of those have a key
-	wake         func()    // makes the follower check the mark now
+	seen, stored  waltz.ID
+	behind        bool      // it has not reached the end of the log once
+	erased        *sync.Map // the rows whose erasure waits
+	size, waiting int       // how many those are, and how many of them have a key
+	wake          func()    // makes the follower check the mark now
 }
 
 func newFollower(v *Vault, o *service.Options, checkEvery time.Duration) *follower {

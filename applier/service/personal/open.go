@@ -128,7 +128,13 @@ func (f *follower) allowFirstRoot(ctx context.Context) error {
 	if f.vault.host.Inspecting {
 		return cmp.Or(refusal, errNoRoot)
 	}
-	refusal = cmp.Or(refusal, f.catalog(ctx).CheckRoot(f.vault.declared))
+
+	// The instance repeats this check when it publishes its build.
+	limited, cancel := context.WithTimeout(ctx, metadataWait)
+	defer cancel()
+	if catalog, err := contract.Load(limited, f.vault.host.Log); err == nil {
+		refusal = cmp.Or(refusal, catalog.CheckRoot(f.vault.declared))
+	}
 
 	// Another instance may have made the root key meanwhile, and used it.
 	if _, err := f.readRoot(ctx); !errors.Is(err, errNoRoot) {
@@ -138,12 +144,4 @@ func (f *follower) allowFirstRoot(ctx context.Context) error {
 		return refusal
 	}
 	return cmp.Or(f.Create(ctx), f.claim(ctx, true))
-}
-
-// catalog returns the published declarations, or none if they are unreachable.
-func (f *follower) catalog(ctx context.Context) *contract.Catalog {
-	ctx, cancel := context.WithTimeout(ctx, metadataWait)
-	defer cancel()
-	c, _ := contract.Load(ctx, f.vault.host.Log)
-	return cmp.Or(c, &contract.Catalog{})
 }

@@ -115,6 +115,32 @@ func TestARestoredLogDestroysKeysOnlyInItsOwnTable(t *testing.T) {
 	}
 }
 
+func TestAnAbandonedMoveDoesNotGetTheKeys(t *testing.T) {
+	t.Parallel()
+	testrun.NeedsBuildTools(t)
+	o, _ := newSite(t, "sqlite")
+	o.Log = "file://" + t.TempDir()
+	o.Schemes = []waltz.Scheme{embedded.Scheme}
+	s, stop := start(t, o)
+	ann := join(t, s, "ann")
+	stop()
+	backup := t.TempDir()
+	dir := filepath.Join(t.TempDir(), "log")
+
+	runWaltz(t, "log", "seal", "--log", o.Log)
+	runWaltz(t, "backup", "run", "--log", o.Log, "--to", backup)
+	runWaltz(t, "restore", "--from", backup, "--move-from", o.Log, "--dir", dir)
+	runWaltz(t, "log", "unseal", "--log", o.Log)
+	s, stop = start(t, o)
+	join(t, s, "bob")
+	awaitMarks(t, s)
+	stop()
+
+	o.Log = "file://" + dir
+	o.Database = newFile(t)
+	requireHeld(t, o, "ann", ann)
+}
+
 func TestAnUnrelatedLogIsAdoptedOnlyIfItHasUsedTheTable(t *testing.T) {
 	t.Parallel()
 	first, _ := newSite(t, "sqlite")
@@ -179,6 +205,13 @@ func TestACopyOfTheLogsDatabaseDestroysKeysOnlyInItsOwnTable(t *testing.T) {
 	requireHeld(t, staging, "ann", ann)
 	whole, _ := copied("environment=staging")
 	requireDestroys(t, whole, "ann", ann)
+	beside := staging
+	beside.Log = withParameter(o.Log, "log-schema=trial")
+	beside.Database = newFile(t)
+	backup := t.TempDir()
+	runWaltz(t, "backup", "run", "--log", o.Log, "--to", backup)
+	runWaltz(t, "restore", "--from", backup, "--into", beside.Log)
+	requireHeld(t, beside, "ann", ann)
 	requireDestroys(t, o, "bob", bob)
 
 	runWaltz(t, "log", "promote", "--log", trial.Log)

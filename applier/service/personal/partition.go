@@ -108,7 +108,7 @@ func (p *partition) read(ctx context.Context) error {
 
 	for due := time.Now().Add(p.checkEvery); ; {
 		waiting, wake := context.WithDeadline(ctx, due)
-		p.progress[p.number].Store(&progress{p.seen.id, p.stored.id, p.seen.id < p.end, &p.rows, len(p.destroys), wake})
+		p.progress[p.number].Store(&progress{p.seen.id, p.stored.id, p.seen.id < p.end, &p.rows, len(p.erasures), len(p.destroys), wake})
 		batch, err := feed.Next(waiting, keytable.PageRows)
 		isDue := waiting.Err() != nil
 		wake()
@@ -179,25 +179,37 @@ func (p *partition) flush(ctx context.Context) error {
 		p.missing = append(p.missing, missingSwaps(missing)...)
 	}
 
+	if !p.Admitted() || p.foreign.Load() {
+		return cmp.Or(p.checkBacklog(), p.advance(ctx, true))
+	}
+
 	// The database can be replaced at any time, so a destruction needs a fresh verdict.
-	waits := !p.Admitted() || p.foreign.Load()
-	if !waits && len(p.erasures) > 0 {
+	if len(p.erasures) > 0 {
 		if err := p.claim(ctx, false); err != nil {
 			return err
 		}
 	}
-	if waits && len(p.erasures) > backlogMax/len(p.marks) {
-		return errors.New("too many erasures wait until the build is admitted, and the table of keys belongs to its log")
-	}
-	if err := p.advance(ctx, waits); err != nil || waits {
-		return err
-	}
 
+	// The lines come first, so that no crash leaves a destruction without one.
 	for _, d := range p.destroys {
-		p.options.Logger.InfoContext(quiet.Exempt(ctx), "destroyed the key of an erased person", "key", d.key, "kind", d.kind, "partition", p.number, "transaction_id", d.cause)
+		p.options.Logger.InfoContext(quiet.Exempt(ctx), "destroying the key of an erased person", "key", d.key, "kind", d.kind, "partition", p.number, "transaction_id", d.cause)
+	}
+	if err := p.advance(ctx, false); err != nil {
+		return err
 	}
 	p.stored = p.seen
 	p.backlog = new(backlog)
+	return nil
+}
+
+func (f *follower) checkBacklog() error {
+	var size int
+	for _, at := range f.followed() {
+		size += at.size
+	}
+	if size > backlogMax {
+		return fmt.Errorf("over %d erasures wait until the build is admitted, and the table of keys belongs to its log", backlogMax)
+	}
 	return nil
 }
 

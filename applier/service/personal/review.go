@@ -184,17 +184,21 @@ func (r *review) checkErasures(ctx context.Context) error {
 		}
 	}
 
-	// A plan also looks at the unchanged kinds, because their functions may have been edited.
+	// After any change, all erasing kinds are applied to the whole log again, and their functions may have been edited.
+	changed := !slices.ContainsFunc(r.previous, func(k *contract.Keys) bool { return slices.Equal(rulesOf(k), rulesOf(r.own)) })
 	rules := rulesOf(r.own)
-	if !r.Planning || r.locked != nil {
+	if r.locked != nil { // it can't tell who is erased already
 		rules = slices.DeleteFunc(rules, func(one rule) bool { return !r.isNew(one) })
 	}
-	if len(rules) == 0 {
+	if wanted := changed || r.Planning; !wanted || len(rules) == 0 {
 		return nil
 	}
+
 	counts, err := r.countErasable(ctx)
-	if err != nil {
+	if err != nil && changed {
 		return err
+	} else if err != nil {
+		r.Found.Add(findings.Unchecked, findings.Service, r.options.Name, "whom the log's events erase: "+err.Error())
 	}
 
 	confirmed := xslices.Map(strings.Split(r.options.KeysEraseOld, ","), strings.TrimSpace)
@@ -205,7 +209,7 @@ func (r *review) checkErasures(ctx context.Context) error {
 		}
 
 		switch {
-		case r.isNew(one) && counts[one] > 0 && !slices.Contains(confirmed, one.kind):
+		case changed && counts[one] > 0 && !slices.Contains(confirmed, one.kind):
 			r.refuse("%s, and no rollback brings them back: declare a new kind for erasures; or confirm that with WALTZ_KEYS_ERASE_OLD=%s or Options.KeysEraseOld", text, one.kind)
 		case r.isNew(one):
 			r.Found.Will(findings.Alter, findings.Kind, one.kind, text)

@@ -124,6 +124,18 @@ func TestErasingForOldEventsNeedsAConfirmation(t *testing.T) {
 	}
 }
 
+func TestAnEditedFunctionErasesNobodyUnnoticed(t *testing.T) {
+	t.Parallel()
+	o, _ := newSite(t, "sqlite")
+	s, _ := start(t, o, withPauses()...)
+	join(t, s, "ann")
+	put(t, s, left{"an"})
+	edited := ErasedBy(func(l left) string { return l.ID + "n" })
+
+	require.Regexp(t, "warning: .*would erase 1 more.*was edited", planned(t, o, withPauses(edited)...))
+	requireRefused(t, `"left" .*would erase 1 more`, o, withPauses(edited, byPausing())...)
+}
+
 func TestAPlanWithoutTheKeysStillCountsAndCreatesNothing(t *testing.T) {
 	t.Parallel()
 	o, _ := newSite(t, "sqlite")
@@ -187,7 +199,7 @@ func TestEachDestructionIsLoggedWithoutThePerson(t *testing.T) {
 
 	text, err := os.ReadFile(output.Name())
 	require.NoError(t, err)
-	require.Contains(t, string(text), `"destroyed the key of an erased person" key=`+parse(name).key+" kind=left")
+	require.Contains(t, string(text), `"destroying the key of an erased person" key=`+parse(name).key+" kind=left")
 	require.NotContains(t, string(text), "annabel")
 }
 

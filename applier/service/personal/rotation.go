@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
@@ -63,12 +63,22 @@ func (f *follower) announceRotation(ctx context.Context) (obstacle string, _ err
 	}
 	_ = retry.Sleep(ctx, 3*f.checkEvery) // if ctx has ended, the next query fails
 	rows, err = f.Get(ctx, rotationRow)
-
-	cannotObject := func(b *contract.Build) bool { return b.Keys == nil && len(b.Instances) > 0 }
-	if rows[rotationRow] != question || slices.ContainsFunc(f.catalog(ctx).Entry(f.options.Name).Builds, cannotObject) {
-		obstacle = "a running instance may lack the new secret: restart the instances of all services with both secrets, and then run migrate again"
+	if err := cmp.Or(err, f.Write(ctx, swap{Name: rotationRow, Old: question})); err != nil || rows[rotationRow] != question {
+		return "a running instance lacks the new secret: restart the instances of all services with both secrets, and then run migrate again", err
 	}
-	return obstacle, cmp.Or(err, f.Write(ctx, swap{Name: rotationRow, Old: question}))
+
+	ctx, cancel := context.WithTimeout(ctx, f.options.RequestMax)
+	defer cancel()
+	catalog, err := contract.Load(ctx, f.vault.host.Log)
+	if err != nil && !peers.Unusable(err) {
+		return "", err
+	}
+	for _, b := range cmp.Or(catalog, &contract.Catalog{}).Others("") {
+		if b.Keys == nil && b.HasPersonalData() && len(b.Instances) > 0 {
+			return "the service " + b.Service + " seems to run on a Waltz before 0.7.0, which can't tell its secrets: upgrade or stop it, and then run migrate again", nil
+		}
+	}
+	return "", nil
 }
 
 // objectToRotation answers an announcement. A copy of the log must not hold up production.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"regexp"
 	"slices"
 	"time"
 
@@ -67,13 +66,6 @@ func Update(ctx context.Context, log Log, change func(*Catalog) error) (*Catalog
 			return c, err
 		}
 	}
-}
-
-// MentionsKeys reports whether a published document has a build with erasable fields. A build of a release before
-// 0.7.0 has no Keys, and shows them only in its fields' types.
-func MentionsKeys(document []byte) bool {
-	c, err := decode(document)
-	return err == nil && regexp.MustCompile(`"erasing":|"go_type":"[^"]*\bpersonal\.(Text|Token)\b`).Match(c.marshal())
 }
 
 func decode(document []byte) (*Catalog, error) {

@@ -3,6 +3,7 @@ package contract
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Keys is what a build declares about erasable personal data.
@@ -20,6 +21,20 @@ func (k *Keys) Opens(realm string) bool { return k != nil && k.Erasing[realm] !=
 // Erases reports whether a kind erases people of a realm. k may be nil.
 func (k *Keys) Erases(realm, kind string) bool {
 	return k != nil && slices.Contains(k.Erasing[realm], kind)
+}
+
+// HasPersonalData reports whether a build has erasable fields. Without Keys, only the types of its fields tell.
+func (b *Build) HasPersonalData() bool {
+	isSealed := func(f Field) bool {
+		return strings.Contains(f.GoType, "personal.Text") || strings.Contains(f.GoType, "personal.Token")
+	}
+	return b.Keys != nil || slices.ContainsFunc(b.Kinds, func(k *Kind) bool { return slices.ContainsFunc(k.Fields, isSealed) })
+}
+
+// MentionsKeys reports whether a published document has a build with erasable fields.
+func MentionsKeys(document []byte) bool {
+	c, err := decode(document)
+	return err == nil && slices.ContainsFunc(c.Others(""), (*Build).HasPersonalData)
 }
 
 // CheckRoot returns an error if a listed build has another root key for one of the realms of k, which may be nil.

@@ -15,19 +15,20 @@ import (
 type location struct {
 	byServer, byAddress string // the names of two rows
 	server              string // in PostgreSQL: the start of the server and the database's OID, as in identity.Facts
+	logs                int    // that the database has
 }
 
 func (t Table) locate(ctx context.Context) (at location, _ error) {
 	query := []string{
-		sqldialect.SQLite: `SELECT '', file FROM pragma_database_list WHERE name = 'main'`,
-		sqldialect.MySQL:  `SELECT concat_ws('/', @@hostname, @@port, @@datadir), database()`,
+		sqldialect.SQLite: `SELECT '', file, 0 FROM pragma_database_list WHERE name = 'main'`,
+		sqldialect.MySQL:  `SELECT concat_ws('/', @@hostname, @@port, @@datadir), database(), 0`,
 		sqldialect.PostgreSQL: `SELECT (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint || '/' || d.oid || '/',
-			datname || '.' || relnamespace::regnamespace::text
+			datname || '.' || relnamespace::regnamespace::text, (SELECT count(DISTINCT pronamespace) FROM pg_proc WHERE proname = 'require_log')
 			FROM pg_database d, pg_class c WHERE datname = current_database() AND c.oid = 'waltz_personal_keys'::regclass`,
 	}[t.Dialect]
 
 	var database string
-	if err := t.DB.QueryRowContext(ctx, query).Scan(&at.server, &database); err != nil {
+	if err := t.DB.QueryRowContext(ctx, query).Scan(&at.server, &database, &at.logs); err != nil {
 		return at, Unavailable(err)
 	}
 

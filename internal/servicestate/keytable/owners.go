@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/pglog/identity"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -47,7 +46,7 @@ type standing struct {
 
 	log          string
 	rank         int64
-	sameDatabase bool // the log and the table are copied and fail over together
+	sameDatabase bool // the log and the table are copied and fail over together, and no other log is there
 }
 
 func (t Table) standingOf(ctx context.Context, log *waltz.Client) (s standing, err error) {
@@ -71,7 +70,7 @@ func (t Table) standingOf(ctx context.Context, log *waltz.Client) (s standing, e
 	}
 
 	s.log = log.LogID()
-	s.sameDatabase = s.server != "" && strings.HasPrefix(v.Run+"/"+v.Schema, s.server)
+	s.sameDatabase = s.logs == 1 && strings.HasPrefix(v.Run+"/"+v.Schema, s.server)
 	elsewhere := v.Doubt != "" && v.Doubt != identity.OtherTimeline // a failover at production's address is no copy
 	switch {
 	case v.Staging:
@@ -99,9 +98,9 @@ func (t Table) CheckOwner(ctx context.Context, log *waltz.Client) error {
 type Claim struct {
 	Log    *waltz.Client
 	Realms []string
-	// HasUsed reports whether the log used the table before its owners were recorded.
-	HasUsed func(ctx context.Context, ancestors []waltz.Ancestor) (bool, error)
-	Force   bool // an operator has said that the table is this log's
+	// ReadPast reports whether the table has followed a log beyond some positions, or at all if they are nil.
+	ReadPast func(ctx context.Context, logID string, cuts []waltz.ID) (bool, error)
+	Force    bool // an operator has said that the table is this log's, and no other's
 }
 
 // Claim records a log as an owner, or returns [ErrOtherLog]. Call it before each destruction, and also regularly:
@@ -123,6 +122,7 @@ func (t Table) Claim(ctx context.Context, c Claim) error {
 				owners = s.owners
 				break
 			}
+			owners = slices.DeleteFunc(owners, func(o owner) bool { return c.Force && o.Realm == realm && o.Log != s.log })
 			owners = withOwner(owners, owner{realm, s.log, s.rank})
 		}
 
@@ -174,24 +174,25 @@ func (s standing) owns(ctx context.Context, c Claim, realm string) (bool, error)
 		return false, nil
 	}
 
-	// A move seals the old log, so the new one is no copy.
+	// Only a move hands an owner's table on. If an ancestor has continued after its backup, it may still be
+	// production, and this log a trial or the rehearsal of a move.
 	ancestors, err := c.Log.Ancestors(ctx)
-	movedFrom, restoredFrom := reaction.SplitMoves(ancestors)
-	switch {
-	case err != nil:
+	if err != nil {
 		return false, err
-	case slices.ContainsFunc(owners, func(o owner) bool { return slices.Contains(movedFrom, o.Log) }):
-		return true, nil
-	case !taken && len(restoredFrom) == 0:
-		return true, nil
+	}
+	onlyMoved := true
+	for _, a := range slices.Backward(ancestors) {
+		if continued, err := c.ReadPast(ctx, a.LogID, a.Cuts); err != nil || continued {
+			return false, err
+		}
+		onlyMoved = onlyMoved && a.Moved
+		if slices.ContainsFunc(owners, func(o owner) bool { return o.Log == a.LogID }) {
+			return onlyMoved, nil
+		}
 	}
 
-	// If an ancestor has claimed the table, it was in use after this log's marks were begun.
-	ancestorOwns := slices.ContainsFunc(restoredFrom, func(a waltz.Ancestor) bool {
-		return slices.ContainsFunc(owners, func(o owner) bool { return o.Log == a.LogID })
-	})
-	if ancestorOwns {
-		return false, nil
+	if onlyMoved && !taken {
+		return true, nil
 	}
-	return c.HasUsed(ctx, ancestors)
+	return c.ReadPast(ctx, s.log, nil) // it has used the table before its owners were recorded
 }

@@ -5,6 +5,7 @@ package compat
 import (
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -54,6 +55,52 @@ func TestSealedValuesAndErasures(t *testing.T) {
 		i.requireReadable("ann", "dee")
 		i.requireErased("bob", "cy", "eve")
 		awaitRows(t, i.daemon, keysDB, destroyed, "3")
+	})
+}
+
+// The release can't say which secrets it has, so the checkout's migrate leaves the old one in place.
+func TestBothReleasesSealAndEraseSideBySide(t *testing.T) {
+	eachBaseline(t, checkSealedValues, func(t *testing.T, old, now *release) {
+		db := servers.PostgreSQL(t).NewDatabase(t)
+		wallet := newUsers(t, db, db).with("WALTZ_LOG=" + db)
+		earlier := wallet.serve(old)
+		earlier.register("ann", "bob")
+
+		wallet = wallet.with(masterSecrets("2", "1"))
+		wallet.command(now, 0, "migrate")
+		later := wallet.serve(now)
+		later.register("cy", "dee")
+		later.erase("bob")
+		earlier.erase("cy")
+
+		for _, i := range []*instance{earlier, later} {
+			i.requireReadable("ann", "dee")
+			i.requireErased("bob", "cy")
+		}
+	})
+}
+
+func TestKeysInABackupSurviveARollback(t *testing.T) {
+	eachBaseline(t, checkSealedValues, func(t *testing.T, old, now *release) {
+		newDB := func() string { return "sqlite://" + filepath.Join(t.TempDir(), "test.db") }
+		log := embeddedLog(t)
+		keysDB := newDB()
+		backup := t.TempDir()
+		i := newUsers(t, newDB(), keysDB).with("WALTZ_LOG=" + log).serve(old)
+		i.register("ann", "bob")
+		run(t, now.waltz(t), "backup", "run", "--log", log, "--to", backup, "--keys-db", keysDB)
+
+		i.erase("bob")
+		run(t, old.waltz(t), "backup", "run", "--log", log, "--to", backup)
+		run(t, old.waltz(t), "backup", "verify", "--from", backup)
+		restored := filepath.Join(t.TempDir(), "log")
+		run(t, old.waltz(t), "restore", "--from", backup, "--dir", restored)
+		keysDB = newDB()
+		run(t, now.waltz(t), "restore", "--from", backup, "--keys-db", keysDB)
+
+		i = newUsers(t, newDB(), keysDB).with("WALTZ_LOG=file://" + restored).serve(old)
+		i.requireReadable("ann")
+		i.requireErased("bob")
 	})
 }
 

@@ -46,5 +46,5 @@ func (p *program) operateKeys(ctx context.Context) error {
 	if err := p.print(missingKeys{append([]personal.MissingKey{}, people...)}); err != nil || len(people) == 0 {
 		return err
 	}
-	return errors.New("load these keys from a backup; if none has them, erase the people with the command commit, so that they can sign up again")
+	return errors.New("load these keys from a backup; if they are still missing then, erase the people with the command commit, so that they can sign up again")
 }

@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 
@@ -89,7 +90,9 @@ func leave(d *service.Decision, r Left) error {
 func unsubscribe(remove func(address string) error) service.Event {
 	return service.Effect("unsubscribe", func(ctx context.Context, _ string, l Leaving) (any, error) {
 		address, err := personal.OfEffect(ctx).Open(ctx, l.Email)
-		if err != nil {
+		if errors.Is(err, personal.ErrErased) { // a restore has brought back the row, but not the key
+			return Left{l.ID}, nil
+		} else if err != nil {
 			return nil, err
 		}
 		return Left{l.ID}, remove(address)

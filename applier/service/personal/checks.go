@@ -41,12 +41,11 @@ func (f *follower) checkMissing(ctx context.Context) error {
 // checkOpens fails while the instance can open no value.
 func (f *follower) checkOpens(ctx context.Context, admitted bool) error {
 	f.vault.recent.expire()
-	rows, err := f.Get(ctx, rotationRow)
+	rows, err := f.Get(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = f.vault.masters.root(rows)
-	if err := cmp.Or(err, f.objectToRotation(ctx, rows[rotationRow])); err != nil || !admitted {
+	if _, err := f.vault.masters.root(rows); err != nil || !admitted {
 		return err
 	}
 
@@ -61,7 +60,9 @@ func (f *follower) checkOpens(ctx context.Context, admitted bool) error {
 // checkOwner fails while the table is not this log's.
 func (f *follower) checkOwner(ctx context.Context) error {
 	err := f.claim(ctx, false)
-	if !errors.Is(err, keytable.ErrOtherLog) {
+	if !f.foreign.Load() { // also while the log is unreachable
+		return cmp.Or(err, f.object(ctx))
+	} else if !errors.Is(err, keytable.ErrOtherLog) {
 		return err
 	}
 

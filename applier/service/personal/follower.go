@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,7 @@ type follower struct {
 	headers []waltz.Header // of the kinds that erase or have sealed values
 	marks   []string       // the name of each partition's row
 
+	reread   atomic.Bool                // an operator has confirmed a corrected function, so the marks prove nothing
 	foreign  atomic.Bool                // the last claim has found that the table is another log's
 	progress []atomic.Pointer[progress] // nil while a partition is not followed
 }
@@ -148,21 +150,17 @@ func (f *follower) getAfter(ctx context.Context, reached []*progress, names []st
 	return rows, err
 }
 
-// keyIDs returns the ID of each key that the table still has in some rows.
-func (f *follower) keyIDs(ctx context.Context, names []string) (map[string]string, error) {
-	ids := map[string]string{}
+// getAll returns any number of rows, as the table has them.
+func (f *follower) getAll(ctx context.Context, names []string) (map[string]string, error) {
+	all := map[string]string{}
 	for page := range slices.Chunk(names, keytable.PageRows) {
 		rows, err := f.Table.Get(ctx, page...)
 		if err != nil {
 			return nil, err
 		}
-		for _, name := range page {
-			if id := keytable.KeyID(rows[name]); id != "" {
-				ids[name] = id
-			}
-		}
+		maps.Copy(all, rows)
 	}
-	return ids, nil
+	return all, nil
 }
 
 // current reads the marks in one statement with the keys, so it never returns a key that a failover has revived.

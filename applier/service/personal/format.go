@@ -24,6 +24,7 @@ var (
 	tokenFormat = regexp.MustCompile(`^token1\.([0-9a-f]{8})\.[0-9a-f]{64}$`)                               // realm, MAC
 	keyFormat   = regexp.MustCompile(`^(key1\.([0-9a-f]{8})\.)([\w-]+)$`)                                   // key, box
 
+	errSecret    = errors.New("the master secret is wrong")
 	errNotSealed = errors.New("a personal.Text or Token has a value that did not come from Seal or Token")
 )
 
@@ -145,7 +146,7 @@ func (m masters) unwrap(name, content, id string) (key, error) {
 			return key{parts[2], secret}, nil
 		}
 	}
-	return key{}, fmt.Errorf("the master secret is wrong, or the row %s of the keys is damaged: check WALTZ_KEYS_SECRET or Options.KeysSecret; a new secret works alone only after migrate has replaced the old one", name)
+	return key{}, fmt.Errorf("%w, or the row %s of the keys is damaged: check WALTZ_KEYS_SECRET or Options.KeysSecret; a new secret works alone only after migrate has replaced the old one", errSecret, name)
 }
 
 func encrypt(secret, plain []byte, associated string) string {

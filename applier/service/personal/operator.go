@@ -10,14 +10,29 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/pglog/identity"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // Adopt says that the table of keys belongs to the service's log, as after a restore. Within seconds, the running
-// instances destroy the keys whose erasures have waited. Never call it for a copy that has production's table.
+// instances destroy the keys whose erasures have waited. It fails if the log's database is a copy, or if an instance
+// of the table's owner objects within 15 seconds.
 func Adopt(ctx context.Context, o service.Options, all ...service.Event) error {
-	return inspect(ctx, o, all, func(f *follower) error { return f.claim(ctx, true) })
+	return inspect(ctx, o, all, func(f *follower) error {
+		if err := f.claim(ctx, false); !errors.Is(err, keytable.ErrOtherLog) {
+			return err
+		}
+
+		agreed, err := f.propose(ctx, adoptionRows+f.vault.realm.id, "?")
+		if !agreed {
+			return cmp.Or(err, fmt.Errorf("%w, whose instances are running: set WALTZ_KEYS_DB to a copy of the keys; after a real restore, stop those instances first", keytable.ErrOtherLog))
+		}
+		if err = f.claim(ctx, true); errors.Is(err, keytable.ErrOtherLog) {
+			return fmt.Errorf("%w, and this database is a copy: set WALTZ_KEYS_DB to a copy of the keys, in a database with another name; if this is production now, run %s", err, identity.Command)
+		}
+		return err
+	})
 }
 
 // MissingKey describes a person whose key is lost, with one transaction that has a value of theirs.
@@ -55,6 +70,10 @@ func (f *follower) findMissing(ctx context.Context, page map[Text]event, found m
 	_, missing, err := f.vault.keysOf(ctx, f.Get, slices.Collect(maps.Keys(page)))
 	for _, t := range missing {
 		s := parse(t)
+		row := keytable.PersonRows + s.person
+		if rows, err := f.Get(ctx, row); err != nil || keytable.KeyID(rows[row]) == s.key {
+			return cmp.Or(err, fmt.Errorf("the table has the key %s, but no master secret unwraps it: add the earlier secret to WALTZ_KEYS_SECRET after a comma, and run migrate", row))
+		}
 		one := MissingKey{found[s.header].Subject, s.header, page[t].Partition, page[t].ID}
 
 		// A value has only a hash of its subject, so each field is tried.

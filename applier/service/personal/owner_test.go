@@ -154,6 +154,9 @@ func TestAnUnrelatedLogIsAdoptedOnlyIfItHasUsedTheTable(t *testing.T) {
 	second.KeysDatabase = first.KeysDatabase
 
 	requireHeld(t, second, "ann", ann)
+	_, stop = start(t, first)
+	require.ErrorContains(t, Adopt(t.Context(), second, append(events()[:2], Keys(byLeaving()))...), "whose instances are running")
+	stop()
 	require.NoError(t, Adopt(t.Context(), second, events()...))
 	eventually(t, func() bool { return livingKeys(t, first) == 2 })
 
@@ -190,6 +193,7 @@ func TestACopyOfTheLogsDatabaseDestroysKeysOnlyInItsOwnTable(t *testing.T) {
 	_, staging := copied("environment=staging")
 	staging.KeysDatabase = postgres.At(pair.Primary().URL(production))
 	requireHeld(t, staging, "ann", ann)
+	require.ErrorContains(t, Adopt(t.Context(), staging, events()...), "this database is a copy")
 	_, trial := copied("")
 	pair.KillPrimary(t, func() {})
 	pair.NewStandby(t)

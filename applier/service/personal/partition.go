@@ -72,7 +72,7 @@ func (f *follower) follow(ctx context.Context, number waltz.Partition, in extens
 	if err != nil || logErr != nil {
 		return cmp.Or(err, logErr)
 	}
-	if unmarked {
+	if unmarked || f.reread.Load() {
 		delete(rows, name)
 	}
 
@@ -159,9 +159,9 @@ func (p *partition) add(ctx context.Context, batch []waltz.Committed) error {
 		}
 	}
 
-	alive, err := p.keyIDs(ctx, xslices.Map(added, func(d destruction) string { return d.row }))
+	rows, err := p.getAll(ctx, xslices.Map(added, func(d destruction) string { return d.row }))
 	for _, d := range added {
-		if d.key = alive[d.row]; d.key != "" {
+		if d.key = keytable.KeyID(rows[d.row]); d.key != "" {
 			p.destroys = append(p.destroys, d)
 		}
 	}

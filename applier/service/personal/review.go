@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -40,6 +41,8 @@ func (f *follower) review(ctx context.Context, release extension.Release) error 
 	switch {
 	case errors.Is(f.locked, ErrKeyMissing):
 		r.refuse("%w", f.locked)
+	case errors.Is(f.locked, errSecret):
+		r.Warn("the start would fail with these settings: " + f.locked.Error())
 	case f.locked != nil && !errors.Is(f.locked, errNoRoot):
 		r.Found.Add(findings.Unchecked, findings.Service, f.options.Name, "the keys of personal data and their master secret, which the start checks: "+f.locked.Error())
 	default:
@@ -135,6 +138,8 @@ func (r *review) checkPeers() {
 			if r.own.Opens(one.realm) && !r.own.Erases(one.realm, one.kind) {
 				joins := !slices.ContainsFunc(r.previous, func(k *contract.Keys) bool { return k.Opens(one.realm) })
 				r.reportDifference(joins, peer.Service, r.options.Name, one)
+			} else if !r.own.Opens(one.realm) && slices.ContainsFunc(rulesOf(r.own), func(own rule) bool { return own.kind == one.kind }) {
+				r.Warn(fmt.Sprintf("the service can't open the values of %q: if it should, declare the erasing kind %q with personal.ErasedBy(…).In(%q)", peer.Service, one.kind, one.realm))
 			}
 		}
 		for _, one := range rulesOf(r.own) {
@@ -190,11 +195,11 @@ func (r *review) checkErasures(ctx context.Context) error {
 	if r.locked != nil { // it can't tell who is erased already
 		rules = slices.DeleteFunc(rules, func(one rule) bool { return !r.isNew(one) })
 	}
-	if wanted := changed || r.Planning; !wanted || len(rules) == 0 {
+	if wanted := changed || r.Planning || r.options.KeysEraseOld != ""; !wanted || len(rules) == 0 {
 		return nil
 	}
 
-	counts, err := r.countErasable(ctx)
+	counts, edited, err := r.countErasable(ctx)
 	if err != nil && changed {
 		return err
 	} else if err != nil {
@@ -208,46 +213,62 @@ func (r *review) checkErasures(ctx context.Context) error {
 			text += " at most"
 		}
 
-		switch {
-		case changed && counts[one] > 0 && !slices.Contains(confirmed, one.kind):
-			r.refuse("%s, and no rollback brings them back: declare a new kind for erasures; or confirm that with WALTZ_KEYS_ERASE_OLD=%s or Options.KeysEraseOld", text, one.kind)
-		case r.isNew(one):
+		if edited[one] {
+			text += ", because its function in personal.ErasedBy gives other IDs than when they were carried out"
+			r.reread.Store(true)
+		}
+
+		erasesMore := changed && counts[one] > 0
+		if risky := erasesMore || edited[one]; risky && !slices.Contains(confirmed, one.kind) {
+			r.refuse("%s; no rollback brings anybody back, so undo a mistake in personal.ErasedBy; or confirm this with WALTZ_KEYS_ERASE_OLD=%s or Options.KeysEraseOld", text, one.kind)
+		} else if r.isNew(one) || counts[one] > 0 {
 			r.Found.Will(findings.Alter, findings.Kind, one.kind, text)
-		case counts[one] > 0:
-			r.Warn(text + ": unless erasures are waiting, the function in personal.ErasedBy was edited: undo that")
 		}
 	}
 	return nil
 }
 
-// countErasable counts the people whom the log's events erase, and who still have a key. Without the table, it counts all.
-func (r *review) countErasable(ctx context.Context) (map[rule]int, error) {
-	erased := map[rule][]string{}
+// countErasable counts the people whom the log's events erase, and who still have a key. Without the table, it counts
+// all. A rule was edited if the table lacks one of its erasures from before the mark.
+func (r *review) countErasable(ctx context.Context) (counts map[rule]int, edited map[rule]bool, err error) {
+	var marks map[string]string
+	if r.locked == nil && r.CheckOwner(ctx, r.vault.host.Log) == nil { // otherwise they are of another history
+		marks, _ = r.Get(ctx, r.marks...) // the next query meets the same error
+	}
+
+	type erasure struct {
+		rule
+		row string
+	}
+	beforeMark := map[erasure]bool{}
+	var names []string
 	for e, err := range r.history(ctx) {
 		if err == nil && slices.Contains(r.erasing, e.Header) {
 			e.value, err = r.Judge(ctx, e.Committed)
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for row, by := range r.vault.erasedBy(e.value) {
-			erased[by] = append(erased[by], row)
+			beforeMark[erasure{by, row}] = e.ID <= parseMark(marks[r.marks[e.Partition]]).id
+			names = append(names, row)
 		}
 	}
 
-	counts := map[rule]int{}
-	for by, rows := range erased {
-		slices.Sort(rows)
-		rows = slices.Compact(rows)
-		if r.locked == nil {
-			alive, err := r.keyIDs(ctx, rows)
-			if err != nil {
-				return nil, err
-			}
-			counts[by] = len(alive)
-		} else if !errors.Is(r.locked, errNoRoot) {
-			counts[by] = len(rows)
+	var rows map[string]string
+	if r.locked == nil {
+		rows, err = r.getAll(ctx, names)
+	}
+	unknown := r.locked != nil && !errors.Is(r.locked, errNoRoot)
+	counts = map[rule]int{}
+	edited = map[rule]bool{}
+	for e, marked := range beforeMark {
+		if unknown || keytable.KeyID(rows[e.row]) != "" {
+			counts[e.rule]++
+		}
+		if marked && err == nil && rows[e.row] != keytable.Erased {
+			edited[e.rule] = true
 		}
 	}
-	return counts, nil
+	return counts, edited, err
 }

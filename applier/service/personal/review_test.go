@@ -131,9 +131,17 @@ func TestAnEditedFunctionErasesNobodyUnnoticed(t *testing.T) {
 	join(t, s, "ann")
 	put(t, s, left{"an"})
 	edited := ErasedBy(func(l left) string { return l.ID + "n" })
+	awaitMarks(t, s)
 
-	require.Regexp(t, "warning: .*would erase 1 more.*was edited", planned(t, o, withPauses(edited)...))
+	require.Regexp(t, "refusal: .*would erase 1 more.*gives other IDs", planned(t, o, withPauses(edited)...))
 	requireRefused(t, `"left" .*would erase 1 more`, o, withPauses(edited, byPausing())...)
+
+	// The edit is a correction.
+	o.KeysEraseOld = "left"
+	start(t, o, withPauses(edited)...)
+	eventually(t, func() bool { return livingKeys(t, o) == 0 })
+	o.KeysEraseOld = ""
+	require.NotContains(t, planned(t, o, withPauses(edited)...), "refusal")
 }
 
 func TestAPlanWithoutTheKeysStillCountsAndCreatesNothing(t *testing.T) {
@@ -213,6 +221,7 @@ func TestASecondServiceKeepsItsRealmAndOpensAnother(t *testing.T) {
 		staff, stop := start(t, o, staffEvents()...)
 		namesake := hire(t, staff, "ann")
 		require.Contains(t, shown(t, staff, ann), ").In(")
+		require.Contains(t, planned(t, o, staffEvents(byLeaving().In("usres"))...), `.In("users")`)
 		stop()
 		if !published {
 			unpublishKeys(t, log.Client())

@@ -4,17 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
-	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
-
-// rotationRow announces a new master secret. It has a random key that is wrapped with that secret, after a question
-// mark. A running instance that can't unwrap the key objects by deleting the row.
-const rotationRow = "rotation"
 
 // rotate wraps all keys with the first secret, unless that would harm others. It then only warns, because
 // pipelines run migrate before the very deploy that brings the instances the new secret.
@@ -51,19 +45,12 @@ func (f *follower) announceRotation(ctx context.Context) (obstacle string, _ err
 	}
 
 	first := f.vault.masters[:1]
-	rows, err := f.Get(ctx, rotationRow)
+	rows, err := f.Get(ctx)
 	if root, _ := first.root(rows); err != nil || root.id != "" { // instances need that secret already
 		return "", err
 	}
 
-	f.options.Logger.Info("asking whether all running instances have the new master secret", "wait", 3*f.checkEvery)
-	question := "?" + first.wrap(rotationRow, newKey())
-	if err := f.Write(ctx, swap{Name: rotationRow, Old: rows[rotationRow], Content: question}); err != nil {
-		return "", err
-	}
-	_ = retry.Sleep(ctx, 3*f.checkEvery) // if ctx has ended, the next query fails
-	rows, err = f.Get(ctx, rotationRow)
-	if err := cmp.Or(err, f.Write(ctx, swap{Name: rotationRow, Old: question})); err != nil || rows[rotationRow] != question {
+	if agreed, err := f.propose(ctx, rotationRow, "?"+first.wrap(rotationRow, newKey())); !agreed {
 		return "a running instance lacks the new secret: restart the instances of all services with both secrets, and then run migrate again", err
 	}
 
@@ -79,15 +66,6 @@ func (f *follower) announceRotation(ctx context.Context) (obstacle string, _ err
 		}
 	}
 	return "", nil
-}
-
-// objectToRotation answers an announcement. A copy of the log must not hold up production.
-func (f *follower) objectToRotation(ctx context.Context, question string) error {
-	k, _ := f.vault.masters.unwrap(rotationRow, strings.TrimPrefix(question, "?"), "")
-	if question == "" || k.id != "" || f.foreign.Load() {
-		return nil
-	}
-	return f.Write(ctx, swap{Name: rotationRow, Old: question})
 }
 
 // rewrap wraps all keys with the first secret. The root key's row is the last, so that secret alone starts no service earlier.

@@ -47,3 +47,26 @@ func TestAnInstanceWithAnOutdatedSecretSaysThatItOpensNothing(t *testing.T) {
 	_, err = tryJoin(t, old, "", "bob")
 	require.ErrorContains(t, err, "the master secret is wrong")
 }
+
+func TestAKeyUnderAnEarlierSecretIsNotListedAsLost(t *testing.T) {
+	t.Parallel()
+	o, _ := newSite(t, "sqlite")
+	s, stop := start(t, o)
+	join(t, s, "ann")
+	stop()
+	inKeys(t, o, "CREATE TABLE earlier AS SELECT * FROM waltz_personal_keys WHERE name LIKE 'person.%'")
+	both := o
+	o.KeysSecret = strings.Repeat("22", 32)
+	both.KeysSecret = o.KeysSecret + "," + both.KeysSecret
+	require.Contains(t, planned(t, o, events()...), "warning: the start would fail")
+	require.NoError(t, service.Migrate(t.Context(), both, events()...))
+
+	inKeys(t, o, "REPLACE INTO waltz_personal_keys SELECT * FROM earlier")
+	_, err := Missing(t.Context(), o, events()...)
+	require.ErrorContains(t, err, "add the earlier secret")
+
+	require.NoError(t, service.Migrate(t.Context(), both, events()...))
+	missing, err := Missing(t.Context(), o, events()...)
+	require.NoError(t, err)
+	require.Empty(t, missing)
+}

@@ -41,6 +41,7 @@ type Saver struct {
 	Table keytable.Table
 
 	scanAt time.Time // zero at the start and after a failure, when nothing counts as saved
+	root   string    // the wrapped root key at the last call
 
 	mu    sync.Mutex        // while shards are copied
 	saved map[uint64]uint64 // from the hash of a row's name and key ID to the hash of its content
@@ -60,6 +61,11 @@ func (s *Saver) Save(ctx context.Context, log *waltz.Client, store backup.Store,
 		isOpaque := func(b *contract.Build) bool { return b.Kind(r.Header) != nil && b.Kind(r.Header).Opaque }
 		scan = scan || unknown != nil || slices.ContainsFunc(catalog.Others(""), isOpaque)
 	}
+
+	// The root key is the last to get a new master secret. It must not reach the backup long before the others.
+	rows, _ := s.Table.Get(ctx) // the scan meets the same error
+	scan = scan || rows[keytable.RootRow] != s.root
+	s.root = rows[keytable.RootRow]
 
 	// Only a scan finds erasures and new wrappings. Regular scans take a hundredth of the time.
 	if began := time.Now(); scan || began.After(s.scanAt) {

@@ -152,7 +152,7 @@ func withOwner(owners []owner, added owner) []owner {
 
 // owns judges a claim for one realm. The order of its cases goes from the strongest evidence to the weakest.
 func (s standing) owns(ctx context.Context, c Claim, realm string) (bool, error) {
-	if c.Force {
+	if knownCopy := s.rank < 0 && len(s.owners) > 0; c.Force && !knownCopy {
 		return true, nil
 	}
 

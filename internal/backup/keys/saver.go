@@ -1,5 +1,5 @@
 // Package keys keeps the wrapped keys of personal data in a backup, and loads them into a table again.
-// It never sees a master secret. docs/reference/storage.md has the format.
+// It never sees a master secret. The manual has the format, under "Keys in a backup".
 //
 // An erasure must remove a key, so the keys are not in the backup's chain, but in small shards that are rewritten.
 // A store can't replace an object conditionally. So a shard is the union of the objects in its folder: a writer

@@ -3,6 +3,7 @@ package metadata
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -22,6 +23,14 @@ type Owner struct {
 	Generation int64  `json:"generation"`       // each change of Server raises it
 	From       string `json:"from,omitempty"`   // the owner before, which hands the partition over
 	Prefer     string `json:"prefer,omitempty"` // the server that an operator wants as the owner
+	// Fallback has the operator's next choices, in order, with commas between them. It is a string so that
+	// owners can be compared. An older release drops it when it writes the assignment, and keeps Prefer.
+	Fallback string `json:"fallback,omitempty"`
+}
+
+// Choices returns the servers that an operator wants as the owner, the first choice first.
+func (o Owner) Choices() []string {
+	return strings.FieldsFunc(o.Prefer+","+o.Fallback, func(r rune) bool { return r == ',' })
 }
 
 // Address returns the address of a partition's owner, or "" if there is none.

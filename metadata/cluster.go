@@ -294,20 +294,22 @@ func list[T any](ctx context.Context, s Store, key string) ([]T, error) {
 	return loadAll[T](ctx, s, key, names)
 }
 
+// loadsAtOnce is how many values loadAll reads in one round trip to the store.
+const loadsAtOnce = 32
+
 // loadAll reads the values with these names below a key.
 func loadAll[T any](ctx context.Context, s Store, key string, names []string) ([]T, error) {
-	var all []T
-	for _, name := range names {
-		v, _, err := load[T](ctx, s, key+"/"+name)
+	found, err := parallel.Collect(ctx, len(names), loadsAtOnce, func(ctx context.Context, i int) ([]T, error) {
+		v, _, err := load[T](ctx, s, key+"/"+names[i])
 		if errors.Is(err, ErrNotFound) {
-			continue // it was deleted after the names were listed
+			return nil, nil // it was deleted after the names were listed
 		}
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, v)
+		return []T{v}, err
+	})
+	if err != nil {
+		return nil, err
 	}
-	return all, nil
+	return slices.Concat(found...), nil
 }
 
 func save[T any](ctx context.Context, s Store, key string, v T, version Version) (Version, error) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -220,6 +221,9 @@ func printPartitions(out io.Writer, states []admin.PartitionState) error {
 			server += " (preferred)"
 		default:
 			server += " (" + p.Prefer + " is preferred)"
+		}
+		if p.Fallback != "" {
+			server = strings.TrimSuffix(server, ")") + ", then " + p.Fallback + ")"
 		}
 		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%s\t%s\n", p.Partition, p.Health, server, p.Opened, high, names(p.Target))
 	}

@@ -34,7 +34,8 @@
 //
 // Each read makes the ZooKeeper server that answers catch up first. So it is as new as what
 // others have read before, except in the moment in which ZooKeeper changes its own leader.
-// Reads wait for a connection and are repeated when it breaks. A change is sent once. If the
+// Reads wait for a connection. They are repeated when it breaks, and at another server if there is no
+// answer for a second. A change is sent once. If the
 // connection breaks before the answer, the error is [metadata.ErrUnknown], and the change may
 // even be made a little later, when there is a connection again. Its version makes that
 // harmless. Every call ends with its context.

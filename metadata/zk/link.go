@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	zookeeper "github.com/go-zookeeper/zk"
@@ -31,6 +32,8 @@ type link struct {
 	tasks  sync.WaitGroup
 	room   chan struct{} // has a token for each call that the library works on
 	hello  chan struct{} // has a token if there is a session, but the credentials were never sent
+
+	changing atomic.Int32 // number of changes that wait for an answer
 
 	mu         sync.Mutex
 	closed     bool
@@ -242,6 +245,9 @@ func change[T any](ctx context.Context, l *link, f func(*zookeeper.Conn) (T, err
 	if err := l.enter(ctx); err != nil {
 		return v, err
 	}
+	l.changing.Add(1)
+	defer l.changing.Add(-1)
+
 	v, err = run(ctx, l, f)
 	if err == nil || oneOf(err, refusals) {
 		return v, err
@@ -276,10 +282,24 @@ func repeat[T any](ctx context.Context, l *link, f func(*zookeeper.Conn) (T, err
 		if err := l.enter(ctx); err != nil {
 			return v, err
 		}
+		overdue := time.AfterFunc(answerMax, l.overdue)
 		v, err = run(ctx, l, f)
+		overdue.Stop()
 		if err == nil || !oneOf(err, breaks) {
 			return v, err
 		}
+	}
+}
+
+// answerMax is how long a read waits before another server is tried. The library would wait for two
+// thirds of the session timeout.
+const answerMax = time.Second
+
+// overdue leaves a server that has not answered a read, unless a change is in flight. The read may only
+// be queued behind that change's slow disk, and leaving would make the change's outcome unknown.
+func (l *link) overdue() {
+	if l.changing.Load() == 0 {
+		l.network.abandon()
 	}
 }
 

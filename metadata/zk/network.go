@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // network makes the connections for the client library, and decides which server is next.
@@ -43,6 +45,9 @@ type network struct {
 
 	silent   string // the last server that has not answered in time
 	silentAt time.Time
+
+	quick       int // attempts that are left of quickAttempts
+	abandonedAt time.Time
 }
 
 // greetMin is the shortest limit for a new connection.
@@ -55,12 +60,50 @@ const (
 	silentFor   = 30 * time.Second
 )
 
+// After a connection is lost, ZooKeeper may be electing a leader, and a failover may be waiting for that.
+// So the first attempts follow each other quickly. The first round has a short limit, to find the silent server.
+const (
+	quickAttempts = 100
+	quickPause    = 50 * time.Millisecond
+	greetQuick    = 600 * time.Millisecond
+)
+
+// abandonEvery limits how often a server is left for a late answer, so that a slow ensemble can finish its reads.
+const abandonEvery = 10 * time.Second
+
+// abandon closes the present connection, if there is another server to try.
+func (n *network) abandon() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	connected := n.current != nil && n.current.greeted.Load()
+	if connected && len(n.servers) > 1 && time.Since(n.abandonedAt) > abandonEvery {
+		n.abandonedAt = time.Now()
+		_ = n.current.Close()
+	}
+}
+
+// firstRoundLocked reports whether no server was tried twice since a connection was lost.
+func (n *network) firstRoundLocked() bool { return quickAttempts-n.quick <= len(n.servers) }
+
+// pause returns how long to wait before an attempt, in addition to the library's own wait.
+func (n *network) pause() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.quick == 0 || n.firstRoundLocked() {
+		return 0
+	}
+	return quickPause
+}
+
 // limit returns how long a server may take to give a session.
 func (n *network) limit(server string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.isSilent(server) {
 		return greetSilent
+	}
+	if len(n.servers) > 1 && n.firstRoundLocked() {
+		return greetQuick
 	}
 	return n.greetMax
 }
@@ -102,7 +145,9 @@ func (n *network) Next() (server string, wait bool) {
 	defer n.mu.Unlock()
 	server = n.servers[n.next%len(n.servers)]
 	n.next++
-	if n.tried++; n.tried > len(n.servers) {
+	if n.quick > 0 {
+		n.quick--
+	} else if n.tried++; n.tried > len(n.servers) {
 		n.tried = 1
 		return server, true
 	}
@@ -114,11 +159,14 @@ func (n *network) Connected() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tried = 0
+	n.quick = quickAttempts
 	clear(n.trouble)
 }
 
 // dial connects to a server.
 func (n *network) dial(_, address string, _ time.Duration) (net.Conn, error) {
+	_ = retry.Sleep(n.ctx, n.pause()) // the dial fails if the network was closed
+
 	limit := n.limit(address)
 	ctx, cancel := context.WithTimeout(n.ctx, limit)
 	defer cancel()
@@ -199,8 +247,27 @@ const (
 	opChildren = 12
 )
 
+// A sync makes a server catch up with the leader. Ours have the number of a ping, -2, so the library skips their answers.
+const (
+	opSync     = 9
+	syncNumber = 0xfffffffe
+)
+
+// syncFor returns a sync for the node of a read. It has the form of the read, without the byte for the watch.
+func syncFor(read []byte) []byte {
+	request := slices.Clone(read[:len(read)-1])
+	binary.BigEndian.PutUint32(request, uint32(len(request)-4))
+	binary.BigEndian.PutUint32(request[4:], syncNumber)
+	binary.BigEndian.PutUint32(request[8:], opSync)
+	return request
+}
+
 // Write sends one request. The library puts nothing else into one call. If the request reads a
 // node, ZooKeeper is asked to tell of the node's next change, too.
+//
+// A sync is sent in front of each read of a value or of names. A server carries out a session's requests in
+// order, so the read waits for the sync there. The library's own Sync would cost another round trip, and
+// could go to another server than the read.
 //
 // A request begins with its length, a number and the operation, of 4 bytes each. Those that
 // read a node end with a byte that is 1 if there should be a watch.
@@ -217,7 +284,9 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 	if c.greeted.Load() && len(b) > 12 {
 		switch binary.BigEndian.Uint32(b[8:]) {
-		case opExists, opGet, opChildren:
+		case opGet, opChildren:
+			sent = slices.Concat(syncFor(b), b[:len(b)-1], []byte{1})
+		case opExists:
 			sent = append(slices.Clone(b[:len(b)-1]), 1)
 		}
 	}

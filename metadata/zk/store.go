@@ -107,9 +107,6 @@ func (s *Store) List(ctx context.Context, key string) ([]string, error) {
 		return nil, wrap("list", key, err)
 	}
 	names, err := repeat(ctx, s.link, func(c *zookeeper.Conn) ([]string, error) {
-		if _, err := c.Sync(s.o.node(key)); err != nil {
-			return nil, err
-		}
 		names, _, err := c.Children(s.o.node(key))
 		return names, err
 	})
@@ -130,16 +127,13 @@ type node struct {
 // the keys below it.
 func (n node) isKey() bool { return n.stat != nil && n.stat.DataLength > 0 }
 
-// read reads the node of a key. The server that answers may be behind the others, so it is
-// told to catch up first. If there is no node, the result is the zero node.
+// read reads the node of a key. The server that answers may be behind the others, so
+// [conn.Write] tells it to catch up first. If there is no node, the result is the zero node.
 func (s *Store) read(ctx context.Context, key string) (node, error) {
 	if err := check(ctx, key); err != nil {
 		return node{}, err
 	}
 	n, err := repeat(ctx, s.link, func(c *zookeeper.Conn) (n node, err error) {
-		if _, err := c.Sync(s.o.node(key)); err != nil {
-			return node{}, err
-		}
 		n.value, n.stat, err = c.Get(s.o.node(key))
 		return n, err
 	})

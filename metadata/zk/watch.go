@@ -173,15 +173,16 @@ func (s *Store) touch(at string) error {
 		names, _, err := c.Children(at)
 		return names, err
 	})
-	for _, name := range names {
-		if _, err := s.stat(s.ctx, path.Join(at, name)); err != nil {
-			return err
-		}
-	}
 	if errors.Is(err, zookeeper.ErrNoNode) {
 		return nil
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return parallel.Each(s.ctx, len(names), renewMax, func(ctx context.Context, i int) error {
+		_, err := s.stat(ctx, path.Join(at, names[i]))
+		return err
+	})
 }
 
 // close ends all calls of Watch.

@@ -767,6 +767,7 @@ type Partition struct {
 	Owner         string                 `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`                              // server that the partition is assigned to; empty if one server owns all
 	Prefer        string                 `protobuf:"bytes,12,opt,name=prefer,proto3" json:"prefer,omitempty"`                            // server on which an operator wants the partition; empty if any will do
 	LocalStart    int64                  `protobuf:"varint,13,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"` // the first transaction that the storages keep
+	Fallback      string                 `protobuf:"bytes,14,opt,name=fallback,proto3" json:"fallback,omitempty"`                        // the choices after prefer, in order, with commas between them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -890,6 +891,13 @@ func (x *Partition) GetLocalStart() int64 {
 		return x.LocalStart
 	}
 	return 0
+}
+
+func (x *Partition) GetFallback() string {
+	if x != nil {
+		return x.Fallback
+	}
+	return ""
 }
 
 type Replica struct {
@@ -2209,7 +2217,8 @@ func (x *UpdatedPartition) GetLosses() []string {
 type PreferRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
-	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"` // name of a running server; empty: any will do
+	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`                                     // running servers, in order, with commas between them; empty: any will do
+	AllPartitions bool                   `protobuf:"varint,3,opt,name=all_partitions,json=allPartitions,proto3" json:"all_partitions,omitempty"` // partition should then be negative, so that an older server refuses
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2256,6 +2265,13 @@ func (x *PreferRequest) GetServer() string {
 		return x.Server
 	}
 	return ""
+}
+
+func (x *PreferRequest) GetAllPartitions() bool {
+	if x != nil {
+		return x.AllPartitions
+	}
+	return false
 }
 
 type PreferResponse struct {
@@ -2703,7 +2719,7 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\tdisk_full\x18\x0e \x01(\bR\bdiskFull\x12\x1d\n" +
 	"\astopped\x18\x0f \x01(\bH\x00R\astopped\x88\x01\x01B\n" +
 	"\n" +
-	"\b_stopped\"\xab\x03\n" +
+	"\b_stopped\"\xc7\x03\n" +
 	"\tPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1e\n" +
 	"\n" +
@@ -2723,7 +2739,8 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x05owner\x18\v \x01(\tR\x05owner\x12\x16\n" +
 	"\x06prefer\x18\f \x01(\tR\x06prefer\x12\x1f\n" +
 	"\vlocal_start\x18\r \x01(\x03R\n" +
-	"localStart\"\xba\x03\n" +
+	"localStart\x12\x1a\n" +
+	"\bfallback\x18\x0e \x01(\tR\bfallback\"\xba\x03\n" +
 	"\aReplica\x12\x18\n" +
 	"\astorage\x18\x01 \x01(\tR\astorage\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x1a\n" +
@@ -2827,10 +2844,11 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\asession\x18\x03 \x01(\x03R\asession\x12\x18\n" +
 	"\amembers\x18\x04 \x03(\tR\amembers\x12\x12\n" +
 	"\x04last\x18\x05 \x01(\x12R\x04last\x12\x16\n" +
-	"\x06losses\x18\x06 \x03(\tR\x06losses\"E\n" +
+	"\x06losses\x18\x06 \x03(\tR\x06losses\"l\n" +
 	"\rPreferRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x16\n" +
-	"\x06server\x18\x02 \x01(\tR\x06server\"\x10\n" +
+	"\x06server\x18\x02 \x01(\tR\x06server\x12%\n" +
+	"\x0eall_partitions\x18\x03 \x01(\bR\rallPartitions\"\x10\n" +
 	"\x0ePreferResponse\"s\n" +
 	"\x0fChecksumRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x18\n" +

@@ -117,9 +117,9 @@ func (p *plan) welcomes(server string, i int) bool {
 func (p *plan) keepAndPlace() {
 	var rest []int
 	for i, o := range p.partitions {
-		switch {
-		case slices.Contains(p.names, o.Prefer) && p.state(o.Prefer, i) == Able:
-			p.settle(i, o.Prefer)
+		switch choice := p.choice(i); {
+		case choice != "":
+			p.settle(i, choice)
 		case p.keeps(o.Server, i):
 			p.settle(i, o.Server)
 		default:
@@ -131,14 +131,30 @@ func (p *plan) keepAndPlace() {
 	}
 }
 
+// choice returns the first of the operator's choices that is Able, or that has the partition and may keep it.
+// So a moment of doubt moves nothing to a later choice. It returns "" if there is none.
+func (p *plan) choice(i int) string {
+	for _, name := range p.partitions[i].Choices() {
+		able := slices.Contains(p.names, name) && p.state(name, i) == Able
+		stays := name == p.owner[i] && p.keeps(name, i)
+		if able || stays {
+			return name
+		}
+	}
+	return ""
+}
+
 // settle gives a partition to a server, or to the one that an operator wants instead.
 func (p *plan) settle(i int, server string) {
 	p.owner[i] = server
-	prefer := p.partitions[i].Prefer
-	if slices.Contains(p.names, prefer) && p.welcomes(prefer, i) {
-		p.owner[i] = prefer
+	for _, name := range p.partitions[i].Choices() {
+		welcome := slices.Contains(p.names, name) && p.welcomes(name, i)
+		if welcome || name == server {
+			p.owner[i] = name
+			p.fixed[i] = true
+			break
+		}
 	}
-	p.fixed[i] = p.owner[i] == prefer
 	p.load[p.owner[i]]++
 }
 

@@ -20,7 +20,7 @@
 //     reaches its storages. So nothing moves while nobody can serve.
 //   - Any other move goes to a server that is Able, or that is on Probation for the same reason
 //     as the owner.
-//   - A partition is where an operator wants it.
+//   - A partition is on the first of the operator's choices that these rules allow.
 //   - No server has two partitions more than another, except for the ones that operators
 //     want there.
 //   - As few partitions move as possible.

@@ -69,9 +69,9 @@ type Operator interface {
 	// storages, and returns these partitions. If transactions may be lost, it says which
 	// ones, and changes the partition only if u.Accept is set.
 	UpdateMetadata(ctx context.Context, u Update) ([]Updated, error)
-	// Prefer says which server should own a partition, as long as it is running. The name
-	// "" takes that back.
-	Prefer(ctx context.Context, p txn.Partition, server string) error
+	// Prefer says which servers should own a partition, or [AllPartitions]: the first of them that can.
+	// Their names have commas between them. "" takes that back.
+	Prefer(ctx context.Context, p txn.Partition, servers string) error
 	// Checksum reads and verifies the records first to last of a replica. [Verify] uses it.
 	Checksum(ctx context.Context, p txn.Partition, storage string, first, last txn.ID) (Checksum, error)
 	// SetRetention changes the retention or the archive, and returns warnings. Package retention

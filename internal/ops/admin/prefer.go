@@ -2,8 +2,10 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -11,17 +13,26 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
+// AllPartitions stands for every partition in [Operator.Prefer].
+const AllPartitions txn.Partition = math.MinInt32
+
 // Prefer implements [Operator].
-func (c *Cluster) Prefer(ctx context.Context, p txn.Partition, server string) error {
+func (c *Cluster) Prefer(ctx context.Context, p txn.Partition, servers string) error {
 	cluster, err := Find(ctx, c.Metadata)
 	if err != nil {
 		return err
 	}
-	if p < 0 || int(p) >= cluster.Partitions {
+	exists := p >= 0 && int(p) < cluster.Partitions
+	if !exists && p != AllPartitions {
 		return noPartition(p, cluster.Partitions)
 	}
-	if err := c.checkRunning(ctx, server); err != nil {
+	if err := c.checkRunning(ctx, servers); err != nil {
 		return err
+	}
+
+	var which any = p
+	if p == AllPartitions {
+		which = "all"
 	}
 	for range casMax {
 		a, version, err := metadata.LoadAssignment(ctx, c.Metadata)
@@ -31,24 +42,40 @@ func (c *Cluster) Prefer(ctx context.Context, p txn.Partition, server string) er
 		if missing := cluster.Partitions - len(a.Partitions); missing > 0 {
 			a.Partitions = append(a.Partitions, make([]metadata.Owner, missing)...)
 		}
-		if a.Partitions[p].Prefer == server {
-			return nil
+		if changed, err := setChoices(a.Partitions, p, servers); err != nil || !changed {
+			return err
 		}
-		a.Partitions[p].Prefer = server
 		if _, err := metadata.SaveAssignment(ctx, c.Metadata, a, version); !errors.Is(err, metadata.ErrVersion) {
 			if err == nil {
-				c.logger().Info("preference changed", "partition", p, "server", server)
+				c.logger().Info("preference changed", "partition", which, "server", servers)
 			}
 			return err
 		}
 	}
-	return tooManyChanges(p)
+	return fmt.Errorf("others changed the assignment during each of %d attempts: try again later: %w", casMax, metadata.ErrVersion)
 }
 
-// checkRunning returns an error if no server has this name. A mistyped name would never take
-// effect.
-func (c *Cluster) checkRunning(ctx context.Context, server string) error {
-	if server == "" {
+// setChoices stores a preference in the owners that p stands for, and reports whether that has changed any.
+func setChoices(owners []metadata.Owner, p txn.Partition, servers string) (changed bool, err error) {
+	before := slices.Clone(owners)
+	for i := range owners {
+		if p == AllPartitions || int(p) == i {
+			owners[i].Prefer, owners[i].Fallback, _ = strings.Cut(servers, ",")
+		}
+	}
+
+	// A failover adds names to the assignment, and must still be able to store it.
+	stored, err := json.Marshal(owners)
+	if strings.Contains(servers, ",") && len(stored) > metadata.ValueBytesMax*2/3 {
+		return false, refusef("the lists of %d partitions are too long for the metadata: name fewer servers", len(owners))
+	}
+	return !slices.Equal(before, owners), err
+}
+
+// checkRunning returns an error unless each name in a list is that of another running server. A mistyped name
+// would never take effect.
+func (c *Cluster) checkRunning(ctx context.Context, list string) error {
+	if list == "" {
 		return nil
 	}
 	servers, err := metadata.ListServers(ctx, c.Metadata)
@@ -59,11 +86,18 @@ func (c *Cluster) checkRunning(ctx context.Context, server string) error {
 	for _, s := range servers {
 		names = append(names, s.Name)
 	}
-	switch {
-	case len(names) == 0:
+	if len(names) == 0 {
 		return refusef("no server is running that shares the partitions with others")
-	case !slices.Contains(names, server):
-		return invalidf("no server %q is running; there are %s", server, strings.Join(names, ", "))
+	}
+
+	choices := strings.Split(list, ",")
+	for i, server := range choices {
+		if slices.Contains(choices[:i], server) {
+			return invalidf("server %q is named twice", server)
+		}
+		if !slices.Contains(names, server) {
+			return invalidf("no server %q is running; there are %s", server, strings.Join(names, ", "))
+		}
 	}
 	return nil
 }

@@ -84,8 +84,9 @@ type PartitionState struct {
 	Generation int64              `json:"generation"`
 	Session    txn.SessionID      `json:"session"`
 	Opened     txn.SessionID      `json:"opened"`
-	Owner      string             `json:"owner,omitempty"`  // server that it is assigned to; empty if one server owns all
-	Prefer     string             `json:"prefer,omitempty"` // server on which an operator wants it
+	Owner      string             `json:"owner,omitempty"`    // server that it is assigned to; empty if one server owns all
+	Prefer     string             `json:"prefer,omitempty"`   // server on which an operator wants it
+	Fallback   string             `json:"fallback,omitempty"` // the next choices, with commas between them
 	Target     []string           `json:"target"`
 	Replicas   []Replica          `json:"replicas"`
 	Leader     *Leader            `json:"leader,omitempty"` // nil if no server owns the partition
@@ -176,6 +177,7 @@ func (c *Cluster) Status(ctx context.Context, partitions []txn.Partition) (Statu
 		for i := range s.States {
 			if p := &s.States[i]; int(p.Partition) < len(assignment.Partitions) {
 				p.Owner, p.Prefer = assignment.Partitions[p.Partition].Server, assignment.Partitions[p.Partition].Prefer
+				p.Fallback = assignment.Partitions[p.Partition].Fallback
 			}
 		}
 		if !s.settling() || !pause(ctx, end) {

@@ -137,7 +137,7 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x", Access: access, Disk: admin.Disk{SizeBytes: 3, FreeBytes: 2, ReserveBytes: 1, Low: true, Full: true}, Stopped: true, Version: version.Version{Protocol: 8, Release: "v8"}}},
 			States: []admin.PartitionState{{
 				Partition: 1, Generation: 2, Session: 3, Opened: 4, Target: []string{"s1"}, Replicas: []admin.Replica{replica},
-				Leader: &admin.Leader{Server: "a", Open: true, Session: 3, HighWaterMark: -1, Problem: "l", TrimWaitsFor: "w"}, Health: admin.Degraded, Owner: "a", Prefer: "b", Recoveries: []session.Recovery{recovery}, Old: "o", Start: 13,
+				Leader: &admin.Leader{Server: "a", Open: true, Session: 3, HighWaterMark: -1, Problem: "l", TrimWaitsFor: "w"}, Health: admin.Degraded, Owner: "a", Prefer: "b", Fallback: "c,a", Recoveries: []session.Recovery{recovery}, Old: "o", Start: 13,
 			}, {Replicas: []admin.Replica{}}},
 		},
 		change:  admin.Change{Partition: 1, From: []string{"a"}, To: []string{"b"}, Next: []string{"a", "b"}, State: admin.Begun},

@@ -114,7 +114,7 @@ func (c *Client) ForceRecover(ctx context.Context, p txn.Partition, how admin.Re
 
 // Prefer implements [admin.Operator].
 func (c *Client) Prefer(ctx context.Context, p txn.Partition, server string) error {
-	_, err := c.api.Prefer(ctx, &adminpb.PreferRequest{Partition: int32(p), Server: server})
+	_, err := c.api.Prefer(ctx, &adminpb.PreferRequest{Partition: int32(p), Server: server, AllPartitions: p == admin.AllPartitions})
 	return fromStatus(err)
 }
 

@@ -179,6 +179,7 @@ func stateTo(s admin.PartitionState) *adminpb.Partition {
 		Replicas: xslices.Map(s.Replicas, replicaTo), Health: s.Health, LocalStart: int64(s.Start),
 	}
 	p.Old, p.Owner, p.Prefer = s.Old, s.Owner, s.Prefer
+	p.Fallback = s.Fallback
 	p.Recoveries = xslices.Map(s.Recoveries, recoveryTo)
 	if l := s.Leader; l != nil {
 		p.Leader = &adminpb.Leader{Open: l.Open, Session: int64(l.Session), HighWaterMark: int64(l.HighWaterMark), Problem: l.Problem, Server: l.Server}
@@ -196,6 +197,7 @@ func stateFrom(p *adminpb.Partition) admin.PartitionState {
 		Start: txn.ID(p.GetLocalStart()),
 	}
 	s.Old, s.Owner, s.Prefer = p.GetOld(), p.GetOwner(), p.GetPrefer()
+	s.Fallback = p.GetFallback()
 	for _, r := range p.GetRecoveries() {
 		s.Recoveries = append(s.Recoveries, recoveryFrom(r))
 	}

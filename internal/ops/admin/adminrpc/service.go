@@ -95,7 +95,11 @@ func (s *service) ForceRecover(ctx context.Context, r *adminpb.ForceRecoverReque
 
 // Prefer implements the contract.
 func (s *service) Prefer(ctx context.Context, r *adminpb.PreferRequest) (*adminpb.PreferResponse, error) {
-	return &adminpb.PreferResponse{}, toStatus(s.o.Prefer(ctx, txn.Partition(r.GetPartition()), r.GetServer()))
+	p := txn.Partition(r.GetPartition())
+	if r.GetAllPartitions() {
+		p = admin.AllPartitions
+	}
+	return &adminpb.PreferResponse{}, toStatus(s.o.Prefer(ctx, p, r.GetServer()))
 }
 
 // Checksum implements the contract.

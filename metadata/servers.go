@@ -27,6 +27,8 @@ type ServerEntry struct {
 	Protocol int `json:"protocol,omitempty"`
 	// Release is the server's version. Releases before 0.6.0 leave it out.
 	Release string `json:"release,omitempty"`
+	// RoundTrip is about how long the server waits for the database of a log in PostgreSQL, or 0 if that is not known.
+	RoundTrip time.Duration `json:"round_trip,omitempty"`
 }
 
 // ReportVersion is the format of the reports that this release writes and understands.

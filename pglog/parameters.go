@@ -28,11 +28,12 @@ type parameters struct {
 	archive    archiver.Settings
 	key        string
 	staging    bool
+	ownerLast  bool
 }
 
 func parseParameters(u *url.URL, o Options) (p parameters, err error) {
 	query := u.Query()
-	for _, name := range []string{"partitions", "locks-max", "listen", "advertise", "log-key", "environment"} {
+	for _, name := range []string{"partitions", "locks-max", "listen", "advertise", "log-key", "environment", "owner"} {
 		if len(query[name]) > 1 {
 			return p, fmt.Errorf("parameter %s: want one value", name)
 		}
@@ -42,6 +43,9 @@ func parseParameters(u *url.URL, o Options) (p parameters, err error) {
 	}
 	if p.staging = query.Get("environment") == "staging"; !p.staging && query.Has("environment") {
 		return p, errors.New("parameter environment: want staging, or remove it")
+	}
+	if p.ownerLast = query.Get("owner") == "last"; !p.ownerLast && query.Has("owner") {
+		return p, errors.New("parameter owner: want last, or remove it")
 	}
 	if p.partitions, err = number(query, "partitions", metadata.PartitionsMax); err != nil {
 		return p, err

@@ -25,6 +25,10 @@ func (m *member) postBulletins() {
 	var report []byte
 	var due time.Time
 	for retry.Sleep(m.ctx, refreshEvery) == nil {
+		if _, changed := m.roundTrip(); changed {
+			m.kick()
+		}
+
 		retention := m.s.retainer.settings.Last()
 		if _, owns := m.s.Leader(0); !owns || retention.Archive == "" && len(retention.Earlier) == 0 {
 			report = nil

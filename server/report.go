@@ -86,10 +86,30 @@ func (m *member) newReport() *metadata.Report {
 	return r
 }
 
+// roundTripNoise is a change of a round trip that is never worth announcing.
+const roundTripNoise = 3 * time.Millisecond
+
+// roundTrip returns the round trip for the server's entry, if the metadata measures one. It keeps the announced
+// value after a small change, because each new entry wakes all servers.
+func (m *member) roundTrip() (_ time.Duration, changed bool) {
+	store, measures := m.s.o.Metadata.(interface{ RoundTrip() time.Duration })
+	if !measures {
+		return 0, false
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	was, is := m.announced.RoundTrip, store.RoundTrip()
+	if was != 0 && (is-was).Abs() < was/4+roundTripNoise {
+		return was, false
+	}
+	return is, is != was
+}
+
 // sameEntry reports whether an entry need not be written again. The wording of a problem may change
 // with each question, and does not count.
 func sameEntry(a, b metadata.ServerEntry) bool {
-	if a.Server != b.Server {
+	if a.Server != b.Server || a.RoundTrip != b.RoundTrip {
 		return false
 	}
 	x, y := *a.Report, *b.Report

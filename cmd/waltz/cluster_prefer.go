@@ -29,6 +29,7 @@ func newClusterPrefer() *command {
 it, or else to any other server. Clients notice only a short pause. A server that was
 unreachable gets it back after answering for 3 s, or up to 30 s after repeated failures.
 
+Use a list only when all servers are upgraded: an older release keeps only the first name.
 The choice holds until you make another one, or take it back with --undo. Then the
 partition stays where it is, unless another server has fewer. To choose the storage nodes
 of a partition, use waltz cluster move.

@@ -110,7 +110,7 @@ func printStatus(cmd *invocation, s admin.Diagnosis, v health.Verdict) error {
 		fmt.Fprintf(out, "%s; details: %s\n", s.Retention, clusterCommand(cmd, "retention"))
 	}
 	fmt.Fprintln(out)
-	if err := printStorages(out, s.Storages); err != nil {
+	if err := printStorages(out, s.Status); err != nil {
 		return err
 	}
 	fmt.Fprintln(out)
@@ -164,15 +164,19 @@ func printOld(cmd *invocation, states []admin.PartitionState) {
 	}
 }
 
-func printStorages(out io.Writer, storages []admin.StorageStatus) error {
+func printStorages(out io.Writer, s admin.Status) error {
 	w := newTable(out)
 	fmt.Fprintln(w, "storage\tgroup\taddress\tstate\treplicas\thealth\tprotocol\trelease\troom")
-	for _, one := range storages {
+	for _, one := range s.Storages {
+		replicas := fmt.Sprint(one.Replicas)
+		if s.MetadataProblem != "" {
+			replicas = "-"
+		}
 		room := "-"
 		if one.Disk.SizeBytes > 0 {
 			room = bytesize.Show(one.Disk.Room())
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", one.Name, one.Group, one.Address, one.State, one.Replicas, soundOrNot(one.Problem), versionColumns(one.Version), room)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", one.Name, one.Group, one.Address, one.State, replicas, soundOrNot(one.Problem), versionColumns(one.Version), room)
 	}
 	return w.Flush()
 }

@@ -147,6 +147,6 @@ func runClusterStorageList(ctx context.Context, cmd *invocation, _ []string) err
 				Storages []admin.StorageStatus `json:"storages"`
 			}{s.Storages})
 		}
-		return printStorages(cmd.stdout, s.Storages)
+		return printStorages(cmd.stdout, s)
 	})
 }

@@ -64,7 +64,7 @@ func logStateOf(t *testing.T, address string) (s logState) {
 		assignment, _, err := metadata.LoadAssignment(ctx, m)
 		require.NoError(t, err)
 		for _, owner := range assignment.Partitions {
-			s.Preferred += owner.Prefer
+			s.Preferred += owner.Prefer + owner.Fallback
 		}
 
 		if locksMax, _, err := m.Get(ctx, "locks-max"); !errors.Is(err, metadata.ErrNotFound) {
@@ -104,7 +104,8 @@ func TestMetadataThroughOperations(t *testing.T) {
 		onMetadata(t, log, func(_ *logdb.DB, m metadata.Store) {
 			assignment, version, err := metadata.LoadAssignment(ctx, m)
 			require.NoError(t, err)
-			assignment.Partitions[0].Prefer = word
+			assignment.Partitions[0].Prefer = word[:1]
+			assignment.Partitions[0].Fallback = word[1:]
 			_, err = metadata.SaveAssignment(ctx, m, assignment, version)
 			require.NoError(t, err)
 		})

@@ -62,7 +62,7 @@ func (s *Store) claim(ctx context.Context, a *announcement, version metadata.Ver
 	if version == metadata.Absent {
 		return s.create(ctx, a.key, a.value, zookeeper.FlagEphemeral)
 	}
-	n, err := s.read(ctx, a.key)
+	n, err := s.readOwn(ctx, a.key, version)
 	switch {
 	case err != nil:
 		return err
@@ -82,6 +82,22 @@ func (s *Store) claim(ctx context.Context, a *announcement, version metadata.Ver
 		return metadata.ErrVersion
 	}
 	return err
+}
+
+// readOwn returns the node of an announced key, perhaps without its value. If the server shows it as this session's,
+// with the expected version, the trip to the leader is saved. Should that server be behind, a change of the node
+// fails for its version, and the watch fires.
+func (s *Store) readOwn(ctx context.Context, key string, version metadata.Version) (node, error) {
+	n, err := s.stat(ctx, s.o.node(key))
+	if err != nil {
+		return n, err
+	}
+	if n.isKey() && n.stat.EphemeralOwner == s.link.conn.SessionID() {
+		if version == anyVersion || metadata.Version(n.stat.Version) == version {
+			return n, nil
+		}
+	}
+	return s.read(ctx, key)
 }
 
 // keep makes the node of an announced key again whenever it has vanished, until another Store
@@ -106,7 +122,7 @@ func (s *Store) restore(a *announcement) (kept bool, err error) {
 	s.claiming <- struct{}{}
 	defer func() { <-s.claiming }()
 	for {
-		n, err := s.read(s.ctx, a.key)
+		n, err := s.readOwn(s.ctx, a.key, anyVersion)
 		if err != nil {
 			return true, err
 		}

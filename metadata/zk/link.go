@@ -282,9 +282,7 @@ func repeat[T any](ctx context.Context, l *link, f func(*zookeeper.Conn) (T, err
 		if err := l.enter(ctx); err != nil {
 			return v, err
 		}
-		overdue := time.AfterFunc(answerMax, l.overdue)
 		v, err = run(ctx, l, f)
-		overdue.Stop()
 		if err == nil || !oneOf(err, breaks) {
 			return v, err
 		}
@@ -315,11 +313,15 @@ func run[T any](ctx context.Context, l *link, f func(*zookeeper.Conn) (T, error)
 		v, err := f(l.conn)
 		done <- result{v, err}
 	}()
-	select {
-	case r := <-done:
-		return r.v, r.err
-	case <-ctx.Done():
-		return v, fmt.Errorf("ZooKeeper has not answered: %w", context.Cause(ctx))
+	for {
+		select {
+		case r := <-done:
+			return r.v, r.err
+		case <-time.After(answerMax):
+			l.overdue()
+		case <-ctx.Done():
+			return v, fmt.Errorf("ZooKeeper has not answered: %w", context.Cause(ctx))
+		}
 	}
 }
 

@@ -191,6 +191,26 @@ func TestSilentServersAreLeft(t *testing.T) {
 	require.ErrorIs(t, err, metadata.ErrNotFound)
 }
 
+func TestAReadLeavesAServerThatFallsSilent(t *testing.T) {
+	t.Parallel()
+	address := servers.ZooKeeper(t).NewDatabase(t)
+	first, second := dbtest.NewProxy(t, address), dbtest.NewProxy(t, address)
+	second.Refuse()
+	both := strings.Replace(first.URL(), first.Address(), first.Address()+","+second.Address(), 1)
+	s := openFor(t, both, 40*time.Second) // the library itself would wait for 26 s
+	_, err := s.Set(testContext(t), "k", []byte("v"), metadata.Absent)
+	require.NoError(t, err)
+
+	second.Accept()
+	first.Set(tcplink.Trouble{Deaf: true})
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	value, _, err := s.Get(ctx, "k")
+
+	require.NoError(t, err)
+	require.Equal(t, "v", string(value))
+}
+
 // The leader of an ensemble dies. The store goes on with the other two members. When the next
 // leader dies, too, the error says why it does not.
 func TestEnsembleLosesItsLeader(t *testing.T) {

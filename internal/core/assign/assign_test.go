@@ -65,6 +65,58 @@ func TestPreferences(t *testing.T) {
 	require.Equal(t, []string{"b", "b", "b", "b"}, owners(a), "preferences last")
 }
 
+func TestOwnersFollowTheOrderOfChoices(t *testing.T) {
+	a := metadata.Assignment{Partitions: slices.Repeat([]metadata.Owner{{Prefer: "c", Fallback: "d,b"}}, 4)}
+	for _, step := range []struct {
+		why    string
+		states map[string]State
+		owner  string
+	}{
+		{"the first choice", nil, "c"},
+		{"a doubt moves nothing", map[string]State{"c": Probation}, "c"},
+		{"the second choice", map[string]State{"c": Unreachable}, "d"},
+		{"the first has only just returned", map[string]State{"c": Probation}, "d"},
+		{"the third choice", map[string]State{"c": Probation, "d": Unreachable}, "b"},
+		{"any server", map[string]State{"b": Unreachable, "c": Unreachable, "d": Unreachable}, "a"},
+		{"back to the second", map[string]State{"c": Probation}, "d"},
+		{"back to the first", nil, "c"},
+	} {
+		living := servers("a", "b", "c", "d")
+		for i, s := range living {
+			living[i].Peers = step.states[s.Name]
+		}
+
+		a, _ = Next(a, 4, living)
+
+		require.Equal(t, slices.Repeat([]string{step.owner}, 4), owners(a), step.why)
+	}
+}
+
+func TestOwnersDoNotFollowAFlappingChoice(t *testing.T) {
+	a := metadata.Assignment{Partitions: []metadata.Owner{{Server: "a", Prefer: "a", Fallback: "c"}}}
+	contact := ServerContact()
+	pass := func(seconds int, answers bool) string {
+		for range seconds * TicksPerSecond {
+			if contact.Tick(); answers {
+				contact.Answered()
+			}
+			living := servers("a", "b", "c")
+			report := &metadata.Report{Version: metadata.ReportVersion, Servers: map[string]metadata.Reach{"a": contact.Reach()}}
+			Assess(living, []metadata.ServerEntry{{Server: living[0].Server}, {Server: living[1].Server, Report: report}}, nil)
+			a, _ = Next(a, 1, living)
+		}
+		return a.Partitions[0].Server
+	}
+
+	var seen string
+	for range 5 {
+		seen += pass(7, false) + pass(8, true) + " "
+	}
+
+	require.Equal(t, "ca ca cc cc cc ", seen)
+	require.Equal(t, "a", pass(30, true))
+}
+
 // A server that can't reach the metadata would not hear that it got a partition. So it keeps what
 // it has, and the others share the rest.
 func TestAwayServersGetNothing(t *testing.T) {

@@ -166,16 +166,22 @@ func partitionError(p txn.Partition, err error) error {
 }
 
 // Find reads the cluster's identity from its metadata. It is the first question of a command, and
-// may take the command's time, except for a moment at the end. So if the command came from
-// another process, that one still hears what did not answer.
+// may take almost all of the command's time.
 func Find(ctx context.Context, m metadata.Store) (metadata.Cluster, error) {
-	if end, ends := ctx.Deadline(); ends {
-		left := time.Until(end)
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, left-min(left/10, time.Second/2), errTimeOver)
-		defer cancel()
-	}
+	ctx, cancel := EndEarly(ctx)
+	defer cancel()
 	return metadata.LoadCluster(ctx, m)
+}
+
+// EndEarly returns a context that ends a moment before a command's deadline. So if the command came from
+// another process, that one still hears what did not answer.
+func EndEarly(ctx context.Context) (context.Context, context.CancelFunc) {
+	end, ends := ctx.Deadline()
+	if !ends {
+		return context.WithCancel(ctx)
+	}
+	left := time.Until(end)
+	return context.WithTimeoutCause(ctx, left-min(left/10, time.Second/2), errTimeOver)
 }
 
 var errTimeOver = errors.New("gave up at the end of --timeout")

@@ -33,7 +33,7 @@ const expiryWarning = 14 * 24 * time.Hour
 func Diagnose(s Status, flags string, now time.Time) Diagnosis {
 	design := s.weakDesign(flags)
 	d := Diagnosis{Status: s, Health: OK, Problems: append([]Finding{}, s.Findings(flags)...), Warnings: []Finding{}}
-	d.Warnings = append(d.Warnings, slices.Concat(design, s.onProbation(), s.lowDisks(), s.ProcessWarnings(now))...)
+	d.Warnings = append(d.Warnings, slices.Concat(design, s.vitalDomains(flags), s.onProbation(), s.lowDisks(), s.ProcessWarnings(now))...)
 	some := func(health string) bool {
 		return slices.ContainsFunc(s.States, func(p PartitionState) bool { return p.Health == health })
 	}

@@ -63,6 +63,10 @@ func (f Finding) String() string {
 // Findings returns what is wrong, except for old metadata ([PartitionState].Old). flags are the
 // flags that name the cluster, for the commands that the findings advise.
 func (s Status) Findings(flags string) (all []Finding) {
+	if f, is := s.cutOff(); is {
+		return []Finding{f} // from here, healthy processes look lost, and replacing them would do harm
+	}
+
 	switch {
 	case s.MetadataLost:
 		f := findingf("ZooKeeper", "%s. Don't create a new cluster: restore the metadata from a copy, or rebuild it from the storages with", s.MetadataProblem)
@@ -93,7 +97,7 @@ func (s Status) Findings(flags string) (all []Finding) {
 		if f := s.misplaced(p, flags); f.Problem != "" {
 			all = append(all, f)
 		}
-		if len(p.Target) < s.Replicas {
+		if len(p.Target) < s.Replicas && s.MetadataProblem == "" {
 			f := PartitionFinding(p.Partition, fmt.Sprintf("it has %s, not %d:", plural.Count(len(p.Target), "replica"), s.Replicas))
 			all = append(all, f.run("waltz cluster rebalance %s", flags+s.tlsFlags))
 		}
@@ -152,6 +156,9 @@ func (s Status) misplaced(p PartitionState, flags string) Finding {
 		return PartitionFinding(p.Partition, fmt.Sprintf("its server %s is not running; another one takes over in a few seconds. If none does, their logs say why", p.Owner))
 	case owner.Problem == "" && (p.Leader == nil || p.Leader.Server != p.Owner):
 		return PartitionFinding(p.Partition, fmt.Sprintf("it is moving to server %s, which takes less than a second; if it does not end, the log of that server says why", p.Owner))
+	}
+	if slices.Contains(strings.Split(p.Fallback, ","), p.Owner) {
+		return Finding{} // the preference is doing its job
 	}
 	if _, running := s.server(p.Prefer); p.Prefer != "" && !running {
 		f := PartitionFinding(p.Partition, fmt.Sprintf("it is wanted on server %s, which is not running: start that server, or take the wish back:", p.Prefer))

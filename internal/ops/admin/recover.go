@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/core/quorum"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -60,6 +61,9 @@ func (c *Cluster) ForceRecover(ctx context.Context, p txn.Partition, r Recover) 
 // changed the partition's state or the replica in the meantime.
 func (c *Cluster) forceRecover(ctx context.Context, p txn.Partition, r Recover) (Report, error) {
 	m, version, err := metadata.LoadPartition(ctx, c.Metadata, p)
+	if err != nil && ctx.Err() != nil {
+		return Report{}, fmt.Errorf("a forced recovery needs a majority of ZooKeeper (see %s): %w", runbook.Metadata.URL(), err)
+	}
 	if err != nil {
 		return Report{}, partitionError(p, err)
 	}

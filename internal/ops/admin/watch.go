@@ -219,7 +219,14 @@ func (c *Cluster) withoutMetadata(ctx context.Context, last *recollection, parti
 	if err != nil {
 		return Status{}, err
 	}
-	found, servers := c.ask(ctx, last.storages, partitions), c.askListed(ctx, last.entries, last.missing, doubts{})
+
+	// In a site that is cut off, both questions take their whole time.
+	var found map[string]answer
+	var asking sync.WaitGroup
+	asking.Go(func() { found = c.ask(ctx, last.storages, partitions) })
+	servers := c.askListed(ctx, last.entries, last.missing, doubts{})
+	asking.Wait()
+
 	states := make([]metadata.PartitionState, last.cluster.Partitions)
 	for p, l := range servers.leaders {
 		if l.Details != nil && p >= 0 && int(p) < len(states) {

@@ -62,6 +62,7 @@ func (m *Monitor) checkDatabaseLog(ctx context.Context) (*Log, error) {
 	asked := adminrpc.Servers{ClusterKey: d.cluster.Key, Over: m.o.Observer, AskMax: m.o.Timeout / 5}
 	servers, leaders := asked.Ask(ctx, xslices.Map(d.owners.entries, func(e metadata.ServerEntry) metadata.Server { return e.Server }))
 	l.addOwners(d.owners, servers, leaders)
+	l.judgeDistances(d.owners.entries, servers)
 	for i := range l.States {
 		p := &l.States[i]
 		if p.Leader.Problem != "" || p.Health != admin.OK {
@@ -159,9 +160,9 @@ func (l *Log) judgeInstances(servers []admin.ServerStatus) string {
 	instances := 0
 	var owners []string
 	for _, s := range servers {
-		s.Problem = ""                                                   // only owners are asked; the others have renewed their lease
-		s.NoPolicy = false                                               // the database decides who may connect
-		s.Leaving = s.Leaving && network.RankOf(s.Name) != network.Spare // that is how it gives way
+		s.Problem = ""                                                                // only owners are asked; the others have renewed their lease
+		s.NoPolicy = false                                                            // the database decides who may connect
+		s.Leaving = s.Leaving && !network.RankOf(s.Name).GivesWayTo(network.Instance) // that is how it gives way
 		s.Address = cmp.Or(network.Direct(s.Address), throughDatabase)
 		l.Servers = append(l.Servers, s)
 		if network.RankOf(s.Name) == network.Guest {

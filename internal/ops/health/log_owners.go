@@ -3,8 +3,10 @@ package health
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/admin"
@@ -73,6 +75,31 @@ func (l *Log) addOwners(o owners, servers []admin.ServerStatus, answers map[walt
 		if silent[e.Name] > 0 && e.Release == "" {
 			l.add(Note, admin.Finding{About: "server " + e.Name, Problem: "It is of an earlier release, which tells its trouble with commits, trimming and the archive only to a gateway's console."})
 		}
+	}
+}
+
+// An owner is far if its round trip exceeds a multiple of another instance's by more than zones of one region differ.
+const (
+	farFactor = 2
+	farMargin = 10 * time.Millisecond
+)
+
+// judgeDistances names the owners that are much farther from the database than an instance that could replace them.
+// The servers are in the order of the entries.
+func (l *Log) judgeDistances(entries []metadata.ServerEntry, servers []admin.ServerStatus) {
+	for i, owner := range entries {
+		near := xslices.Find(entries, func(e metadata.ServerEntry) bool {
+			return !e.Leaving && e.RoundTrip > 0 && farFactor*e.RoundTrip+farMargin < owner.RoundTrip
+		})
+		if servers[i].Partitions == 0 || owner.Leaving || near.Name == "" {
+			continue
+		}
+
+		const format = "It owns partitions, but is %v from the database, and %s only %v. That slows the appends of all instances. " +
+			"Restart the far instances with owner=last in the log's address, and the near ones without it."
+		const precision = 100 * time.Microsecond
+		f := admin.Finding{About: "server " + owner.Name, Problem: fmt.Sprintf(format, owner.RoundTrip.Round(precision), near.Name, near.RoundTrip.Round(precision))}
+		l.add(Note, f)
 	}
 }
 

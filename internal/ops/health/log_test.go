@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 )
 
@@ -48,4 +49,31 @@ func TestCausesComeFirstAndOnce(t *testing.T) {
 	require.Equal(t, []string{"down", "a; b: behind", "note"}, xslices.Map(v.Findings(), Finding.String))
 	require.EqualError(t, v.Err(), "something is broken: 2 problems")
 	require.True(t, v.Filter(func(f Finding) bool { return f.Runbook == runbook.Capture }).Well)
+}
+
+func TestAFarOwnerIsNamed(t *testing.T) {
+	const ms = time.Millisecond
+	for name, test := range map[string]struct {
+		owner, other         time.Duration
+		otherGivesWay, named bool
+	}{
+		"another region":      {owner: 20 * ms, other: ms, named: true},
+		"another zone":        {owner: 4 * ms, other: ms},
+		"both are far":        {owner: 90 * ms, other: 60 * ms},
+		"the standby is far":  {owner: ms, other: 60 * ms},
+		"an older release":    {owner: 60 * ms},
+		"only a sink is near": {owner: 60 * ms, other: ms, otherGivesWay: true},
+	} {
+		var l Log
+
+		l.judgeDistances([]metadata.ServerEntry{
+			{Server: metadata.Server{Name: "a"}, RoundTrip: test.owner},
+			{Server: metadata.Server{Name: "b", Leaving: test.otherGivesWay}, RoundTrip: test.other},
+		}, []admin.ServerStatus{{Partitions: 1}, {}})
+
+		require.Equal(t, test.named, len(l.findings) > 0, name)
+		for _, f := range l.findings {
+			require.Regexp(t, "^server a: .*20ms from the database, and b only 1ms.*owner=last", f.String())
+		}
+	}
 }

@@ -18,8 +18,17 @@ type Rank string
 const (
 	Instance Rank = ""
 	Spare    Rank = "spare." // only while no instance can
-	Guest    Rank = "guest." // only while neither runs
+	Last     Rank = "last."  // only while neither can; its address has owner=last
+	Guest    Rank = "guest." // only while no other runs
 )
+
+// GivesWayTo reports whether a running server leaves its partitions to one of another rank. A guest stops its server instead.
+func (r Rank) GivesWayTo(other Rank) bool {
+	if r == Last {
+		return other == Instance || other == Spare
+	}
+	return r == Spare && other == Instance
+}
 
 var hostLabel = regexp.MustCompile(`^[A-Za-z0-9_-]{0,36}`)
 

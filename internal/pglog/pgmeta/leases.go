@@ -35,6 +35,8 @@ type leases struct {
 	termMin time.Duration
 	holder  int64
 
+	distance distance
+
 	turn  *semaphore.Weighted // guards the rest, also during a statement
 	held  map[string]lease    // nil after run has ended
 	last  news                // the last change of a durable key
@@ -117,6 +119,7 @@ func (l *leases) refreshLocked(ctx context.Context) (time.Duration, error) {
 	if len(l.held) == 0 && l.watches.empty() {
 		return pause, nil
 	}
+	began := time.Now()
 	all, expiry, err := l.pollLocked(ctx, l.termLocked())
 	l.polls = append(l.polls, time.Now())
 	l.polls = l.polls[max(len(l.polls)-pollsKept, 0):]
@@ -124,6 +127,8 @@ func (l *leases) refreshLocked(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return pause, err
 	}
+	l.distance.add(time.Since(began))
+
 	live := versions{}
 	holders := map[string]int64{}
 	for _, n := range all {

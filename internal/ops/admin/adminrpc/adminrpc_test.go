@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -212,4 +213,28 @@ func TestRefusedRecoveryTellsWhatItWouldDo(t *testing.T) {
 	report, err := serve(t, o).ForceRecover(t.Context(), 1, admin.Recover{})
 	require.ErrorIs(t, err, admin.ErrRefused)
 	require.Equal(t, "s1", report.Recovery.Kept)
+}
+
+// silent is metadata that never answers.
+type silent struct{ metadata.Store }
+
+func (silent) Get(ctx context.Context, _ string) ([]byte, metadata.Version, error) {
+	<-ctx.Done()
+	time.Sleep(time.Millisecond) // the answer's way back, in virtual time
+	return nil, metadata.Absent, errors.New("no connection")
+}
+
+func TestCommandsHearThatTheMetadataIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := serve(t, &admin.Cluster{Metadata: silent{}})
+		limited := func() context.Context {
+			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+			t.Cleanup(cancel)
+			return ctx
+		}
+
+		_, err := c.ForceRecover(limited(), 0, admin.Recover{})
+		require.ErrorContains(t, err, "needs a majority of ZooKeeper")
+		require.ErrorContains(t, c.ForgetServer(limited(), "a"), "no connection")
+	})
 }

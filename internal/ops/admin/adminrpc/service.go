@@ -18,9 +18,18 @@ import (
 	"github.com/waltz-log/waltz/proto/adminpb"
 )
 
-// Register makes a gRPC server accept commands and pass them to o.
+// Register makes a gRPC server accept commands and pass them to o. Each ends before its caller gives up.
 func Register(r grpc.ServiceRegistrar, o admin.Operator) {
-	adminpb.RegisterAdminServer(r, &service{o: o})
+	desc := adminpb.Admin_ServiceDesc
+	desc.Methods = slices.Clone(desc.Methods)
+	for i, method := range desc.Methods {
+		desc.Methods[i].Handler = func(s any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+			ctx, cancel := admin.EndEarly(ctx)
+			defer cancel()
+			return method.Handler(s, ctx, decode, intercept)
+		}
+	}
+	r.RegisterService(&desc, &service{o: o})
 }
 
 type service struct {

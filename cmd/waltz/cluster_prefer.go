@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,7 +73,7 @@ func (flags *clusterPreferFlags) run(ctx context.Context, cmd *invocation, _ []s
 	}
 	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
 		if err := o.Prefer(ctx, p, flags.to); err != nil {
-			return err
+			return flags.explain(err)
 		}
 		results, err := flags.await(ctx, o, chosen)
 		if err != nil {
@@ -85,6 +86,16 @@ func (flags *clusterPreferFlags) run(ctx context.Context, cmd *invocation, _ []s
 		}
 		return nil
 	})
+}
+
+// explain names the cause if an older server has taken "all" for a number, or a list for one name.
+func (flags *clusterPreferFlags) explain(err error) error {
+	asNumber := strings.Contains(err.Error(), admin.AllPartitions.String())
+	asName := strings.Contains(flags.to, ",") && strings.Contains(err.Error(), `"`+flags.to+`"`)
+	if asNumber || asName {
+		return errors.New("the server's release takes only one partition and one name: upgrade all servers first")
+	}
+	return err
 }
 
 // await returns the servers of partitions. With --wait, it returns when the first choice serves them all.

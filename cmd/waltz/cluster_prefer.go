@@ -72,8 +72,13 @@ func (flags *clusterPreferFlags) run(ctx context.Context, cmd *invocation, _ []s
 		return usagef("%s needs either --to or --undo; see %[1]s --help", cmd.path)
 	}
 	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
-		if err := o.Prefer(ctx, p, flags.to); err != nil {
-			return flags.explain(err)
+		err := o.Prefer(ctx, p, flags.to)
+		several := p == admin.AllPartitions || strings.Contains(flags.to, ",")
+		if errors.Is(err, admin.ErrInvalid) && several && cmd.given("server") {
+			return fmt.Errorf("%w (a server that is not upgraded takes only one partition and one name)", err)
+		}
+		if err != nil {
+			return err
 		}
 		results, err := flags.await(ctx, o, chosen)
 		if err != nil {
@@ -86,16 +91,6 @@ func (flags *clusterPreferFlags) run(ctx context.Context, cmd *invocation, _ []s
 		}
 		return nil
 	})
-}
-
-// explain names the cause if an older server has taken "all" for a number, or a list for one name.
-func (flags *clusterPreferFlags) explain(err error) error {
-	asNumber := strings.Contains(err.Error(), admin.AllPartitions.String())
-	asName := strings.Contains(flags.to, ",") && strings.Contains(err.Error(), `"`+flags.to+`"`)
-	if asNumber || asName {
-		return errors.New("the server's release takes only one partition and one name: upgrade all servers first")
-	}
-	return err
 }
 
 // await returns the servers of partitions. With --wait, it returns when the first choice serves them all.

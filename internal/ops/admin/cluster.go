@@ -69,9 +69,9 @@ type Operator interface {
 	// storages, and returns these partitions. If transactions may be lost, it says which
 	// ones, and changes the partition only if u.Accept is set.
 	UpdateMetadata(ctx context.Context, u Update) ([]Updated, error)
-	// Prefer says which server should own a partition, as long as it is running. The name
-	// "" takes that back.
-	Prefer(ctx context.Context, p txn.Partition, server string) error
+	// Prefer says which servers should own a partition, or [AllPartitions]: the first of them that can.
+	// Their names have commas between them. "" takes that back.
+	Prefer(ctx context.Context, p txn.Partition, servers string) error
 	// Checksum reads and verifies the records first to last of a replica. [Verify] uses it.
 	Checksum(ctx context.Context, p txn.Partition, storage string, first, last txn.ID) (Checksum, error)
 	// SetRetention changes the retention or the archive, and returns warnings. Package retention
@@ -166,16 +166,22 @@ func partitionError(p txn.Partition, err error) error {
 }
 
 // Find reads the cluster's identity from its metadata. It is the first question of a command, and
-// may take the command's time, except for a moment at the end. So if the command came from
-// another process, that one still hears what did not answer.
+// may take almost all of the command's time.
 func Find(ctx context.Context, m metadata.Store) (metadata.Cluster, error) {
-	if end, ends := ctx.Deadline(); ends {
-		left := time.Until(end)
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, left-min(left/10, time.Second/2), errTimeOver)
-		defer cancel()
-	}
+	ctx, cancel := EndEarly(ctx)
+	defer cancel()
 	return metadata.LoadCluster(ctx, m)
+}
+
+// EndEarly returns a context that ends a moment before a command's deadline. So if the command came from
+// another process, that one still hears what did not answer.
+func EndEarly(ctx context.Context) (context.Context, context.CancelFunc) {
+	end, ends := ctx.Deadline()
+	if !ends {
+		return context.WithCancel(ctx)
+	}
+	left := time.Until(end)
+	return context.WithTimeoutCause(ctx, left-min(left/10, time.Second/2), errTimeOver)
 }
 
 var errTimeOver = errors.New("gave up at the end of --timeout")

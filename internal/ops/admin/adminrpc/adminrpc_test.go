@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -137,7 +138,7 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x", Access: access, Disk: admin.Disk{SizeBytes: 3, FreeBytes: 2, ReserveBytes: 1, Low: true, Full: true}, Stopped: true, Version: version.Version{Protocol: 8, Release: "v8"}}},
 			States: []admin.PartitionState{{
 				Partition: 1, Generation: 2, Session: 3, Opened: 4, Target: []string{"s1"}, Replicas: []admin.Replica{replica},
-				Leader: &admin.Leader{Server: "a", Open: true, Session: 3, HighWaterMark: -1, Problem: "l", TrimWaitsFor: "w"}, Health: admin.Degraded, Owner: "a", Prefer: "b", Recoveries: []session.Recovery{recovery}, Old: "o", Start: 13,
+				Leader: &admin.Leader{Server: "a", Open: true, Session: 3, HighWaterMark: -1, Problem: "l", TrimWaitsFor: "w"}, Health: admin.Degraded, Owner: "a", Prefer: "b", Fallback: "c,a", Recoveries: []session.Recovery{recovery}, Old: "o", Start: 13,
 			}, {Replicas: []admin.Replica{}}},
 		},
 		change:  admin.Change{Partition: 1, From: []string{"a"}, To: []string{"b"}, Next: []string{"a", "b"}, State: admin.Begun},
@@ -212,4 +213,28 @@ func TestRefusedRecoveryTellsWhatItWouldDo(t *testing.T) {
 	report, err := serve(t, o).ForceRecover(t.Context(), 1, admin.Recover{})
 	require.ErrorIs(t, err, admin.ErrRefused)
 	require.Equal(t, "s1", report.Recovery.Kept)
+}
+
+// silent is metadata that never answers.
+type silent struct{ metadata.Store }
+
+func (silent) Get(ctx context.Context, _ string) ([]byte, metadata.Version, error) {
+	<-ctx.Done()
+	time.Sleep(time.Millisecond) // the answer's way back, in virtual time
+	return nil, metadata.Absent, errors.New("no connection")
+}
+
+func TestCommandsHearThatTheMetadataIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := serve(t, &admin.Cluster{Metadata: silent{}})
+		limited := func() context.Context {
+			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+			t.Cleanup(cancel)
+			return ctx
+		}
+
+		_, err := c.ForceRecover(limited(), 0, admin.Recover{})
+		require.ErrorContains(t, err, "needs a majority of ZooKeeper")
+		require.ErrorContains(t, c.ForgetServer(limited(), "a"), "no connection")
+	})
 }

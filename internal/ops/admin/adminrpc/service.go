@@ -18,9 +18,18 @@ import (
 	"github.com/waltz-log/waltz/proto/adminpb"
 )
 
-// Register makes a gRPC server accept commands and pass them to o.
+// Register makes a gRPC server accept commands and pass them to o. Each ends before its caller gives up.
 func Register(r grpc.ServiceRegistrar, o admin.Operator) {
-	adminpb.RegisterAdminServer(r, &service{o: o})
+	desc := adminpb.Admin_ServiceDesc
+	desc.Methods = slices.Clone(desc.Methods)
+	for i, method := range desc.Methods {
+		desc.Methods[i].Handler = func(s any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+			ctx, cancel := admin.EndEarly(ctx)
+			defer cancel()
+			return method.Handler(s, ctx, decode, intercept)
+		}
+	}
+	r.RegisterService(&desc, &service{o: o})
 }
 
 type service struct {
@@ -95,7 +104,11 @@ func (s *service) ForceRecover(ctx context.Context, r *adminpb.ForceRecoverReque
 
 // Prefer implements the contract.
 func (s *service) Prefer(ctx context.Context, r *adminpb.PreferRequest) (*adminpb.PreferResponse, error) {
-	return &adminpb.PreferResponse{}, toStatus(s.o.Prefer(ctx, txn.Partition(r.GetPartition()), r.GetServer()))
+	p := txn.Partition(r.GetPartition())
+	if r.GetAllPartitions() {
+		p = admin.AllPartitions
+	}
+	return &adminpb.PreferResponse{}, toStatus(s.o.Prefer(ctx, p, r.GetServer()))
 }
 
 // Checksum implements the contract.

@@ -21,6 +21,8 @@ const (
 	lateMax = 5 * time.Minute
 	// behindMax is how many transactions a view may lack before its claims say nothing about the present.
 	behindMax = 1000
+
+	laggingOwner = "Its tasks wait, because the tables of the instance that runs it don't answer or lag far behind. Check that instance's database."
 )
 
 // suspects has the work that seemed unattended in one check, by its lane. Timers and instants that have
@@ -91,6 +93,7 @@ func (c *overdueCheck) judgeTasks(r *Reaction, l *backlog.State) {
 	grace := max(unattendedMin, leasesMax*millis(pace.LeaseMS))
 	overdue := c.now.Sub(l.OldestAt) - millis(pace.DelayMS)
 	future := l.OldestAt.Sub(c.now) > grace
+	stalled := min(overdue, millis(pace.IdleMS)) > max(grace, millis(pace.TimeoutMS))
 	// The outcome of a timer is in the partition of its task.
 	elsewhere := l.Claim.FollowUp && !strings.HasPrefix(l.Claim.Source, reaction.TimerSource) && len(c.versions[0].Set()) < c.o.Client.Partitions()
 	switch {
@@ -103,7 +106,11 @@ func (c *overdueCheck) judgeTasks(r *Reaction, l *backlog.State) {
 		r.add(Note, "Whether its tasks are overdue is not known, because their outcomes may be in partitions that this database lacks.", "")
 	case c.now.Sub(l.ClaimedAt).Abs() >= grace:
 		c.watch(r, l.Lane, fmt.Sprint(l.Oldest, l.Claim.Number), overdue)
-	case min(overdue, millis(pace.IdleMS)) > max(grace, millis(pace.TimeoutMS)):
+	case pace.Lagging && stalled:
+		r.add(Bad, laggingOwner, "")
+	case pace.Lagging:
+		r.add(Warn, laggingOwner, "")
+	case stalled:
 		r.stalled = max(r.stalled, min(overdue, millis(pace.IdleMS)))
 	case overdue > millis(pace.TimeoutMS):
 		r.late = max(r.late, overdue)

@@ -87,10 +87,13 @@ func TestOverdueTasks(t *testing.T) {
 		due, claimed, idle, timeout time.Duration
 		moves, starting             bool
 		want                        Level
+		lagging                     bool
 	}{
 		"first task after an idle night": {due: time.Second, idle: time.Hour, timeout: minute, want: OK},
 		"slow call":                      {due: 9 * minute, idle: 9 * minute, timeout: time.Hour, want: OK},
 		"hung call":                      {due: 2 * minute, idle: 2 * minute, timeout: minute, want: Bad},
+		"lost database":                  {due: 2 * minute, idle: 2 * minute, timeout: minute, lagging: true, want: Bad},
+		"slow database":                  {due: 2 * minute, timeout: minute, lagging: true, want: Warn},
 		"backlog":                        {due: 2 * minute, timeout: minute, want: OK},
 		"old backlog":                    {due: time.Hour, timeout: minute, want: Warn},
 		"earlier release":                {due: 2 * minute, want: OK},
@@ -105,7 +108,7 @@ func TestOverdueTasks(t *testing.T) {
 		c := overdueCheck{tally: &tally{inspector: in, view: &View{}}, now: now}
 		c.beats = []heartbeat.Beat{{State: heartbeat.State{Reactions: []string{"mail"}, Starting: test.starting}}}
 		l := backlog.State{Open: 1, OldestAt: now.Add(-test.due), ClaimedAt: now.Add(-test.claimed)}
-		l.Claim.Pace = reaction.Pace{LeaseMS: 5000, TimeoutMS: test.timeout.Milliseconds(), IdleMS: test.idle.Milliseconds()}
+		l.Claim.Pace = reaction.Pace{LeaseMS: 5000, TimeoutMS: test.timeout.Milliseconds(), IdleMS: test.idle.Milliseconds(), Lagging: test.lagging}
 		var r *Reaction
 		for range 2 {
 			r = &Reaction{Name: "mail"}
@@ -119,6 +122,9 @@ func TestOverdueTasks(t *testing.T) {
 		}
 		r.judge(in.o)
 		c.addStopped([]*Reaction{r})
+		if test.lagging && assert.Len(t, r.Findings, 1, name) {
+			assert.Contains(t, r.Findings[0].Text, "Check that instance's database", name)
+		}
 		assert.Equal(t, test.want, newPart(PartReactions, "", append(r.Findings, in.ReactionFindings...)).Level, name)
 	}
 }

@@ -142,6 +142,7 @@ type Pace struct {
 	// These show operators whether the owner makes progress. Earlier releases don't set them.
 	TimeoutMS int64 `json:"timeout_ms,omitempty"` // of an attempt
 	IdleMS    int64 `json:"idle_ms,omitempty"`    // since it has settled a task of the reaction, or taken one of its lanes
+	Lagging   bool  `json:"lagging,omitempty"`    // its tables don't answer, or are far behind the log
 }
 
 // Crashes is what a lane remembers of owners that have died, to find a task that ends the process.

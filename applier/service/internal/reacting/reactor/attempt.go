@@ -31,6 +31,7 @@ type Attempt struct {
 	l      *lane
 	task   *task // belongs to the lane, but its subject never changes
 	round  int
+	claim  int64 // number of the lane's claim at the start
 	stable *reaction.Stable
 	ctx    context.Context
 	once   sync.Once
@@ -91,6 +92,7 @@ func (l *lane) start(ctx context.Context, t *task) {
 	l.started(t)
 	l.running++
 	a := &Attempt{Task: l.identity(t), Cause: t.cause, Number: t.attempts + 1, Discard: t.discard, l: l, task: t, round: t.round, ctx: ctx}
+	a.claim = l.claim.Number
 	a.stable = l.claim.Stable
 	a.offered = t.offered
 	a.MayHaveRun = t.tried || t.round > 0 || t.cause.ID <= l.touched
@@ -153,12 +155,19 @@ type PanicError struct {
 
 func (e *PanicError) Error() string { return fmt.Sprint("panic: ", e.Value) }
 
+var errTakenOver = errors.New("another instance has taken the reaction over")
+
 // graceMin is the least time for a function to notice that its context has ended.
 const graceMin = 2 * time.Second
 
 // Limit calls the application within the reaction's time limit. If that does not return although its context has ended, the
 // task is dead-lettered. The call keeps its slot, and if it succeeds after all, that counts.
 func (a *Attempt) Limit(ctx context.Context, call func(context.Context) error) (err error) {
+	// An effect may have waited for the tables for a long time. A follow-up is safe to repeat.
+	if !a.l.Anywhere && a.l.lostAt.Load() > a.claim {
+		return errTakenOver
+	}
+
 	limit := a.l.Timeout
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -209,7 +218,7 @@ func (a *Attempt) end(err error) {
 			if l.outcomes.Add(1); a.round > 0 || a.Number > 1 {
 				a.store(nil)
 			}
-		case a.ctx.Err() != nil || errors.Is(err, ErrPaused):
+		case a.ctx.Err() != nil || errors.Is(err, ErrPaused) || errors.Is(err, errTakenOver):
 			res.attempts = a.Number - 1
 		case a.mustOffer(err):
 			res.attempts = a.Number - 1

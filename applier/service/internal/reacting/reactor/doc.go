@@ -50,6 +50,10 @@
 // A standby measures both times with its monotonic clock. An instance that stops in order, or is
 // paused, gives up its lanes. While an operator has paused a lane, nobody claims it: see [reaction.Switch].
 //
+// An owner can claim without its tables, so its claims say when those lag or don't answer. It keeps working, since
+// no other instance may do better. A standby takes over if its own tables are prompt at two such claims, which
+// rules out a shared database that has just recovered. That counts as no crash.
+//
 // An instance with a set of partitions can't see an outcome in another set. So it may take a lane
 // from a healthy owner, and then meet a task that it can't run. It gives the lane up for a lease,
 // and an instance that has both partitions takes it at once. Only a task that still seems open

@@ -25,6 +25,7 @@ type lane struct {
 	inbox     inbox
 	origin    atomic.Pointer[waltz.Committed] // the cause of the fan-out of the last attempt
 	oldestDue atomic.Int64                    // after Reactor.began; 0 unless this instance owns the lane and a task is open
+	lostAt    atomic.Int64                    // number of the last claim that names another instance
 
 	begun     chan struct{} // closed when the lane has its last claim, and the partition has begun
 	postponed waltz.ID      // the last claim if the partition has begun without it; otherwise None
@@ -39,6 +40,7 @@ type lane struct {
 	hasTimers bool // as the clock knows it
 	trial     trial
 	draining  draining
+	relief    relief
 	trouble   retry.Job // counts the attempts in a row that the log or the database has failed
 	operated  waltz.ID  // see news.operated; 0 once the window agrees
 
@@ -83,6 +85,7 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l.trouble.Name = fmt.Sprintf("finish the tasks of %s in partition %d", s.Name, c.partition)
 	l.trouble.Pauses = retry.Backoff{Min: pauseMax / 4, Max: pauseMax / 2, Jitter: 0.3}
 	l.begun = make(chan struct{})
+	l.relief.renewed = make(chan struct{}, 1)
 	l.spares = &s.backingOff
 	l.sparesOf = map[subject]int{}
 	l.subjectSparesMax = max(sparesMax/4/r.Log.Partitions(), 1)
@@ -263,6 +266,9 @@ func (l *lane) plan() (time.Duration, step) {
 	l.oldestDue.Store(int64(due))
 	plan := l.planOwner
 	if !l.owned() {
+		if l.claim.Pace.Lagging && l.relief.probed < l.claim.Number {
+			return 0, l.relieve
+		}
 		if rest := l.standbyLease()/2 - s.quiet; rest > 0 && l.claim.Owner != "" {
 			return rest, nil // the owner lives, and its next claim will spare most of the work
 		}

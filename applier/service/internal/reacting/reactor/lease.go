@@ -97,10 +97,10 @@ func (l *lane) takeOver(ctx context.Context, anyway bool) error {
 	if err != nil || !anyway && stuck != l.first() {
 		return err
 	}
-	was := l.claim.Owner
+	was := l.claim
 	l.foreign = math.MaxInt64 // until it is known where the claim is
-	if err = l.renew(ctx); err == nil && was != "" && l.owned() {
-		l.r.Logger.Info("this instance takes over a reaction", "reaction", l.Name, "partition", l.Partition, "from", was, "owner", l.r.name)
+	if err = l.renew(ctx); err == nil && was.Owner != "" && l.owned() {
+		l.r.Logger.Info("this instance takes over a reaction", "reaction", l.Name, "partition", l.Partition, "from", was.Owner, "owner", l.r.name, "its_tables_lag", was.Pace.Lagging)
 	}
 	return err
 }
@@ -116,7 +116,7 @@ func (l *lane) claimFor(ctx context.Context, owner string) error {
 	next.Number, next.Owner, next.Settled, next.Log = next.Number+1, owner, l.settled(), l.r.Log.LogID()
 	next.Draining = l.drainingCalls(owner == "")
 	switch {
-	case owner == "":
+	case owner == "", l.mayRelieve():
 		next.Crashes = reaction.Crashes{}
 	case l.stopping:
 		next.Crashes = reaction.Crashes{Takeovers: reaction.Excused}
@@ -163,6 +163,7 @@ func (l *lane) commit(ctx context.Context, c reaction.Claim) (reaction.Claim, wa
 		if !l.owned() {
 			l.noteProgress()
 		}
+		c.Pace.Lagging = l.relief.lagging.Load()
 		c.Pace.TimeoutMS = l.Timeout.Milliseconds()
 		c.Pace.IdleMS = (time.Since(l.r.began) - time.Duration(l.progressed.Load())).Milliseconds()
 	}
@@ -194,6 +195,9 @@ func (l *lane) adopt(c reaction.Claim) {
 	if !wasOwned {
 		l.touched = touchedBefore(&c, &l.claim)
 	}
+	if !c.Pace.Lagging || c.Owner != l.claim.Owner {
+		l.relief.promptSince = time.Time{}
+	}
 	l.claim = c
 	l.noteDraining(&c)
 	l.checkpoint = false
@@ -205,6 +209,7 @@ func (l *lane) adopt(c reaction.Claim) {
 		l.dropGaps()
 	case wasOwned:
 		l.heard = l.asked
+		parallel.Wake(l.relief.renewed)
 	default:
 		l.heard = l.asked
 		l.beginTrial()

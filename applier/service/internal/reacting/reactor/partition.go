@@ -73,6 +73,9 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	var follower, timing sync.WaitGroup
 	following, stopFollowing := context.WithCancel(cut) // a lane that is ending must still learn of claims
 	follower.Go(func() { p.follow(following, end) })
+	for _, l := range p.lanes {
+		follower.Go(func() { l.watchTables(following) })
+	}
 	ctx, stopClock := context.WithCancel(ctx)
 	timing.Go(func() { p.watchTrimming(ctx) })
 	if slices.ContainsFunc(p.all, func(s *shared) bool { return s.Anywhere || s.Delay > 0 }) { // effects need no time
@@ -410,6 +413,9 @@ func (p *partition) deliver(c *waltz.Committed) {
 	case r.Step == reaction.Retry && len(r.Only) > 0 && r.Only[0] >= 0 && slices.IsSorted(r.Only):
 		l.inbox.requested(request{Range: reaction.Range{First: r.Only[0], Last: r.Only[len(r.Only)-1]}, id: c.ID, only: r.Only})
 	case r.Claim != nil && c.Key == l.ClaimKey(max(0, r.Claim.Number)):
+		if r.Claim.Owner != "" && r.Claim.Owner != p.name {
+			l.lostAt.Store(r.Claim.Number)
+		}
 		l.inbox.claimed(r.Claim.Placed(c.ID))
 	case r.Range != nil && r.Range.First >= 0 && r.Range.Last >= r.Range.First && (r.Step == reaction.Retry || r.Step == reaction.Discard):
 		l.inbox.requested(request{Range: *r.Range, id: c.ID, discard: r.Step == reaction.Discard})

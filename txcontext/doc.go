@@ -60,6 +60,10 @@
 // contexts that need the same lock don't meet again. If the transaction was only refused
 // because the view was too old (stale), that does not count as an attempt.
 //
+// A runner that is nearer to the log would win every conflict. So a run that keeps losing against
+// another runner reserves its locks: see [waltz.Client.Reserve]. While rivals keep asking for these
+// locks, later runs reserve them before their first append, and the runners take turns.
+//
 // # What locks guard
 //
 // Locks guard only their own partition. Execute may read data of other partitions,

@@ -9,7 +9,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Log is the part of *waltz.Client that a runner needs.
+// Log is the part of *waltz.Client that a runner needs. A runner reserves locks only if its
+// Log is a *waltz.Client itself.
 type Log interface {
 	// Append appends a transaction once and returns its ID. The errors are those of
 	// waltz.Client (I8).

@@ -27,12 +27,16 @@ type run[S any] struct {
 	asked     bool                                                       // whether end is known
 	lost      waltz.ID                                                   // Unseen of a transaction without a stamp that was refused as diverged, or 0
 
+	reserver *reserver          // nil if the log has no reservations
+	reserved *waltz.Reservation // for the next append, or nil
+	rival    waltz.ID           // the last winner of a conflict that seemed to be of another runner, or 0
+
 	cancel context.CancelCauseFunc // ends its context
 	index  int                     // in the runner's list; the runner's mutex guards it
 }
 
 func (r *Runner[S]) newRun(work Work[S], opts []Option) *run[S] {
-	w := &run[S]{Runner: r, work: work}
+	w := &run[S]{Runner: r, work: work, reserver: r.reservers[work.Partition]}
 	w.attemptsMax = r.o.AttemptsMax
 	for _, o := range opts {
 		o(&w.settings)
@@ -54,6 +58,7 @@ func (w *run[S]) do(ctx context.Context) (Result, error) {
 
 // commit executes and appends until the log commits or the run must end.
 func (w *run[S]) commit(ctx context.Context) error {
+	defer w.release() // Execute may panic
 	for {
 		err := w.execute(ctx)
 		if _, is := errors.AsType[*decline](err); is {
@@ -63,9 +68,15 @@ func (w *run[S]) commit(ctx context.Context) error {
 			}
 		}
 		executed := err == nil && !w.res.AlreadyDone
+		if executed && w.mayReserve() && w.reserved == nil && w.reserver.isContended(w.tx.Locks) {
+			w.res.Attempts-- // the execution has only found the locks
+			w.reserve(ctx, false)
+			continue
+		}
 		if executed {
 			err = w.append(ctx)
 		}
+		w.release()
 		if err == nil {
 			return nil
 		}
@@ -184,9 +195,12 @@ func (w *run[S]) append(ctx context.Context) (err error) {
 	}
 	began := time.Now()
 	var id waltz.ID
-	if w.send == nil {
+	switch {
+	case w.mayReserve():
+		id, err = w.reserver.append(ctx, w.work.Partition, w.tx, w.reserved != nil)
+	case w.send == nil:
 		id, err = w.log.Append(ctx, w.work.Partition, w.tx)
-	} else {
+	default:
 		id, err = w.send(ctx, w.tx)
 	}
 	if _, is := errors.AsType[*again](err); is {
@@ -263,6 +277,9 @@ func (w *run[S]) awaitRetry(ctx context.Context, refusal error) error {
 	}
 	if err := retry.Sleep(ctx, pause); err != nil {
 		return err
+	}
+	if _, conflict := errors.AsType[*waltz.LockConflictError](refusal); conflict && w.mayReserve() {
+		w.reserveIfStarving(ctx, id)
 	}
 	w.o.Hooks.Retried(w.work.Partition, w.refusal, time.Since(began))
 	return nil

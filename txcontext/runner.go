@@ -17,6 +17,8 @@ type Runner[S any] struct {
 	view View[S]
 	o    Options
 
+	reservers map[waltz.Partition]*reserver // never changes
+
 	places  chan struct{} // has one token for each context in flight
 	closing chan struct{} // closed when the runner accepts no more contexts
 
@@ -35,7 +37,7 @@ func NewRunner[S any](log Log, view View[S], o Options) (*Runner[S], error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Runner[S]{log: log, view: view, o: o}
+	r := &Runner[S]{log: log, view: view, o: o, reservers: newReservers(log)}
 	r.places = make(chan struct{}, o.InFlightMax)
 	r.closing = make(chan struct{})
 	r.mu.idle = make(chan struct{})

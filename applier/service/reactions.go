@@ -28,6 +28,9 @@ type reactions struct {
 	letters []letterless
 }
 
+// unreserved keeps a runner from using reservations. Decisions make their own, and records must not wait for any.
+type unreserved struct{ txcontext.Log }
+
 // logWait is how long Open waits for the log on behalf of the reactions.
 const logWait = 2 * time.Second
 
@@ -43,7 +46,7 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 	runs := by.runs
 	runs.InFlightMax = 1_000_000 // Concurrency limits them
 	runs.AttemptsMax = -1        // Timeout limits them
-	if r.runner, err = txcontext.NewRunner(by.log, by.sources, runs); err != nil {
+	if r.runner, err = txcontext.NewRunner(unreserved{by.log}, by.sources, runs); err != nil {
 		return nil, err
 	}
 	ro := reactor.Options{Service: by.name, Log: by.log, Host: r, Lease: o.ReactionLease, Now: by.now, LookEvery: o.lookEvery, Logger: by.logger.Logger}

@@ -1,2 +1,2 @@
-// Package fairness tests that services share busy rows, however far they are from the partition's owner.
+// Package fairness tests that services and runners share busy rows, however far they are from the partition's owner.
 package fairness

@@ -40,7 +40,6 @@ type lane struct {
 	hasTimers bool // as the clock knows it
 	trial     trial
 	draining  draining
-	relief    relief
 	trouble   retry.Job // counts the attempts in a row that the log or the database has failed
 	operated  waltz.ID  // see news.operated; 0 once the window agrees
 
@@ -58,6 +57,12 @@ type lane struct {
 	interrupted bool // the lane was paused, and must claim again before it starts an attempt
 	slow        bool // the lane's last claim has taken nearly half a lease, or more
 	checkpoint  bool // the horizon has moved since the last claim
+
+	// These move the lane from an owner whose tables lag to a standby whose tables don't.
+	renewed     chan struct{} // has a token if the owner should probe its tables
+	lagging     atomic.Bool   // the owner's last probe has failed
+	probed      int64         // number of the last claim at which the standby has probed its tables
+	promptSince time.Time     // since when all those probes have succeeded; zero if the last one has failed
 
 	trimmedAt time.Time // see noteTrimming; zero while the last claim will do
 
@@ -85,7 +90,7 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l.trouble.Name = fmt.Sprintf("finish the tasks of %s in partition %d", s.Name, c.partition)
 	l.trouble.Pauses = retry.Backoff{Min: pauseMax / 4, Max: pauseMax / 2, Jitter: 0.3}
 	l.begun = make(chan struct{})
-	l.relief.renewed = make(chan struct{}, 1)
+	l.renewed = make(chan struct{}, 1)
 	l.spares = &s.backingOff
 	l.sparesOf = map[subject]int{}
 	l.subjectSparesMax = max(sparesMax/4/r.Log.Partitions(), 1)
@@ -266,7 +271,7 @@ func (l *lane) plan() (time.Duration, step) {
 	l.oldestDue.Store(int64(due))
 	plan := l.planOwner
 	if !l.owned() {
-		if l.claim.Pace.Lagging && l.relief.probed < l.claim.Number {
+		if l.claim.Pace.Lagging && l.probed < l.claim.Number {
 			return 0, l.relieve
 		}
 		if rest := l.standbyLease()/2 - s.quiet; rest > 0 && l.claim.Owner != "" {

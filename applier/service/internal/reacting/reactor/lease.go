@@ -163,7 +163,7 @@ func (l *lane) commit(ctx context.Context, c reaction.Claim) (reaction.Claim, wa
 		if !l.owned() {
 			l.noteProgress()
 		}
-		c.Pace.Lagging = l.relief.lagging.Load()
+		c.Pace.Lagging = l.lagging.Load()
 		c.Pace.TimeoutMS = l.Timeout.Milliseconds()
 		c.Pace.IdleMS = (time.Since(l.r.began) - time.Duration(l.progressed.Load())).Milliseconds()
 	}
@@ -196,7 +196,7 @@ func (l *lane) adopt(c reaction.Claim) {
 		l.touched = touchedBefore(&c, &l.claim)
 	}
 	if !c.Pace.Lagging || c.Owner != l.claim.Owner {
-		l.relief.promptSince = time.Time{}
+		l.promptSince = time.Time{}
 	}
 	l.claim = c
 	l.noteDraining(&c)
@@ -209,7 +209,7 @@ func (l *lane) adopt(c reaction.Claim) {
 		l.dropGaps()
 	case wasOwned:
 		l.heard = l.asked
-		parallel.Wake(l.relief.renewed)
+		parallel.Wake(l.renewed)
 	default:
 		l.heard = l.asked
 		l.beginTrial()

@@ -68,6 +68,7 @@ func TestLaneMovesOnlyToAnInstanceWithBetterTables(t *testing.T) {
 					}
 					return newInstance(t, log, call, func(o *Options) {
 						o.Lease = 5 * time.Second
+						o.LookEvery = time.Second
 						o.Host = slowTables{o.Host, log, lag, test.refuses}
 						o.Reactions[0].Delay = test.delay
 						o.Reactions[0].Anywhere = test.delay > 0

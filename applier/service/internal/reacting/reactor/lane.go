@@ -25,6 +25,7 @@ type lane struct {
 	inbox     inbox
 	origin    atomic.Pointer[waltz.Committed] // the cause of the fan-out of the last attempt
 	oldestDue atomic.Int64                    // after Reactor.began; 0 unless this instance owns the lane and a task is open
+	lostAt    atomic.Int64                    // number of the last claim that names another instance
 
 	begun     chan struct{} // closed when the lane has its last claim, and the partition has begun
 	postponed waltz.ID      // the last claim if the partition has begun without it; otherwise None
@@ -57,6 +58,12 @@ type lane struct {
 	slow        bool // the lane's last claim has taken nearly half a lease, or more
 	checkpoint  bool // the horizon has moved since the last claim
 
+	// These move the lane from an owner whose tables lag to a standby whose tables don't.
+	renewed     chan struct{} // has a token if the owner should probe its tables
+	lagging     atomic.Bool   // the owner's last probe has failed
+	probed      int64         // number of the last claim at which the standby has probed its tables
+	promptSince time.Time     // since when all those probes have succeeded; zero if the last one has failed
+
 	trimmedAt time.Time // see noteTrimming; zero while the last claim will do
 
 	claim   reaction.Claim // the last one
@@ -83,6 +90,7 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l.trouble.Name = fmt.Sprintf("finish the tasks of %s in partition %d", s.Name, c.partition)
 	l.trouble.Pauses = retry.Backoff{Min: pauseMax / 4, Max: pauseMax / 2, Jitter: 0.3}
 	l.begun = make(chan struct{})
+	l.renewed = make(chan struct{}, 1)
 	l.spares = &s.backingOff
 	l.sparesOf = map[subject]int{}
 	l.subjectSparesMax = max(sparesMax/4/r.Log.Partitions(), 1)
@@ -263,6 +271,9 @@ func (l *lane) plan() (time.Duration, step) {
 	l.oldestDue.Store(int64(due))
 	plan := l.planOwner
 	if !l.owned() {
+		if l.claim.Pace.Lagging && l.probed < l.claim.Number {
+			return 0, l.relieve
+		}
 		if rest := l.standbyLease()/2 - s.quiet; rest > 0 && l.claim.Owner != "" {
 			return rest, nil // the owner lives, and its next claim will spare most of the work
 		}

@@ -19,6 +19,7 @@ import (
 const help = `Usage: %[1]s [COMMAND] [FLAGS]
 
 Without a command, the service serves HTTP, with the log in WALTZ_LOG and the database in WALTZ_DB.
+WALTZ_SITE names that database's site, such as a region.
 
 Commands:
   dev      serve with a log and a SQLite database in a folder; ignores WALTZ_LOG and WALTZ_DB

@@ -10,7 +10,7 @@ import (
 // table which the instance lacks.
 var ErrOutdated = registry.ErrOutdated
 
-// ErrIncompatible is in the error of a decision whose transaction another service on the log could not apply, for
+// ErrIncompatible is in the error of a decision whose transaction another service or database could not apply, for
 // example because it lacks a field. The error says who lacks what. Its code is [CodeUnavailable], because the
 // request can succeed after a deploy. The task of a reaction waits until then.
 var ErrIncompatible = peers.ErrIncompatible

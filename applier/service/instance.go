@@ -77,6 +77,7 @@ func (s *instance) openParts(ctx context.Context, c candidate) (err error) {
 		return err
 	}
 	s.reporter.wake()
+	s.tables.member.Identify(ctx, s.checks.Peers.Database, c.options.Site)
 
 	if s.decider, err = newDecider(ctx, c, s.tables, &s.counters); err != nil {
 		return err

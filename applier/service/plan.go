@@ -38,6 +38,7 @@ func Plan(ctx context.Context, o Options, all ...Event) (*DeployPlan, error) {
 
 	plan := newDeployPlan(c.options, result.Found)
 	plan.ServingVersion = result.ServingVersion
+	plan.Databases = result.Databases
 	plan.Migrate = result.NeedsOwner
 	plan.OldInstances = OldInstances(result.OldInstances)
 	plan.Rollback = Rollback(result.Rollback)

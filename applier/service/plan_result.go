@@ -17,6 +17,9 @@ type DeployPlan struct {
 	// ServingVersion is the Version that serves now, or 0 if none was found.
 	ServingVersion int       `json:"serving_version"`
 	Findings       []Finding `json:"findings"`
+	// Databases describes, for people, each build that runs on a database of the service. It is empty if the
+	// service has only this database, and no [Options.Site].
+	Databases []string `json:"databases,omitempty"`
 	// Edit combines the edits of all refusals.
 	Edit Edit `json:"edit,omitzero"`
 	// Migrate means that the start creates or changes tables. If the service's user may not do that, call

@@ -16,6 +16,9 @@ import (
 func (p *DeployPlan) String() string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s: edition %d, Version %d, Fence %d\n", p.Service, p.Edition, p.Version, p.Fence)
+	if len(p.Databases) > 0 {
+		fmt.Fprintf(&out, "\ndatabases:\n  - %s\n", strings.Join(p.Databases, "\n  - "))
+	}
 	if p.Accepted {
 		p.writeAccepted(&out)
 	} else {

@@ -7,6 +7,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
 	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
 // steps carries out what the state machine of an instance asks for.
@@ -102,10 +103,17 @@ func (s *steps) check(ctx context.Context, takesOver bool) error {
 
 func (s *steps) commit(ctx context.Context, takesOver bool) error {
 	t := s.tables
+	seen := s.checks.Peers
+	seen.Raises = s.facts().Standing == fence.Raising
 
 	// This can still refuse the release, if another service has deployed since Open.
-	if err := t.member.Join(ctx, s.checks.Peers); err != nil {
+	if err := t.member.Join(ctx, seen); err != nil {
 		return err
+	}
+	if seen.Raises {
+		if err := t.member.AwaitDatabases(ctx); err != nil {
+			return err
+		}
 	}
 
 	if t.metadata.Deferred() {

@@ -82,6 +82,9 @@ func listServices(ctx context.Context, cmd *invocation, change func(*contract.Ca
 func printDeclarations(w io.Writer, d health.Declarations) error {
 	for _, b := range d.Builds {
 		fmt.Fprintf(w, "%s: build %.12s, fence %d, %s\n", oneLine(b.Service), oneLine(b.ID), b.Fence, counted(b.Instances, "instance"))
+		for _, database := range b.Databases {
+			fmt.Fprintf(w, "  %-8s %s\n", "runs on", oneLine(database.String()))
+		}
 		for _, what := range slices.Sorted(maps.Keys(b.Declares)) {
 			fmt.Fprintf(w, "  %-8s %s\n", what, oneLine(strings.Join(b.Declares[what], ", ")))
 		}

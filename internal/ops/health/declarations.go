@@ -28,6 +28,8 @@ type Build struct {
 	Instances int    `json:"instances"` // that have not signed off
 	// Declares has the names of "tables", and of the kinds that it "applies", "follows", "ignores" and "wrote".
 	Declares map[string][]string `json:"declares"`
+	// Databases are those on which it runs, as far as they are known.
+	Databases []contract.Identity `json:"databases,omitempty"`
 }
 
 // Describe sums up a catalog.
@@ -38,8 +40,9 @@ func Describe(c *contract.Catalog) Declarations {
 			d.Retired = append(d.Retired, s.Name)
 		}
 		for _, b := range s.Builds {
-			d.Builds = append(d.Builds, Build{s.Name, b.ID, b.Terms.Number, len(b.Instances), declaredBy(c, b)})
+			d.Builds = append(d.Builds, Build{s.Name, b.ID, b.Terms.Number, len(b.Instances), declaredBy(c, b), databasesOf(s, b)})
 		}
+		d.Findings = append(d.Findings, within("service "+s.Name, databaseFindings(c, s))...)
 	}
 
 	add := func(level Level, conflict contract.Conflict, lead string) {
@@ -57,6 +60,38 @@ func Describe(c *contract.Catalog) Declarations {
 		}
 	}
 	return d
+}
+
+func databasesOf(s *contract.Service, b *contract.Build) (all []contract.Identity) {
+	for _, r := range s.Residents(s.Databases) {
+		if r.Build == b {
+			all = xslices.AppendNew(all, r.In.Identity)
+		}
+	}
+	return all
+}
+
+// databaseFindings names the databases of a service, unless it has only one without a site.
+func databaseFindings(c *contract.Catalog, s *contract.Service) (all []Finding) {
+	warn := func(text string) {
+		all = append(all, Finding{Level: Warn, Text: text + ".", Runbook: runbook.ServicesDisagree})
+	}
+
+	for _, r := range s.Residents(s.Databases) {
+		if r.In.Site == "" && len(c.Protected(r)) > 0 {
+			warn(fmt.Sprintf("Beside another database, %s, and may run effects. Stop its instances, or give each database a WALTZ_SITE", r))
+		} else if r.In.Site != "" || len(s.Databases) > 1 {
+			all = append(all, Finding{Level: Note, Text: fmt.Sprintf("In use: %s.", r)})
+		}
+
+		if wait := c.TakeoverWait(r); r.Waiting && wait != "" {
+			warn(fmt.Sprintf("On %s, %s", r.In, wait))
+		}
+		for _, conflict := range c.Contradictions(r) {
+			warn(fmt.Sprintf("On %s, %s", r.In, conflict))
+		}
+	}
+	return all
 }
 
 func declaredBy(c *contract.Catalog, b *contract.Build) map[string][]string {

@@ -129,6 +129,10 @@ func (a *admission) askOthers(ctx context.Context) {
 
 	if catalog, err := contract.Load(ctx, a.Log); err == nil {
 		a.others.obstacles = xslices.Map(catalog.Rollback(a.Versions[0].Service, &a.to), contract.Conflict.String)
+		s := catalog.Entry(a.Versions[0].Service)
+		if slices.ContainsFunc(s.Databases, func(d *contract.Database) bool { return len(s.Peers(d)) > 0 }) {
+			a.others.warnings = []string{"the service has " + xslices.Join(s.Databases, ", and ", (*contract.Database).String) + ": " + contract.RollbackEverywhere}
+		}
 	} else if !errors.Is(err, errors.ErrUnsupported) {
 		a.others.warnings = []string{"the release was not checked against the other services: " + err.Error()}
 	}

@@ -137,6 +137,9 @@ func (b *Build) Shared(other *Build, lock string) (names []string) {
 	}
 
 	own := slices.Concat(b.Table(lock).OwnColumns, other.Table(lock).OwnColumns)
+	if b.Service == other.Service {
+		own = nil
+	}
 	for _, c := range columnlist.Parse(b.Table(lock).Columns) {
 		if other.Table(lock).typeOf(c.Name) != "" && !slices.Contains(own, c.Name) {
 			names = append(names, c.Name)

@@ -141,6 +141,7 @@ func (c *Catalog) Chains() (all []string) {
 func (c *Catalog) prune(now time.Time) {
 	for _, s := range c.Services {
 		s.prune(now)
+		s.pruneDatabases()
 	}
 	c.Services = slices.DeleteFunc(c.Services, func(s *Service) bool { return len(s.Builds) == 0 && !s.Retired })
 }

@@ -12,7 +12,7 @@ import (
 // peers returns the builds of the other services that have a partition in common with a build.
 func (c *Catalog) peers(b *Build) []*Build {
 	return slices.DeleteFunc(c.Others(b.Service), func(other *Build) bool {
-		return b.Partitions != nil && !slices.ContainsFunc(b.Partitions, other.Partitions.Has)
+		return !overlap(b.Partitions, other.Partitions)
 	})
 }
 

@@ -22,6 +22,16 @@ func (c *Catalog) Claim(service string, uses []Use) []Conflict {
 	return nil
 }
 
+// ClaimIn is like [Catalog.Claim], and first considers the service's other databases.
+func (c *Catalog) ClaimIn(r Resident, uses []Use) []Conflict {
+	if waits := c.UseWaits(r, uses); len(waits) > 0 {
+		s := c.Service(r.Service)
+		s.Waits = xslices.AppendNew(s.Waits, uses...)
+		return waits
+	}
+	return c.Claim(r.Service, uses)
+}
+
 // obstacles judges new uses for all builds of a service, because a recorded use is open to each of them.
 func (c *Catalog) obstacles(s *Service, uses []Use) (all []Conflict) {
 	for _, b := range s.Builds {
@@ -41,6 +51,9 @@ func (c *Catalog) obstacles(s *Service, uses []Use) (all []Conflict) {
 func (c *Catalog) Waits() (all []Conflict) {
 	for _, s := range c.Services {
 		all = append(all, c.obstacles(s, s.Waits)...)
+		for _, r := range s.Residents(s.Databases) {
+			all = xslices.AppendNew(all, c.UseWaits(r, s.Waits)...)
+		}
 	}
 	return all
 }

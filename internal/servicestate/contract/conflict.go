@@ -14,6 +14,8 @@ type Conflict struct {
 	Kind   string
 	Part   string // the field, table, index or fence that the sort names
 	Column string // that would differ, if it is known
+	// Database names the reader's database, if the conflict is within one service.
+	Database string
 
 	// Certain means that the two services can't have worked together.
 	Certain bool
@@ -83,6 +85,17 @@ const lockstep = "stop the other services that have the table, run waltz service
 const SafeWays = "to change the rule from now on, keep its function, and let all services declare a new field or kind before one uses it; " +
 	"to correct its past, commit correcting transactions, or " + lockstep + ", with a new Version and Fence; " + intended
 
+// The remedies within one service.
+const (
+	untilLost   = "if that database is lost, it stops counting within a minute of this build's first start"
+	deployThere = "start this release there, too, or stop the instances there; " + untilLost
+	agreeThere  = "deploy the function that runs there; to change it, follow the plan for that database, and raise Options.Fence; " + untilLost
+
+	// RollbackEverywhere completes the rollback of a service with several databases.
+	RollbackEverywhere = "run the command with the --db of each database, and only then stop the new build there; " +
+		"if a database has missed the deploy, start the new build there first, which catches up although it is fenced"
+)
+
 func (c Conflict) expand(template string) string {
 	column := "a shared column"
 	if c.Column != "" {
@@ -92,8 +105,12 @@ func (c Conflict) expand(template string) string {
 	if c.Kind != "" {
 		kind = "the kind " + strconv.Quote(c.Kind)
 	}
+	reader := strconv.Quote(c.Reader)
+	if c.Database != "" {
+		reader += " on " + c.Database
+	}
 
-	names := strings.NewReplacer("{writer}", strconv.Quote(c.Writer), "{reader}", strconv.Quote(c.Reader), "{kind}", kind, "{part}", c.Part, "{column}", column)
+	names := strings.NewReplacer("{writer}", strconv.Quote(c.Writer), "{reader}", reader, "{kind}", kind, "{part}", c.Part, "{column}", column)
 	return names.Replace(template)
 }
 
@@ -105,6 +122,12 @@ func (c Conflict) Text() string {
 
 // Remedy says which changes, in which order, end the conflict.
 func (c Conflict) Remedy() string {
+	if c.Database != "" && c.Sort == OtherResult {
+		return agreeThere
+	} else if c.Database != "" {
+		return deployThere
+	}
+
 	_, remedy := c.Sort.templates()
 	return c.expand(remedy)
 }
@@ -115,7 +138,7 @@ func (c Conflict) String() string { return c.Text() + ": " + c.Remedy() }
 func (c Conflict) Proven() bool { return c.Sort != Earlier && (c.Certain || c.Column != "") }
 
 func (c Conflict) key() string {
-	return strings.Join([]string{string(c.Sort), c.Writer, c.Reader, c.Kind, c.Part}, " ")
+	return strings.Join([]string{string(c.Sort), c.Writer, c.Reader + c.Database, c.Kind, c.Part}, " ")
 }
 
 func (c Conflict) involves(service string) bool { return c.Writer == service || c.Reader == service }

@@ -12,6 +12,9 @@
 // Services that meet for the first time may have worked together elsewhere. So only a certain conflict refuses a
 // newcomer. The other conflicts that it brings are tolerated from then on.
 //
+// A service may have several databases. The builds on them are compared in the same way, each as a [Resident], but
+// only while they run: see [Catalog.Protected].
+//
 // # Stored form
 //
 // Format 1 is the Catalog as JSON, compressed with gzip. It has names, types, positions and salted hashes,

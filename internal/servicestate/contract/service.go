@@ -18,6 +18,8 @@ type Service struct {
 	// Former has the last builds under earlier terms of the fence, for the check of a rollback.
 	Former  []*Build `json:"former,omitempty"`
 	Retired bool     `json:"retired,omitempty"`
+	// Databases are those in use, or else those that were used last, the oldest first.
+	Databases []*Database `json:"databases,omitempty"`
 
 	Writes    []Use    `json:"writes,omitempty"`
 	Waits     []Use    `json:"waits,omitempty"`     // of transactions that were refused
@@ -119,6 +121,7 @@ func (c *Catalog) Retire(name string) {
 
 	s.Former = append(s.Former, s.Builds...)
 	s.Builds = nil
+	s.Databases = nil
 	s.Waits = nil
 	s.Retired = true
 }
@@ -131,7 +134,7 @@ func (s *Service) prune(now time.Time) {
 		return
 	}
 	for _, b := range s.Builds {
-		maps.DeleteFunc(b.Instances, func(_ string, last time.Time) bool { return now.Sub(last) > silenceMax })
+		maps.DeleteFunc(b.Instances, func(instance string, last time.Time) bool { return now.Sub(last) > silenceMax && !s.watched(instance) })
 	}
 
 	serves := slices.ContainsFunc(s.Builds, func(b *Build) bool { return b.Served && len(b.Instances) > 0 })

@@ -127,7 +127,17 @@ func needs(samples []*Sample, lock string) (sometimes, always bool) {
 
 // possible returns the conflicts of all transactions that the writer's declarations allow.
 func (p pair) possible() []Conflict {
-	var uses []Use
+	all := distinct(p.ofUses(p.possibleUses()))
+	for i := range all {
+		all[i].Column = "" // only a transaction can tell
+	}
+	return all
+}
+
+// Uses returns all uses that a build's declarations allow.
+func (b *Build) Uses() []Use { return pair{b, b}.possibleUses() }
+
+func (p pair) possibleUses() (uses []Use) {
 	for _, k := range p.writer.Kinds {
 		uses = append(uses, Use{Kind: k.Header})
 
@@ -148,10 +158,5 @@ func (p pair) possible() []Conflict {
 			}
 		}
 	}
-
-	all := distinct(p.ofUses(uses))
-	for i := range all {
-		all[i].Column = "" // only a transaction can tell
-	}
-	return all
+	return uses
 }

@@ -62,6 +62,31 @@ func TestPublishedDeclarations(t *testing.T) {
 	})
 }
 
+// An instance of a release shares a site's database, and drops what it does not know whenever it writes.
+func TestSitesBesideARelease(t *testing.T) {
+	eachBaseline(t, checkDeclarations, func(t *testing.T, old, now *release) {
+		_, log := startLog(t, old, t.TempDir())
+		a := newWallet(t, log, newSQLite(t)).with("WALTZ_SITE=a")
+		b := newWallet(t, log, newSQLite(t)).with("WALTZ_SITE=b", "WALLET_REFUNDS=true")
+		upgraded := a.serve(now)
+		standby := b.serve(now)
+		released := a.serve(old)
+		for _, i := range []*instance{released, upgraded, standby} {
+			i.post(http.StatusOK, "/deposits", "", oneCent)
+		}
+
+		require.Regexp(t, `site .*a.* lacks the kind`, standby.post(http.StatusServiceUnavailable, "/refunds", "", oneCent))
+		require.JSONEq(t, "3", released.get("/accounts/a1"))
+
+		released.interrupt()
+		upgraded.interrupt()
+		rolledBack := a.with("WALLET_REFUNDS=true").serve(old)
+		_, err := standby.postUntilDone("/refunds", "refund", oneCent)
+		require.NoError(t, err)
+		require.JSONEq(t, "2", rolledBack.get("/accounts/a1"))
+	})
+}
+
 // The checkout moves a log with the declarations that are in a release's backup.
 func TestDeclarationsInABackup(t *testing.T) {
 	eachBaseline(t, checkDeclarations, func(t *testing.T, old, now *release) {

@@ -84,7 +84,7 @@ func (m *Member) Claim(ctx context.Context, p *model.Put) error {
 		return err
 	}
 	if last != nil && last.asked.After(arrived) {
-		if conflicts := last.Claim(m.Build.Service, uses); len(conflicts) > 0 {
+		if conflicts := last.ClaimIn(m.resident(), uses); len(conflicts) > 0 {
 			return &Refusal{conflicts}
 		}
 	}
@@ -110,7 +110,7 @@ func (m *Member) ask(ctx context.Context, p *model.Put, uses []contract.Use) (*r
 		uses, err = m.known.Load().newUses(p)
 
 		result.Catalog = c
-		conflicts = c.Claim(m.Build.Service, uses)
+		conflicts = c.ClaimIn(m.resident(), uses)
 		return err
 	})
 
@@ -137,7 +137,8 @@ func (m *Member) concernsOthers(kind *model.Kind, uses []contract.Use) bool {
 		})
 	}
 
-	return slices.ContainsFunc(k.others, func(b *contract.Build) bool {
+	stopsDatabase := len(m.last.Load().UseWaits(m.resident(), uses)) > 0
+	return stopsDatabase || slices.ContainsFunc(k.others, func(b *contract.Build) bool {
 		has := func(s *model.Subject) bool { return b.Table(string(s.LockName)) != nil }
 		return b.Kind(kind.Header) != nil || slices.ContainsFunc(kind.Subjects, has)
 	})

@@ -50,6 +50,11 @@ type Member struct {
 	served atomic.Bool
 	away   atomic.Bool // the last attempt has not reached the catalog
 
+	database   atomic.Pointer[contract.Database] // without instances
+	identified atomic.Bool                       // the database has answered with its identity
+	raises     atomic.Bool                       // the instance has joined in order to raise the fence
+	last       atomic.Pointer[contract.Catalog]  // as it was last read; its Writes and Waits belong to the running claim
+
 	mu     sync.Mutex // for those who replace known
 	known  atomic.Pointer[knowledge]
 	claims chan *refusing // has a value while no claim runs
@@ -71,6 +76,8 @@ func NewMember(o Options) *Member {
 	}
 	m.build.Store(o.Build)
 	m.known.Store(&knowledge{})
+	m.database.Store(&contract.Database{})
+	m.last.Store(&contract.Catalog{})
 	m.claims <- nil
 	return m
 }
@@ -80,6 +87,10 @@ type Seen struct {
 	Catalog *contract.Catalog // nil if it could not be read
 	Record  *registry.Record  // of the serving tables
 	Veteran bool              // see contract.Candidate
+
+	Database contract.Database // its identity is only a proposal: see [Member.Identify]
+	Restarts bool              // the build has served on these tables
+	Raises   bool              // it must raise the fence, which only the running instance knows
 }
 
 // NeedsCheck reports whether a build is new, and not alone on its log. c may be nil.
@@ -99,7 +110,10 @@ func (m *Member) Join(ctx context.Context, seen Seen) error {
 		return nil
 	}
 	m.record = cmp.Or(seen.Record, &registry.Record{})
+	m.raises.Store(seen.Raises)
+	seen.Database = *m.database.Load()
 	if seen.Catalog != nil {
+		m.last.Store(seen.Catalog)
 		m.learn(seen.Catalog, nil)
 	}
 
@@ -110,7 +124,11 @@ func (m *Member) Join(ctx context.Context, seen Seen) error {
 	}
 
 	err := m.update(ctx, wait, func(ctx context.Context, c *contract.Catalog) error {
-		if err := c.CheckRoot(m.Build.Keys); err != nil {
+		sampled := func() *contract.Build {
+			m.sample(ctx, c, wait/2)
+			return m.build.Load()
+		}
+		if err := errors.Join(c.CheckRoot(m.Build.Keys), seen.CheckDatabases(c, m.Build, sampled)); err != nil {
 			checked = true
 			return &model.Stop{Text: err.Error()}
 		}
@@ -183,6 +201,7 @@ func (m *Member) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ticker.C:
+			m.Identify(ctx, *m.database.Load(), "")
 		case <-m.wake:
 		case <-ctx.Done():
 			m.renew(context.WithoutCancel(ctx), metadataWait, false)
@@ -208,7 +227,8 @@ func (m *Member) renew(ctx context.Context, wait time.Duration, serving bool) {
 		return nil
 	})
 
-	if !m.noted && len(m.known.Load().others) > 0 {
+	hasPeers := len(m.known.Load().others) > 0 || len(m.last.Load().Protected(m.resident())) > 0
+	if !m.noted && hasPeers {
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
 		m.noted = m.Note(ctx, func(o *registry.Observed) { o.HasPeers = true }) == nil
@@ -229,6 +249,7 @@ func (m *Member) update(ctx context.Context, wait time.Duration, change func(con
 	}
 	if c != nil && (err == nil || Unusable(err)) {
 		m.learn(c, nil)
+		m.last.Store(c)
 	}
 	return err
 }
@@ -238,6 +259,7 @@ func (m *Member) signOn(c *contract.Catalog) {
 	b := *m.build.Load()
 	b.Served = m.served.Load()
 	c.SignOn(&b, m.instance, time.Now())
+	m.attend(c)
 
 	s := c.Service(b.Service)
 	s.Writes = xslices.AppendNew(s.Writes, slices.Collect(maps.Keys(m.known.Load().allowed))...)

@@ -46,6 +46,7 @@ type Candidate struct {
 
 	// These come from the service's options.
 	Statements       []string
+	SiteName         string
 	ReaderPrefix     string
 	OwnDatabase      bool
 	StableEffectKeys bool

@@ -1,5 +1,5 @@
 // Package preflight checks a release before it has any effect. One table lists all checks. [Plan] and the
-// [Start] of an instance both run it, so they give the same verdict. No check changes the log or the tables.
+// [Start] of an instance both run it, so they give the same verdict. No check changes the log's transactions or the tables.
 package preflight
 
 import (
@@ -68,6 +68,7 @@ func checksFor(now occasion) []check {
 		{name: "changes by hand", when: inPlan, stored: checkChangesByHand},
 		{name: "indexes and grants by hand", when: inPlan, stored: checkAdditions},
 		{name: "other services", when: inPlan | atOpen, stored: checkOtherServices},
+		{name: "other databases", when: inPlan | atOpen, stored: checkOtherDatabases},
 		{name: "keys of personal data", when: inPlan | atOpen, stored: checkKeys},
 		{name: "withdrawn releases", when: inPlan, stored: checkWithdrawn},
 		{name: "restore", when: inPlan, stored: checkRestore},

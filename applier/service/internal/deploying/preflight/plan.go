@@ -7,9 +7,10 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 )
 
-// Result is what a plan has found. After a refusal, it has only Found and ServingVersion.
+// Result is what a plan has found. After a refusal, it has only Found, Databases and ServingVersion.
 type Result struct {
 	Found          *findings.List
+	Databases      []string
 	ServingVersion int
 	NeedsOwner     bool // the start creates or changes tables
 	OldInstances   OldInstances
@@ -49,5 +50,6 @@ func Plan(ctx context.Context, c *Candidate) (*Result, error) {
 		result.NeedsOwner = f.needsOwner
 		result.OldInstances, result.Rollback, err = f.outlook(ctx)
 	}
+	f.addDatabases(result)
 	return result, err
 }

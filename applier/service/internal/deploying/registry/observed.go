@@ -3,6 +3,7 @@ package registry
 import (
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -16,8 +17,10 @@ type Observed struct {
 	Violations map[string]string `json:"violations,omitempty"`
 	// KindsChecked means that a start in edition 2 has found no skipped kind that would block a rebuild.
 	KindsChecked bool `json:"kinds_checked,omitempty"`
-	// HasPeers means that another service has published its declarations on the log.
+	// HasPeers means that another service or database has published its declarations on the log.
 	HasPeers bool `json:"has_peers,omitempty"`
+	// Database is the same in all versions. Releases before 0.7.0 drop it, and running instances store it again.
+	Database contract.Identity `json:"database,omitzero"`
 }
 
 // violationsMax keeps the record small, because each batch reads it.

@@ -1,0 +1,85 @@
+package peers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+)
+
+// CheckDatabases returns an error if a build must not start beside the other databases of its service. It calls
+// sample only if it needs the build's samples. What has served on its database always starts.
+func (s Seen) CheckDatabases(c *contract.Catalog, b *contract.Build, sample func() *contract.Build) error {
+	r := contract.Resident{Build: b, In: &s.Database}
+	if err := c.CheckSite(r); err != nil && !s.Veteran {
+		return err
+	}
+	if s.Restarts || len(c.Protected(r)) == 0 {
+		return nil
+	}
+
+	r.Build = sample()
+	if all := c.Contradictions(r); len(all) > 0 {
+		return errors.New(xslices.Join(all, "\n", contract.Conflict.String))
+	}
+	return nil
+}
+
+// Identify gives the database a site unless that is "", and the proposed identity unless it has one. The stored
+// identity counts, so all instances of a database agree on it, whatever their settings are.
+func (m *Member) Identify(ctx context.Context, proposed contract.Database, site string) {
+	ctx, cancel := context.WithTimeout(ctx, 2*samplesWait)
+	defer cancel()
+
+	var stored contract.Identity
+	err := m.Note(ctx, func(o *registry.Observed) {
+		o.Database = cmp.Or(o.Database, proposed.Identity)
+		o.Database.Site = cmp.Or(site, o.Database.Site, proposed.Site)
+	})
+	if err == nil { // Note does not tell whether it could write
+		err = m.Note(ctx, func(o *registry.Observed) { stored = o.Database })
+	}
+
+	proposed.Identity = cmp.Or(stored, proposed.Identity)
+	m.database.Store(&proposed)
+	m.identified.Store(err == nil && stored.ID != "")
+}
+
+func (m *Member) resident() contract.Resident {
+	return contract.Resident{Build: m.build.Load(), In: m.database.Load(), Waiting: m.raises.Load() && !m.served.Load()}
+}
+
+// attend lists the instance with its database. While that does not answer, the instance gives no sign of life, so
+// that the other databases stop waiting for it.
+func (m *Member) attend(c *contract.Catalog) {
+	r := m.resident()
+	c.Service(r.Service).Restore(m.last.Load().Entry(r.Service))
+	if m.identified.Load() {
+		c.Attend(r, m.instance)
+	}
+	c.Ask(r, m.instance, time.Now())
+}
+
+// AwaitDatabases returns a [lifecycle.Waiting] while a takeover would stop another database of the service.
+func (m *Member) AwaitDatabases(ctx context.Context) error {
+	if c := m.last.Load(); c.TakeoverWait(m.resident()) == "" {
+		return nil
+	}
+
+	err := m.update(ctx, metadataWait, func(_ context.Context, c *contract.Catalog) error {
+		m.signOn(c)
+		return nil
+	})
+	if Unusable(err) { // it can't ask, so it would wait for a lost database forever
+		return nil
+	}
+	if reason := m.last.Load().TakeoverWait(m.resident()); err == nil && reason != "" {
+		return lifecycle.Waiting(reason)
+	}
+	return err
+}

@@ -18,6 +18,11 @@ import (
 
 func (s site) in(name string) site { return s.with(func(o *service.Options) { o.Site = name }) }
 
+// successor returns the second version with a database of its own, which may stop the first version.
+func (s site) successor() site {
+	return s.emptied().version(2).with(func(o *service.Options) { o.OwnDatabase = true })
+}
+
 // inProduction runs a test with a bank that serves in a site, which may be "".
 func inProduction(t *testing.T, name string, test func(t *testing.T, a site, serving *running)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -217,7 +222,7 @@ func TestADumpInAnotherSiteIsAnotherDatabase(t *testing.T) {
 func TestAVersionWithItsOwnDatabaseReplacesOnlyItsSite(t *testing.T) {
 	inProduction(t, "a", func(t *testing.T, a site, _ *running) {
 		a.emptied().in("b").start(bank...).put(funded{"a", 1})
-		next := a.version(2).fenced(1).with(func(o *service.Options) { o.OwnDatabase = true })
+		next := a.successor().fenced(1)
 
 		first := next.emptied().start(bank...)
 		first.waitsFor(`site "b"`)

@@ -84,8 +84,8 @@ func TestAnOldInstanceEndsAtANewKind(t *testing.T) {
 func TestAnOldInstanceWithItsOwnDatabaseEnds(t *testing.T) {
 	for _, value := range []any{sent{"a", "a", 1}, fundedWithFee{"a", 1, 1}} {
 		s := onSQLite(t, 1).tables(createPurses)
-		before := s.emptied().start(fundedOn(purses))
-		s.start(fundedWithFeeInSQL, sentInSQL).put(value)
+		before := s.start(fundedOn(purses))
+		s.successor().start(fundedWithFeeInSQL, sentInSQL).put(value)
 		require.ErrorIs(t, before.ends(), service.ErrOutdated)
 	}
 }

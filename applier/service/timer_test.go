@@ -198,7 +198,7 @@ func TestVersionsThatDisagreeOnATimerDoNotLoop(t *testing.T) {
 	s.start(withAlarms(ring)...).put(s.alarmIn(0, "a", 1))
 	s.outcomes("ring", 1)
 	forgetful := service.Apply("alarm rung", func(w *service.Writes, r alarmRung) { alarms.Update(w, r.Key, func(*alarm) {}) }, alarms)
-	s.emptied().version(2).start(alarmEvents[0], forgetful, alarmEvents[2], ring)
+	s.successor().start(alarmEvents[0], forgetful, alarmEvents[2], ring)
 	s.awaitKeys("waltz.aside:", 1)
 	require.Contains(t, s.sql(`SELECT error FROM waltz_reaction_errors`)[0], "need Options.Fence")
 }

@@ -68,7 +68,7 @@ func TestAMethodForDefaultsHidesNoField(t *testing.T) {
 	old := s.start(service.Apply("funded", func(w *service.Writes, f withDefaults) {
 		wallets.Upsert(w, f.Wallet, func(r *wallet) { r.Balance += f.Amount })
 	}, wallets))
-	s.emptied().start(onFundedWithFee).put(fundedWithFee{"a", 100, 10})
+	s.successor().start(onFundedWithFee).put(fundedWithFee{"a", 100, 10})
 	require.ErrorIs(t, old.ends(), service.ErrOutdated)
 }
 

@@ -46,6 +46,12 @@ cluster: install-deps build ## start ZooKeeper, 3 storages and 3 servers on this
 cluster-down: ## stop them; their data stays in CLUSTER_DIR
 	@go run ./scripts/cluster -dir "$(CLUSTER_DIR)" down
 
+# go test shows the progress only if it runs in the package's folder.
+.PHONY: regions
+regions: install-deps build ## run the ledger in three modelled regions, cut one off under load, and audit the books (Linux); MEASURE=1 measures pauses and costs
+	@cd internal/test/regions && TMPDIR="$${TMPDIR:-/tmp}" WALTZ_TEST_BIN="$(abspath $(BIN))" \
+		../../../scripts/test.sh -tags regions -run '^Test$(if $(filter 1,$(MEASURE)),Measure,TheLedger)' $(GO_TEST_FLAGS)
+
 .PHONY: install-deps
 install-deps: ## install what the tests need, or tell what to install
 	@scripts/install-deps.sh

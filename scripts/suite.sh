@@ -113,6 +113,12 @@ suite_postgresql18() {
 	on_other_server OnPostgreSQL
 }
 
+# The ledger and a service lose one of three sites.
+suite_regions() {
+	share_programs
+	scripts/test.sh -tags regions -count 1 -timeout 25m -skip '^TestMeasure' ./internal/test/regions
+}
+
 # Backups on SeaweedFS, with the race detector.
 suite_s3() {
 	local bin

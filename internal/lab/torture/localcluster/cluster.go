@@ -33,6 +33,9 @@ type Options struct {
 	Certs string
 	// Ensemble names running ZooKeeper servers, as host:port,... With it, the cluster starts none.
 	Ensemble string
+	// Sites has a failure domain for each member of Ensemble. Each gets one storage and one server,
+	// which are named after it, and the server uses only that member.
+	Sites []string
 
 	// Retention and Archive are the flags of waltz cluster create. With Archive, a backup writes it.
 	Retention, Archive string

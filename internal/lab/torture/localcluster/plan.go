@@ -65,16 +65,31 @@ func (p *planner) withZooKeeper() error {
 	if p.o.Archive != "" {
 		p.archive()
 	}
-	for _, named := range p.storages() {
+	for i, named := range p.storages() {
+		if p.o.Sites != nil {
+			named += "/" + p.o.Sites[i]
+		}
 		p.Create = append(p.Create, "--storage", named)
 	}
 	for i := range p.o.Servers {
-		name := fmt.Sprintf("server-%d", i+1)
-		s := p.waltz(name, "server", "run", "--name", name, "--zk", p.via(name+" to zookeeper", zk))
+		members := zk
+		if p.o.Sites != nil {
+			members = strings.Split(zk, ",")[i]
+		}
+		name := p.name("server", i)
+		s := p.waltz(name, "server", "run", "--name", name, "--zk", p.via(name+" to zookeeper", members))
 		s.Args = append(s.Args, "--advertise", p.via(name, s.Address))
 		p.Servers = append(p.Servers, s)
 	}
 	return nil
+}
+
+// name returns the name of the storage or server with an index.
+func (p *planner) name(role string, i int) string {
+	if p.o.Sites != nil {
+		return role + "-" + p.o.Sites[i]
+	}
+	return fmt.Sprintf("%s-%d", role, i+1)
 }
 
 // archive gives the cluster a retention, and plans the backup that writes its archive.
@@ -88,7 +103,7 @@ func (p *planner) archive() {
 // storages plans the storages, and returns NAME=ADDRESS for each.
 func (p *planner) storages() (named []string) {
 	for i := range p.o.Storages {
-		name := fmt.Sprintf("storage-%d", i+1)
+		name := p.name("storage", i)
 		s := p.waltz(name, "storage", "run", "--name", name, "--dir", filepath.Join(p.dir, name))
 		p.Storages = append(p.Storages, s)
 		named = append(named, name+"="+p.via(name, s.Address))

@@ -17,13 +17,19 @@ import (
 func TestMeasure(t *testing.T) {
 	var r results
 	r.add("", "measured", "target")
+	run := func(name string, measure func(*testing.T)) {
+		if session.Err() != nil {
+			t.Fatal("interrupted")
+		}
+		t.Run(name, measure)
+	}
 
 	// An operator can't choose ZooKeeper's leader, so each series has a new cluster, and loses the leader last.
 	for _, series := range []string{"ba", "acb", "ac", "ca", "a"} {
-		t.Run("lose "+series, func(t *testing.T) { r.measurePauses(t, strings.Split(series, "")) })
+		run("lose "+series, func(t *testing.T) { r.measurePauses(t, strings.Split(series, "")) })
 	}
-	t.Run("effects", r.measureEffects)
-	t.Run("commits", r.measureCommits)
+	run("effects", r.measureEffects)
+	run("commits", r.measureCommits)
 
 	if !t.Failed() {
 		r.add("acknowledged transfers lost or doubled", fmt.Sprint("0 of ", r.audited), "0")

@@ -6,6 +6,7 @@ import (
 	"context"
 	"maps"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -26,6 +27,8 @@ func (r roundTrips) between(x, y string) time.Duration { return r[min(x, y)+max(
 type route struct {
 	from, to string // sites
 	address  string // where the called process really listens
+
+	translate *strings.Replacer // if not nil, it edits each piece of data
 }
 
 // network connects the sites. At most one site is cut off at a time.
@@ -156,7 +159,12 @@ func (n *network) pass(r route, from, to net.Conn) {
 		if err != nil {
 			return
 		}
-		if _, err := to.Write(buffer[:size]); err != nil {
+
+		piece := buffer[:size]
+		if r.translate != nil {
+			piece = []byte(r.translate.Replace(string(piece)))
+		}
+		if _, err := to.Write(piece); err != nil {
 			return
 		}
 	}

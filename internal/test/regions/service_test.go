@@ -80,7 +80,7 @@ func (b *bank) deploy(fence int) {
 	await(b.t, "the new release to wait for site a", func() error {
 		reason, err := b.call(session, first, "GET /readyz", "", "")
 		require.Error(b.t, err, "the new release has taken over without site a")
-		return unless(strings.Contains(string(reason), "site a"), "%v", err)
+		return unless(strings.Contains(string(reason), "the takeover waits"), "%v", err)
 	})
 	b.awaitTransfers(10)
 

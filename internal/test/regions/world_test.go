@@ -97,7 +97,9 @@ func (w *world) startCluster(partitions int) {
 	proxyOf := map[string]string{}
 	for _, link := range c.Links {
 		proxyOf[link.Name] = link.Listen
-		w.net.listen(link.Listen, func(c net.Conn) route { return route{w.net.callerOf(c), siteOf[link.To], link.To} })
+		w.net.listen(link.Listen, func(c net.Conn) route {
+			return route{from: w.net.callerOf(c), to: siteOf[link.To], address: link.To}
+		})
 	}
 	w.log = "waltz://" + strings.Join(xslices.Map(sites, func(s string) string { return proxyOf["server-"+s] }), ",")
 

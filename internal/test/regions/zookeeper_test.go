@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/stretchr/testify/require"
 
@@ -60,7 +61,9 @@ func hostOf(site string) string { return fmt.Sprint("127.0.0.", 2+slices.Index(s
 func (w *world) exposeMember(site string, port int) {
 	in := func(site string) string { return net.JoinHostPort(hostOf(site), fmt.Sprint(port)) }
 	for _, from := range without(sites, site) {
-		w.net.listen(in(from), func(net.Conn) route { return route{from, site, in(site)} })
+		// In an election, a member asks to be called back at its IP address. That would bypass the proxies.
+		callBack := strings.NewReplacer(hostOf(from)+":", hostOf(site)+":")
+		w.net.listen(in(from), func(net.Conn) route { return route{from, site, in(site), callBack} })
 	}
 }
 

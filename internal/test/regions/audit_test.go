@@ -36,7 +36,7 @@ func (b *books) audit(views ...view) {
 		var found faults
 
 		// A view may still be catching up.
-		err := eventually(b.t, func() (err error) {
+		err := eventually(b.t, v.name, func() (err error) {
 			if booked, err = numbers(v.address, v.transfers); err != nil {
 				return err
 			}

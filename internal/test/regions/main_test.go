@@ -56,17 +56,23 @@ func say(format string, args ...any) {
 // await fails the test unless try succeeds in the end.
 func await(t *testing.T, what string, try func() error) {
 	t.Helper()
-	if err := eventually(t, try); err != nil {
+	if err := eventually(t, what, try); err != nil {
 		t.Fatalf("waited %s for %s: %v", patience, what, err)
 	}
 }
 
-// eventually repeats try until it succeeds, or else returns its last error.
-func eventually(t *testing.T, try func() error) error {
+// eventually repeats try until it succeeds, or else returns its last error. It explains a long wait.
+func eventually(t *testing.T, what string, try func() error) error {
 	t.Helper()
+	explained := time.Now()
 	for deadline := time.Now().Add(patience); session.Err() == nil; retry.Sleep(session, 300*time.Millisecond) {
-		if err := try(); err == nil || time.Now().After(deadline) {
+		err := try()
+		if err == nil || time.Now().After(deadline) {
 			return err
+		}
+		if time.Since(explained) > 20*time.Second {
+			say("Still waiting for %s: %v", what, err)
+			explained = time.Now()
 		}
 	}
 	t.Fatal("interrupted")

@@ -150,7 +150,10 @@ func (w *world) cluster(site string, args ...string) ([]byte, error) {
 func (w *world) awaitOwner(site, health string) {
 	await(w.t, "site "+site+" to own the log", func() error {
 		var status struct {
-			States []struct{ Owner, Health string }
+			States []struct {
+				Owner, Health string
+				Replicas      []struct{ Storage, Problem string }
+			}
 		}
 		out, err := w.cluster(site, "status", "--output", "json")
 		if json.Unmarshal(out, &status) != nil || len(status.States) == 0 {
@@ -159,7 +162,7 @@ func (w *world) awaitOwner(site, health string) {
 
 		for _, s := range status.States {
 			if s.Owner != "server-"+site || s.Health != health {
-				return fmt.Errorf("the partitions are %v", status.States)
+				return fmt.Errorf("a partition on %s is %s: %v", s.Owner, s.Health, s.Replicas)
 			}
 		}
 		return nil

@@ -47,6 +47,7 @@ func complete(o service.Options, getenv func(string) string, inFolder embedded.O
 			return o, usage.Errorf("%s: %w", variable("db"), err)
 		}
 	}
+	o.Site = cmp.Or(o.Site, setting(getenv, "site"))
 	o.KeysSecret = cmp.Or(o.KeysSecret, setting(getenv, "keys-secret"))
 	o.KeysEraseOld = cmp.Or(o.KeysEraseOld, setting(getenv, "keys-erase-old"))
 	if address := setting(getenv, "keys-db"); o.KeysDatabase == nil && address != "" {

@@ -144,7 +144,6 @@ func (p *program) configure() (err error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.NewTextHandler(p.stderr, &slog.HandlerOptions{Level: p.line.logLevel, ReplaceAttr: shell.InLogOutput(p.advice.Complete)}))
 	}
-	o.Site = cmp.Or(o.Site, setting(p.getenv, "site"))
 	o.HoldReactions = o.HoldReactions || p.line.holdReactions
 	if p.line.stopMax > 0 {
 		o.StopMax = p.line.stopMax

@@ -63,7 +63,7 @@ func (r *reserver) append(ctx context.Context, p waltz.Partition, tx waltz.Trans
 func (r *reserver) isRival(id waltz.ID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return id > 0 && r.commits[id%commitsMax] != id
+	return id > 0 && r.commits[id%commitsMax] < id // a later commit may have taken its slot
 }
 
 func (r *reserver) isContended(locks []waltz.Lock) bool {

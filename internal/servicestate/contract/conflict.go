@@ -89,7 +89,8 @@ const SafeWays = "to change the rule from now on, keep its function, and let all
 const (
 	untilLost   = "if that database is lost, it stops counting within a minute of this build's first start"
 	deployThere = "start this release there, too, or stop the instances there; " + untilLost
-	agreeThere  = "deploy the function that runs there; to change it, follow the plan for that database, and raise Options.Fence; " + untilLost
+	agreeThere  = "deploy the function that runs there; to change it, follow the plan for that database, and raise Options.Fence; " + untilLost +
+		", or at once with waltz service retire --force"
 
 	// RollbackEverywhere completes the rollback of a service with several databases.
 	RollbackEverywhere = "run the command with the --db of each database, and only then stop the new build there; " +

@@ -86,6 +86,15 @@ func (c *Catalog) Ask(r Resident, asker string, now time.Time) {
 	}
 }
 
+// Withdraw forgets an asker's questions, because the others may have been unable to answer.
+func (s *Service) Withdraw(asker string) {
+	for _, d := range s.Databases {
+		for _, p := range d.Instances {
+			delete(p.Asked, asker)
+		}
+	}
+}
+
 // Peers returns the other databases that are in use, and have a partition in common with a database.
 func (s *Service) Peers(d *Database) []*Database {
 	return slices.DeleteFunc(slices.Clone(s.Databases), func(other *Database) bool {
@@ -102,7 +111,10 @@ func (s *Service) Restore(earlier *Service) {
 	}
 	for _, d := range earlier.Databases {
 		restored := *d
-		restored.Instances = maps.Clone(d.Instances)
+		restored.Instances = map[string]Presence{}
+		for instance, p := range d.Instances { // the answers to its questions may have been dropped, too
+			restored.Instances[instance] = Presence{Waiting: p.Waiting}
+		}
 		s.Databases = append(s.Databases, &restored)
 	}
 }

@@ -36,16 +36,23 @@ func (m *Member) Identify(ctx context.Context, proposed contract.Database, site 
 	ctx, cancel := context.WithTimeout(ctx, 2*samplesWait)
 	defer cancel()
 
-	var stored contract.Identity
+	var stored, wanted contract.Identity
 	err := m.Note(ctx, func(o *registry.Observed) {
+		stored = o.Database
 		o.Database = cmp.Or(o.Database, proposed.Identity)
 		o.Database.Site = cmp.Or(site, o.Database.Site, proposed.Site)
+		wanted = o.Database
 	})
-	if err == nil { // Note does not tell whether it could write
+	if err == nil && stored != wanted { // Note does not tell whether it could write
 		err = m.Note(ctx, func(o *registry.Observed) { stored = o.Database })
 	}
 
+	// Until its site is stored, a loaded dump would pass for its original.
 	proposed.Identity = cmp.Or(stored, proposed.Identity)
+	proposed.Site = cmp.Or(site, proposed.Site)
+	if m.unstoredSite = site; stored.Site == site {
+		m.unstoredSite = ""
+	}
 	m.database.Store(&proposed)
 	m.identified.Store(err == nil && stored.ID != "")
 }
@@ -61,6 +68,9 @@ func (m *Member) attend(c *contract.Catalog) {
 	c.Service(r.Service).Restore(m.last.Load().Entry(r.Service))
 	if m.identified.Load() {
 		c.Attend(r, m.instance)
+	}
+	if m.away.Load() { // an outage of the metadata silences everybody
+		c.Service(r.Service).Withdraw(m.instance)
 	}
 	c.Ask(r, m.instance, time.Now())
 }

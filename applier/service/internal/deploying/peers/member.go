@@ -45,6 +45,8 @@ type Member struct {
 	record   *registry.Record // Join sets it, before the first claim
 	noted    bool             // the deploy metadata has HasPeers; only Run uses it
 
+	unstoredSite string // Identify has not read it back yet; after Open, only Run uses it
+
 	build  atomic.Pointer[contract.Build] // with its samples; Join sets it, and from then on Run
 	joined atomic.Bool
 	served atomic.Bool
@@ -117,24 +119,30 @@ func (m *Member) Join(ctx context.Context, seen Seen) error {
 		m.learn(seen.Catalog, nil)
 	}
 
-	checked := NeedsCheck(seen.Catalog, m.Build)
+	// A new database has no samples of its own, so only the other databases can show an edited function.
+	newCopy := !seen.Veteran && len(m.last.Load().Protected(m.resident())) > 0
+	checked := newCopy || NeedsCheck(seen.Catalog, m.Build)
 	wait := metadataWait
 	if checked {
 		wait += 2 * samplesWait
 	}
 
 	err := m.update(ctx, wait, func(ctx context.Context, c *contract.Catalog) error {
+		var unread error
 		sampled := func() *contract.Build {
-			m.sample(ctx, c, wait/2)
+			unread = m.sample(ctx, c, wait/2)
 			return m.build.Load()
 		}
 		if err := errors.Join(c.CheckRoot(m.Build.Keys), seen.CheckDatabases(c, m.Build, sampled)); err != nil {
 			checked = true
 			return &model.Stop{Text: err.Error()}
 		}
+		if newCopy && unread != nil && !errors.Is(unread, waltz.ErrTrimmed) {
+			return unread
+		}
 		if NeedsCheck(c, m.Build) {
 			checked = true
-			m.sample(ctx, c, samplesWait)
+			_ = m.sample(ctx, c, samplesWait)
 			verdict := c.Admit(contract.Candidate{Build: m.build.Load(), Veteran: seen.Veteran})
 			if len(verdict.Refused) > 0 {
 				return &model.Stop{Text: xslices.Join(verdict.Refused, "\n", contract.Conflict.String)}
@@ -201,7 +209,7 @@ func (m *Member) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ticker.C:
-			m.Identify(ctx, *m.database.Load(), "")
+			m.Identify(ctx, *m.database.Load(), m.unstoredSite)
 		case <-m.wake:
 		case <-ctx.Done():
 			m.renew(context.WithoutCancel(ctx), metadataWait, false)
@@ -218,7 +226,7 @@ func (m *Member) renew(ctx context.Context, wait time.Duration, serving bool) {
 
 	_ = m.update(ctx, wait, func(ctx context.Context, c *contract.Catalog) error { // the status shows unreachable metadata
 		if serving || c.Listed(m.Build) != nil {
-			m.sample(ctx, c, wait/2)
+			_ = m.sample(ctx, c, wait/2)
 			m.signOn(c)
 		}
 		if !serving {
@@ -266,7 +274,7 @@ func (m *Member) signOn(c *contract.Catalog) {
 }
 
 // sample adds the samples of new chains to the build. What it can't read is left for the next call.
-func (m *Member) sample(ctx context.Context, c *contract.Catalog, wait time.Duration) {
+func (m *Member) sample(ctx context.Context, c *contract.Catalog, wait time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 
@@ -275,8 +283,9 @@ func (m *Member) sample(ctx context.Context, c *contract.Catalog, wait time.Dura
 		offered = append(offered, <-m.offers)
 	}
 
-	// Only a comparison with another service is worth a read of the archive.
-	added, err := m.Sampler.Sample(ctx, c.Chains(), offered, len(c.Others(m.Build.Service)) > 0)
+	// Only a comparison with another service or database is worth a read of the archive.
+	compares := len(c.Others(m.Build.Service)) > 0 || len(c.Protected(m.resident())) > 0
+	added, err := m.Sampler.Sample(ctx, c.Chains(), offered, compares)
 	for i := 0; err != nil && i < len(offered); i++ {
 		m.keep(offered[i])
 	}
@@ -285,4 +294,5 @@ func (m *Member) sample(ctx context.Context, c *contract.Catalog, wait time.Dura
 	maps.Copy(added, b.Samples)
 	b.Samples = added
 	m.build.Store(&b)
+	return err
 }

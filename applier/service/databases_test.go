@@ -79,6 +79,27 @@ func TestAnotherDatabaseMustAgreeOnTheFunctions(t *testing.T) {
 	})
 }
 
+func TestASiteThatReturnsToAnotherFunctionIsReported(t *testing.T) {
+	inProduction(t, "a", func(t *testing.T, a site, serving *running) {
+		require.NoError(t, serving.stop())
+		a.emptied().in("b").start(onFundedLessFee, onSent).put(funded{"a", 5})
+		time.Sleep(time.Minute)
+
+		require.Contains(t, a.planText(bank...), "their rows may differ")
+		a.start(bank...).put(funded{"a", 1})
+		time.Sleep(time.Minute)
+		require.Contains(t, a.statusText(), "their rows may differ")
+	})
+}
+
+func TestASecondDatabaseWithTheSameSiteIsReported(t *testing.T) {
+	inProduction(t, "a", func(t *testing.T, a site, _ *running) {
+		a.emptied().start(bank...).put(funded{"a", 1})
+
+		require.Contains(t, a.statusText(), "its own WALTZ_SITE")
+	})
+}
+
 func TestATakeoverWaitsForEachSite(t *testing.T) {
 	inProduction(t, "a", func(t *testing.T, a site, serving *running) {
 		b := a.emptied().in("b")

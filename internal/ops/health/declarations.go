@@ -78,8 +78,12 @@ func databaseFindings(c *contract.Catalog, s *contract.Service) (all []Finding) 
 	}
 
 	for _, r := range s.Residents(s.Databases) {
-		if r.In.Site == "" && len(c.Protected(r)) > 0 {
-			warn(fmt.Sprintf("Beside another database, %s, and may run effects. Stop its instances, or give each database a WALTZ_SITE", r))
+		mayBeStray := func(other contract.Resident) bool {
+			sharesName := other.In.Site == r.In.Site && other.In.Rank < r.In.Rank // as with production's variables on a laptop
+			return r.In.Site == "" || sharesName
+		}
+		if slices.ContainsFunc(c.Protected(r), mayBeStray) {
+			warn(fmt.Sprintf("Beside another database, %s, and may run effects. Stop its instances, or give each database its own WALTZ_SITE", r))
 		} else if r.In.Site != "" || len(s.Databases) > 1 {
 			all = append(all, Finding{Level: Note, Text: fmt.Sprintf("In use: %s.", r)})
 		}
@@ -88,7 +92,7 @@ func databaseFindings(c *contract.Catalog, s *contract.Service) (all []Finding) 
 			warn(fmt.Sprintf("On %s, %s", r.In, wait))
 		}
 		for _, conflict := range c.Contradictions(r) {
-			warn(fmt.Sprintf("On %s, %s", r.In, conflict))
+			all = append(all, Finding{Level: Bad, Text: fmt.Sprintf("On %s, %s: %s.", r.In, conflict.Text(), contract.AgreeAgain), Runbook: runbook.ServicesDisagree})
 		}
 	}
 	return all

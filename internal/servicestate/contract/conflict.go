@@ -92,6 +92,9 @@ const (
 	agreeThere  = "deploy the function that runs there; to change it, follow the plan for that database, and raise Options.Fence; " + untilLost +
 		", or at once with waltz service retire --force"
 
+	// AgreeAgain is the remedy if contradicting builds have both served.
+	AgreeAgain = "their rows may differ: stop the wrong build, and deploy the right function on each database, with a higher Fence and Version"
+
 	// RollbackEverywhere completes the rollback of a service with several databases.
 	RollbackEverywhere = "run the command with the --db of each database, and only then stop the new build there; " +
 		"if a database has missed the deploy, start the new build there first, which catches up although it is fenced"

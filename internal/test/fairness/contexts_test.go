@@ -119,6 +119,20 @@ func TestAFarRunnerGetsItsShare(t *testing.T) {
 	}
 }
 
+func TestNearRunnersTakeTurnsAtMostOfTheLogsRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip, write = 500 * time.Microsecond, 2 * time.Millisecond
+		log := waltztest.New(t, 1)
+		first := newSite(t, distant(log.Scheme(), roundTrip), true)
+		second := newSite(t, distant(log.Scheme(), roundTrip), true)
+		log.Delay(write)
+
+		commits := compete(t, 400*(roundTrip+write), 4, first, second)
+
+		require.Greater(t, commits[0]+commits[1], int64(300))
+	})
+}
+
 func TestARunnerWithoutRivalsCommitsOncePerRoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 60 * time.Millisecond

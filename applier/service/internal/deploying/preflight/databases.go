@@ -27,13 +27,21 @@ func checkOtherDatabases(ctx context.Context, f *inspection) (err error) {
 	catalog.Ask(r, refusedStart, time.Now())
 	foundLost := len(catalog.Protected(r)) < listed
 
-	refusal := f.Peers.CheckDatabases(catalog, r.Build, func() *contract.Build {
+	sample := func() *contract.Build {
 		err = f.soon(ctx, func(ctx context.Context) (err error) {
 			r.Samples, err = f.NewSampler(f.termsOf).Sample(ctx, catalog.Chains(), nil, true)
 			return err
 		})
 		return r.Build
-	})
+	}
+	if f.planning && f.Peers.Restarts && listed > 0 { // it starts anyway, but another build may have come while it was down
+		sample()
+		for _, conflict := range catalog.Contradictions(r) {
+			f.found.Add(findings.Warning, findings.Service, f.Name, conflict.Text()+": "+contract.AgreeAgain)
+		}
+	}
+
+	refusal := f.Peers.CheckDatabases(catalog, r.Build, sample)
 	if refusal != nil {
 		f.found.Refuse(findings.Service, f.Name, refusal)
 	}
@@ -89,7 +97,7 @@ func (f *inspection) addDatabases(plan *Result) {
 	for _, b := range s.Builds {
 		for instance := range b.Instances {
 			if s.DatabaseOf(instance) == nil {
-				const text = "build %.12s may run on an unknown database, as with Waltz 0.6.0, and nothing waits for it"
+				const text = "an instance of build %.12s was killed, or runs on an unknown database, as with Waltz 0.6.0, and nothing waits for it"
 				plan.Databases = xslices.AppendNew(plan.Databases, fmt.Sprintf(text, b.ID))
 			}
 		}

@@ -26,7 +26,7 @@ func newClusterPrefer() *command {
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "prefer",
 		Short: "Choose the server that owns a partition",
-		Long: `Choose the servers that own a partition, in order. It moves to the first one that can serve
+		Long: `Choose the servers that own a partition, in order. It moves to the first that can serve
 it, or else to any other server. Clients notice only a short pause. A server that was
 unreachable gets it back after answering for 3 s, or up to 30 s after repeated failures.
 

@@ -156,6 +156,7 @@ func RebuildWarning(returning, withdrawn *fence.Terms, next int) string {
 	if withdrawn.Number <= returning.Number || withdrawn.Version != returning.Version {
 		return ""
 	}
-	const text = "after the rollback, the old build can't apply the transactions of Fence %d again, as a rebuild or a restore of the database needs: soon deploy its logic with Fence %d"
+	const text = "after the rollback, the old build can't apply the transactions of Fence %d again, as a rebuild or a restore of the database needs: soon deploy its logic with Fence %d, " +
+		"and keep each function that has served as a Before"
 	return fmt.Sprintf(text, withdrawn.Number, next)
 }

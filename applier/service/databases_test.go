@@ -82,7 +82,11 @@ func TestAnotherDatabaseMustAgreeOnTheFunctions(t *testing.T) {
 func TestASiteThatReturnsToAnotherFunctionIsReported(t *testing.T) {
 	inProduction(t, "a", func(t *testing.T, a site, serving *running) {
 		require.NoError(t, serving.stop())
-		a.emptied().in("b").start(onFundedLessFee, onSent).put(funded{"a", 5})
+
+		// All builds of a test have one executable, so only a declaration tells them apart.
+		type unused struct{ ID string }
+		onUnused := service.Apply("unused", func(*service.Writes, unused) {})
+		a.emptied().in("b").start(onFundedLessFee, onSent, onUnused).put(funded{"a", 5})
 		time.Sleep(time.Minute)
 
 		require.Contains(t, a.planText(bank...), "their rows may differ")

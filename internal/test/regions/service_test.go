@@ -18,6 +18,7 @@ func TestAServiceSurvivesADeployAndTheLossOfASite(t *testing.T) {
 	b := startBank(t)
 
 	b.deploy(1)
+	b.rollBack(0)
 	b.loseDatabase()
 
 	say("Cutting off site a, and promoting the standby of the keys in b.")
@@ -89,6 +90,21 @@ func (b *bank) deploy(fence int) {
 	b.admit(first)
 	for _, i := range old {
 		require.NoError(b.t, i.Stop(session, syscall.SIGINT))
+	}
+	b.awaitTransfers(10)
+}
+
+// rollBack readmits an earlier Fence by the steps of the manual.
+func (b *bank) rollBack(fence int) {
+	b.env = append(b.env, fmt.Sprint("BANK_FENCE=", fence))
+	for _, site := range activeSites {
+		say("Rolling back to Fence %d in site %s.", fence, site)
+		faulty := b.in(site)
+		_, err := b.waltz(site, "service", "fence", "bank", "--to", fmt.Sprint(fence), "--log", b.log, "--db", b.tables[site])
+		require.NoError(b.t, err)
+
+		b.admit(b.launch(site))
+		require.NoError(b.t, faulty.Stop(session, syscall.SIGINT))
 	}
 	b.awaitTransfers(10)
 }

@@ -128,8 +128,7 @@ func TestOnlyAnErasureRemovesAKeyFromABackup(t *testing.T) {
 
 	k.set(keyRows{annRow: "key1.00000009.second"})
 	require.NoError(t, k.backUp())
-	require.Equal(t, "key1.00000009.second", k.loaded()[annRow])
-	require.Contains(t, k.stored(), wrappedAnn)
+	require.Subset(t, k.loaded(), keyRows{annRow: "key1.00000009.second", "loaded." + annRow + ".00000001": wrappedAnn})
 }
 
 func TestRestoreOfKeysOnlyInserts(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
@@ -61,7 +62,7 @@ func (f *follower) checkOpens(ctx context.Context, admitted bool) error {
 func (f *follower) checkOwner(ctx context.Context) error {
 	err := f.claim(ctx, false)
 	if !f.foreign.Load() { // also while the log is unreachable
-		return cmp.Or(err, f.object(ctx))
+		return cmp.Or(err, f.object(ctx), f.wrapLoaded(ctx))
 	} else if !errors.Is(err, keytable.ErrOtherLog) {
 		return err
 	}
@@ -71,6 +72,27 @@ func (f *follower) checkOwner(ctx context.Context) error {
 		waiting += at.waiting
 	}
 	return fmt.Errorf("%w (waiting erasures: %d): %s", err, waiting, adviceForCopies)
+}
+
+// wrapLoaded turns the further keys from a backup into second keys, so that an erasure has only one key to destroy.
+// A restore can't do that, because it has no master secret.
+func (f *follower) wrapLoaded(ctx context.Context) error {
+	return f.Each(ctx, keytable.LoadedRows, func(name, content string) error {
+		secondRow := strings.TrimPrefix(name, keytable.LoadedRows)
+		row := strings.TrimSuffix(secondRow, "."+keytable.KeyID(content))
+		remove := swap{Name: name, Old: content}
+		rows, err := f.Table.Get(ctx, row)
+		if rows[row] == keytable.Erased {
+			return f.Write(ctx, remove)
+		}
+
+		first, firstErr := f.vault.masters.unwrap(row, rows[row], "")
+		second, secondErr := f.vault.masters.unwrap(row, content, "")
+		if firstErr != nil || secondErr != nil { // the key counts as missing until an instance has its master secret
+			return err
+		}
+		return f.Write(ctx, swap{Name: secondRow, Content: first.wrapSecond(secondRow, second)}, remove)
+	})
 }
 
 // claim returns keytable.ErrOtherLog unless the log may destroy keys in the table.

@@ -9,6 +9,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/backup/keys"
 )
 
 func TestOnlyADecisionThatSucceedsLeavesAKey(t *testing.T) {
@@ -93,6 +95,42 @@ func TestAnInstanceStoresALostKeyAgainAfterItsCallerHasLeft(t *testing.T) {
 	put(t, other, user{ID: "ann", Name: ann})
 
 	eventually(t, func() bool { return shown(t, other, ann) == "name of ann" })
+}
+
+func TestABackupRestoresALostKeyOfSomebodyWhoHasANewOne(t *testing.T) {
+	t.Parallel()
+	o, _ := newSite(t, "sqlite")
+	s, stop := start(t, o)
+	loadOld := dumpKeys(t, o)
+	before := join(t, s, "ann")
+	join(t, s, "bob")
+	store, err := objectstore.Open(t.TempDir())
+	require.NoError(t, err)
+	require.NoError(t, (&keys.Saver{Table: followerOf(s).Table}).Save(t.Context(), Of(s).host.Log, store, nil, true))
+	stop()
+
+	loadOld()
+	s, stop = start(t, o)
+	after := join(t, s, "ann")
+	join(t, s, "bob")
+	table := followerOf(s).Table
+	stop()
+
+	table.DB, _, err = service.OpenDB(o.KeysDatabase)
+	require.NoError(t, err)
+	defer table.DB.Close()
+	_, err = keys.Load(t.Context(), store, table)
+	require.NoError(t, err)
+	inKeys(t, o, "UPDATE waltz_personal_keys SET content = 'erased' WHERE name = 'person."+Of(s).realm.person("bob")+"'")
+
+	s, _ = start(t, o)
+	eventually(t, func() bool { return countRows(t, o, "name LIKE 'loaded.%'") == 0 })
+	require.Equal(t, "name of ann", shown(t, s, before))
+	require.Equal(t, "name of ann", shown(t, s, after))
+
+	put(t, s, left{"ann"})
+	require.Equal(t, "erased", shown(t, s, before))
+	require.Zero(t, livingKeys(t, o))
 }
 
 func TestOneLostKeyBreaksNoListAndItsPersonCanBeErased(t *testing.T) {

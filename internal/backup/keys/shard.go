@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -110,12 +109,24 @@ func (s *shard) write(ctx context.Context, store backup.Store) error {
 func (s *shard) load(ctx context.Context, table keytable.Table) (inserted int, _ error) {
 	names := slices.Sorted(maps.Keys(s.Rows))
 	has, err := table.Get(ctx, names...)
+	if err != nil {
+		return 0, err
+	}
 
 	var swaps []keytable.Swap
 	for _, row := range names {
-		if err == nil && has[row] == "" {
-			swaps = append(swaps, keytable.Swap{Name: row, Content: s.Rows[row][0]})
+		if has[row] == "" {
+			has[row] = s.Rows[row][0]
+			swaps = append(swaps, keytable.Swap{Name: row, Content: has[row]})
+		}
+
+		// A person who has saved data after the loss of their key has a new one.
+		for _, content := range s.Rows[row] {
+			isErased := has[row] == keytable.Erased || content == keytable.Erased
+			if id := keytable.KeyID(content); !isErased && id != keytable.KeyID(has[row]) {
+				swaps = append(swaps, keytable.Swap{Name: keytable.LoadedRows + row + "." + id, Content: content})
+			}
 		}
 	}
-	return len(swaps), cmp.Or(err, table.Write(ctx, swaps...))
+	return len(swaps), table.Write(ctx, swaps...)
 }

@@ -23,6 +23,7 @@ import (
 const (
 	RootRow    = "vault"   // has the root key
 	PersonRows = "person." // each has a person's key, or Erased
+	LoadedRows = "loaded." // each has a further key of a person from a backup, until a service has wrapped it again
 	Erased     = "erased"
 
 	// PageRows is the number of rows that one statement should name.

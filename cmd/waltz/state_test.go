@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -77,6 +78,33 @@ func logStateOf(t *testing.T, address string) (s logState) {
 		s.Doubt = verdict.Doubt
 	})
 	return s
+}
+
+func TestARestoredLogWaitsForNoDatabaseAndKeepsItsSites(t *testing.T) {
+	t.Parallel()
+	dir, from, into := t.TempDir(), t.TempDir(), t.TempDir()
+	on := func(id contract.Identity) contract.Resident {
+		return contract.Resident{Build: &contract.Build{Service: "seats", Served: true}, In: &contract.Database{Identity: id}}
+	}
+	lost := on(contract.Identity{ID: "lost", Site: "a", Rank: 1})
+	next := on(contract.Identity{ID: "next", Site: "a", Rank: 2})
+
+	log := dialFolder(t, dir)
+	before, err := contract.Update(t.Context(), log, func(c *contract.Catalog) error {
+		c.SignOn(lost.Build, "instance", time.Now())
+		c.Attend(lost, "instance")
+		return nil
+	})
+	require.NoError(t, errors.Join(err, log.Close()))
+	require.Len(t, before.Protected(next), 1)
+
+	commandSays(t, 0, "", "backup", "run", "--log", "file://"+dir, "--to", from)
+	restored(t, "--from", from, "--dir", into)
+
+	after, err := contract.Load(t.Context(), dialFolder(t, into))
+	require.NoError(t, err)
+	require.Empty(t, after.Protected(next))
+	require.ErrorContains(t, after.CheckSite(on(contract.Identity{ID: "laptop", Rank: 3})), "WALTZ_SITE")
 }
 
 func TestMetadataThroughOperations(t *testing.T) {

@@ -253,6 +253,10 @@ func (d *drill) eraseInACopy() {
 	} else {
 		require.NoError(d.t, d.pair.Load(copied, d.pair.Dump(d.t, d.log)))
 		o.Log = withParameter(o.Log, "environment=staging")
+
+		// The dump lists production's instances. Only their next version takes over without a minute's wait for them.
+		o.Version = 2
+		o.OwnDatabase = true
 	}
 
 	s, stop := start(d.t, o, withPauses()...)

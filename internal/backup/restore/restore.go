@@ -36,6 +36,7 @@ import (
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -226,7 +227,7 @@ func (a *attempt) record(ctx context.Context) error {
 		return fmt.Errorf("record the names of kinds: %w", err)
 	}
 	if document := a.Backup.Declarations; document != nil {
-		err := metadata.SaveDeclarations(ctx, a.Metadata, document, metadata.Absent)
+		err := metadata.SaveDeclarations(ctx, a.Metadata, contract.ForRestoredLog(document), metadata.Absent)
 		if err != nil && !errors.Is(err, metadata.ErrVersion) { // an interrupted restore may have stored them
 			return fmt.Errorf("record the declarations of services: %w", err)
 		}

@@ -68,6 +68,22 @@ func Update(ctx context.Context, log Log, change func(*Catalog) error) (*Catalog
 	}
 }
 
+// ForRestoredLog returns a backup's document without the instances of its databases. They have run on the former log,
+// so nobody must wait for them. A document that this release can't read stays as it is.
+func ForRestoredLog(document []byte) []byte {
+	c, err := decode(document)
+	if err != nil {
+		return document
+	}
+
+	for _, s := range c.Services {
+		for _, d := range s.Databases {
+			d.Instances = nil
+		}
+	}
+	return compress(c.marshal())
+}
+
 func decode(document []byte) (*Catalog, error) {
 	c := &Catalog{Format: format}
 	if len(document) == 0 {

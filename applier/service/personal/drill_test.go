@@ -45,7 +45,6 @@ type drill struct {
 // an erasure there is unreadable and has no key.
 func TestNobodyIsLostOrRevivedThroughAnyOperations(t *testing.T) {
 	t.Parallel()
-	testrun.Long(t)
 	testrun.NeedsBuildTools(t)
 	operations := map[string]func(*drill){
 		"sign-up": (*drill).signUp, "erasure": (*drill).erase, "deploy": (*drill).deploy, "wrong deploy": (*drill).deployWrongly,

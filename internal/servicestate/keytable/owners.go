@@ -175,7 +175,7 @@ func (s standing) owns(ctx context.Context, c Claim, realm string) (bool, error)
 	}
 
 	// Only a move hands an owner's table on. If an ancestor has continued after its backup, it may still be
-	// production, and this log a trial or the rehearsal of a move.
+	// production, and this log a trial of a restore or of a move.
 	ancestors, err := c.Log.Ancestors(ctx)
 	if err != nil {
 		return false, err

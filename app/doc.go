@@ -47,6 +47,7 @@
 //	./seats plan                                      # what would this build do?
 //	./seats verify                                    # do all rows equal a replay of the log?
 //	./seats status                                    # is all well?
+//	./seats history seats A1                          # how has this row got its value?
 //	./seats migrate                                   # as the owner of the tables
 //	./seats commit KIND JSON --dry-run                # correct rows with one event
 //	./seats reaction pause --reaction charge          # like waltz reaction

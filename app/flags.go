@@ -26,6 +26,7 @@ Commands:
   plan     say what this build would do, and how to roll it back; writes nothing
   verify   compare every row with a replay of the log; writes nothing without --record
   status   say whether the log, the instances, the tables and the reactions are well; writes nothing
+  history  show how a row has got its value; takes a table, its key, and --since or --at; writes nothing
   migrate  create and change the tables, as their owner
   commit   commit one transaction, to correct rows; takes a kind and its JSON
   reaction list, pause, resume, retry, discard, dead-letter or release; each has its own --help
@@ -36,11 +37,12 @@ Examples:
   export WALTZ_LOG=postgres://app@db/app WALTZ_DB=postgres://app@db/app
   %[1]s plan && %[1]s --listen :8080 --metrics-listen :9090
   %[1]s status --strict
+  %[1]s history seats A1 --since 7d
   %[1]s reaction pause --reaction charge
   %[1]s commit booked '{"Seat":"A1","Customer":17}' --dry-run
   %[1]s keys missing
 
-The exit code is 1 if plan refuses the build, if verify, status or keys finds a problem, and after an error.
+The exit code is 1 if plan refuses the build, if verify, status, history or keys finds a problem, and after an error.
 It is 2 after a mistake in the command line.
 
 Flags:
@@ -65,6 +67,7 @@ const (
 	commandMigrate  = "migrate"
 	commandCommit   = "commit"
 	commandReaction = "reaction"
+	commandHistory  = "history"
 	commandKeys     = "keys"
 )
 
@@ -89,6 +92,7 @@ type commandLine struct {
 	version       bool
 	record        bool
 	strict        bool
+	since, at     moment
 }
 
 // newCommandLine defines the flags. own has the flags of the program.
@@ -163,16 +167,18 @@ func (c *commandLine) parse(args []string, getenv func(string) string) error {
 		return flag.ErrHelp
 	case err != nil:
 		return usage.Errorf("%w: see --help", err)
-	case builtIn && !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandStatus, commandMigrate, commandCommit, commandReaction, commandKeys}, c.command):
+	case builtIn && !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandStatus, commandMigrate, commandCommit, commandReaction, commandKeys, commandHistory}, c.command):
 		own := xslices.Join(c.commands, "", func(own Command) string { return own.Name + ", " })
-		return usage.Errorf("unknown command %q: want %sdev, plan, verify, status, migrate, commit, reaction or keys, or no command to serve", safeurl.Show(c.command), own)
+		return usage.Errorf("unknown command %q: want %sdev, plan, verify, status, history, migrate, commit, reaction or keys, or no command to serve", safeurl.Show(c.command), own)
 	case builtIn && c.command == commandCommit && len(c.args) != 2:
 		return usage.Errorf("commit takes a kind and its JSON: see --help")
 	case builtIn && c.command == commandReaction && (c.reaction == nil || len(c.args) > 1):
 		return usage.Errorf("reaction takes one command and its flags, as in reaction pause --reaction NAME: see --help")
 	case builtIn && c.command == commandKeys && !slices.Contains([]string{"missing", "adopt"}, strings.Join(c.args, " ")):
 		return usage.Errorf("keys takes the command missing or adopt: see --help")
-	case builtIn && c.command != commandCommit && c.command != commandKeys && c.reaction == nil && len(c.args) > 0:
+	case builtIn && c.command == commandHistory && (len(c.args) == 0 || c.since.text != "" && c.at.text != ""):
+		return usage.Errorf("history takes a table, its key, and either --since or --at: see --help")
+	case builtIn && !slices.Contains([]string{commandCommit, commandKeys, commandHistory}, c.command) && c.reaction == nil && len(c.args) > 0:
 		return usage.Errorf("unexpected argument %q: see --help", safeurl.Show(c.args[0]))
 	case c.output != "text" && c.output != "json":
 		return usage.Errorf("--output %q: want text or json", safeurl.Show(c.output))
@@ -208,6 +214,9 @@ func (c *commandLine) parseFlags(args []string) (words []string, _ error) {
 		c.command = words[0]
 		if len(words) == 2 && c.command == commandReaction && c.ownCommand() == nil {
 			c.bindReaction(words[1])
+		}
+		if len(words) == 1 && c.command == commandHistory && c.ownCommand() == nil {
+			c.bindHistory()
 		}
 	}
 }

@@ -114,6 +114,8 @@ func (p *program) run(ctx context.Context, args []string) (err error) {
 		return p.plan(ctx)
 	case commandVerify:
 		return p.verify(ctx)
+	case commandHistory:
+		return p.history(ctx)
 	case commandCommit:
 		return p.commit(ctx)
 	case commandReaction:
@@ -189,7 +191,7 @@ func (p *program) configure() (err error) {
 	inDatabase := pglog.Options{Opened: p.database.Opened}
 	inDatabase.Guest = p.line.command != commandServe && p.line.command != commandDev
 	commits := p.line.command == commandCommit && p.line.ownCommand() == nil || p.line.reaction != nil
-	judges := slices.Contains([]string{commandStatus, commandKeys}, p.line.command) && p.line.ownCommand() == nil
+	judges := slices.Contains([]string{commandStatus, commandKeys, commandHistory}, p.line.command) && p.line.ownCommand() == nil
 	if p.line.command == commandPlan || p.line.command == commandVerify || judges || commits {
 		inFolder = schemes.ExistingFolder()
 		inDatabase.Existing = true

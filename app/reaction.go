@@ -21,7 +21,11 @@ func (c *commandLine) bindReaction(name string) {
 			c.reaction = command.Bind(&own)
 		}
 	}
+	c.override(&own)
+}
 
+// override adds the flags of one command, which replace those with the same names.
+func (c *commandLine) override(own *flag.FlagSet) {
 	own.VisitAll(func(f *flag.Flag) {
 		if taken := c.set.Lookup(f.Name); taken != nil {
 			*taken = *f

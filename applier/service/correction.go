@@ -115,6 +115,7 @@ func (c Correction) decide(ctx context.Context, s *Service, value any) (*Correct
 
 	var rows []CorrectedRow
 	res, err := s.Decide(ctx, "", func(d *Decision) error {
+		d.byHand = true
 		if err := d.Put(value); err != nil || d.placing {
 			return err
 		}
@@ -135,10 +136,15 @@ func (c Correction) decide(ctx context.Context, s *Service, value any) (*Correct
 	return &Corrected{res.Partition, res.ID, rows}, s.CatchUp(ctx)
 }
 
-// rowAsJSON returns the texts of the columns that are not null. The JSON of a row's Go type may omit fields.
 func rowAsJSON(u *model.Use, row rowtype.Row) json.RawMessage {
+	data, _ := json.Marshal(rowAsTexts(u, row)) // strings can't fail
+	return data
+}
+
+// rowAsTexts returns the texts of the columns that are not null. The JSON of a row's Go type may omit fields.
+func rowAsTexts(u *model.Use, row rowtype.Row) map[string]string {
 	if row == rowtype.Missing {
-		return json.RawMessage("null")
+		return nil
 	}
 
 	texts := map[string]string{}
@@ -147,6 +153,5 @@ func rowAsJSON(u *model.Use, row rowtype.Row) json.RawMessage {
 			texts[column.Name] = cell.Format(&column.Type)
 		}
 	}
-	data, _ := json.Marshal(texts) // strings can't fail
-	return data
+	return texts
 }

@@ -24,6 +24,7 @@ type Decision struct {
 	ctx      context.Context
 	source   source
 	placing  bool         // this execution only finds out the partition
+	byHand   bool         // it commits an operator's correction
 	home     model.Use    // the first row that it has used
 	reads    []model.Read // what it depends on
 	put      *model.Put

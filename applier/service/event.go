@@ -20,7 +20,7 @@ import (
 // Event is a kind of transaction, with everything that the service needs to know about it. [Apply], [On], [Follow]
 // and [Ignore] return an Event. [Then] and [Effect] return an Event that is a reaction to a kind.
 type Event struct {
-	reaction  *reaction                      // if it is set, only kind.FromNowOn counts, too
+	reaction  *reaction                      // if it is set, only kind.FromNowOn and kind.Ignoring count, too
 	extension extension.Declaration[Options] // if it is set, nothing else counts
 
 	kind model.Declaration
@@ -58,7 +58,9 @@ func newProgram(all []Event) (_ *model.Program, reactions []*reaction, mistakes 
 		if e.reaction == nil {
 			continue
 		}
-		r, err := e.reaction.bound(program, reactions)
+		declared := *e.reaction
+		declared.ignoring = e.kind.Ignoring
+		r, err := declared.bound(program, reactions)
 		if err != nil {
 			mistakes = errors.Join(mistakes, findings.About(findings.Reaction, e.reaction.name, err))
 			continue
@@ -168,6 +170,8 @@ func IgnoreHeader(h waltz.Header) Event {
 // Ignoring returns a kind that leaves something out on purpose: fields that its transactions have and its type
 // lacks, or tables and entities that it has changed before. A field has its name in the JSON, such as Note or
 // Lines.Discount. "*" stands for all.
+//
+// For a subscription, Ignoring has the names of the kinds that it no longer gets.
 func (e Event) Ignoring(names ...string) Event {
 	e.kind.Ignoring = slices.Concat(e.kind.Ignoring, names)
 	return e

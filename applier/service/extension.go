@@ -118,13 +118,18 @@ func (e *environment) openExtension(ctx context.Context, o *Options, all []Event
 	return extension.None(), nil
 }
 
-// extend lets decisions and effects find an open extension.
+// extend lets decisions, effects and subscriptions find an open extension.
 func (e *environment) extend(part extension.Part, reactions []*reaction) {
 	e.extension = part
 	for _, r := range reactions {
 		if call := r.call; call != nil && part.State != nil {
 			r.call = func(ctx context.Context, key string, cause any) (any, error) {
 				return call(context.WithValue(ctx, extensionKey{}, part.State), key, cause)
+			}
+		}
+		if deliver := r.deliver; deliver != nil && part.State != nil {
+			r.deliver = func(ctx context.Context, batch []Message) error {
+				return deliver(context.WithValue(ctx, extensionKey{}, part.State), batch)
 			}
 		}
 	}

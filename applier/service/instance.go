@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
@@ -25,7 +26,8 @@ type instance struct {
 	decider  *decider
 	steps    *steps
 
-	declared bool // Open has told the log the names of the kinds
+	declared  bool         // Open has told the log the names of the kinds
+	histories atomic.Int32 // that are being read
 }
 
 func openInstance(ctx context.Context, c candidate, kept *lasting) (*instance, error) {

@@ -339,7 +339,7 @@ func (t *task) effect(ctx context.Context) (records.Step, error) {
 		return "", err
 	}
 	var result any
-	err = t.Limit(ctx, func(ctx context.Context) (err error) {
+	err = t.Limit(withPosition(ctx, &t.Cause), func(ctx context.Context) (err error) {
 		result, err = t.call(withAttempt(ctx, Attempt{Number: t.Number, MayHaveRun: t.MayHaveRun}), key, ownValue(t.decoded))
 		return err
 	})

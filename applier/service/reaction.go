@@ -53,7 +53,7 @@ func Then[T any](name string, delay time.Duration, decide func(d *Decision, caus
 //
 // [Decline] is an outcome, too. After [Invalid] or [NotFound], the task is dead-lettered for an operator. After any
 // other error or a panic, the task is tried again as [ReactionOptions] says. Effects run concurrently, in no certain
-// order.
+// order: [PositionOf] lets a receiver drop older messages, and [Subscribe] keeps the order.
 func Effect[T any](name string, call func(ctx context.Context, key string, cause T) (result any, _ error)) Event {
 	return Event{reaction: &reaction{
 		name: name, value: reflect.TypeFor[T](),
@@ -77,11 +77,11 @@ type ReactionOptions struct {
 	Timeout time.Duration
 	// Attempts is how many attempts may fail before the task is dead-lettered. Trouble with the log or the database does not count.
 	// An attempt that ends the process counts, but such a task gets at least 4.
-	// Default 12, which with the other defaults takes about 16 minutes.
+	// Default 12, which with the other defaults takes about 16 minutes. A subscription keeps trying, and the status turns bad.
 	Attempts int
-	// BackoffMin is the pause after the first failure. It doubles up to BackoffMax. Default 1s and 5m, range 1ms to 24h.
+	// BackoffMin is the pause after the first failure. It doubles up to BackoffMax. Default 1s and 5m, or 30s for a subscription; range 1ms to 24h.
 	BackoffMin, BackoffMax time.Duration
-	// Concurrency is how many attempts one instance runs at a time. Default 16 for an effect, 1 for a
+	// Concurrency is how many attempts one instance runs at a time. Default 16 for an effect or a subscription, 1 for a
 	// schedule, and 512 for all others. At most 10,000.
 	Concurrency int
 	// Subject says to whom a task belongs: see [SubjectField]. Default: to nobody. For the operator's commands, a task
@@ -89,7 +89,7 @@ type ReactionOptions struct {
 	Subject *Subject
 	// SubjectConcurrency is how many attempts of one subject an instance runs at a time, in all partitions. It needs
 	// Subject. Default: a quarter of Concurrency, and at least 1. At most Concurrency. After a call that has timed
-	// out, the subject gets one attempt at a time, until a call returns in time.
+	// out, the subject gets one attempt at a time, until a call returns in time. Even 1 keeps no order: see [Subscribe].
 	SubjectConcurrency int
 }
 
@@ -115,7 +115,7 @@ func (e Event) MovedFrom(first string) Event {
 	return e
 }
 
-// reaction is a reaction of any sort. Once it is bound, either decide or call is set.
+// reaction is a reaction of any sort. Once it is bound, one of decide, call and deliver is set.
 type reaction struct {
 	ReactionOptions
 	name   string
@@ -124,6 +124,11 @@ type reaction struct {
 	delay  time.Duration
 	decide func(d *Decision, j *job) error
 	call   func(ctx context.Context, key string, cause any) (any, error)
+
+	deliver       func(ctx context.Context, batch []Message) error
+	subscription  *records.Subscription // of a bound reaction with deliver
+	fromBeginning bool
+	ignoring      []string // the kinds that a subscription has dropped
 
 	fromNowOn bool              // it does not continue an ignored reaction
 	movedFrom string            // the service in which it began, or ""
@@ -177,6 +182,8 @@ func (r reaction) bound(program *model.Program, others []*reaction) (*reaction, 
 		return nil, fmt.Errorf("%q can't move to another service: MovedFrom is only for Effect and Then", r.name)
 	case r.movedFrom != "" && !records.ValidName(r.movedFrom):
 		return nil, fmt.Errorf("reaction %q: MovedFrom(%q): want the Options.Name of a service", r.name, r.movedFrom)
+	case r.fromBeginning && r.source != records.SubscriptionSource:
+		return nil, fmt.Errorf("%q can't run for the past: FromBeginning is only for Subscribe", r.name)
 	case r.value == nil && r.bind == nil:
 		return nil, fmt.Errorf("%q is no reaction: With is for Then and Effect, and for At, Every and ForEach", r.name)
 	case !records.ValidName(r.name):

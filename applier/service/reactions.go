@@ -75,8 +75,11 @@ func (r *reactions) describe(d *reaction) reactor.Reaction {
 	described := reactor.Reaction{
 		Name: d.name, Header: d.declared().Header, Delay: d.delay, Anywhere: d.decide != nil, Source: d.source, Calendar: d.calendar,
 		Timeout: d.Timeout, Attempts: d.Attempts, BackoffMin: d.BackoffMin, BackoffMax: d.BackoffMax, Concurrency: d.Concurrency,
-		Subjects: d.subjects, MovedFrom: d.movedFrom,
+		Subjects: d.subjects, MovedFrom: d.movedFrom, Subscription: d.subscription,
 		Run: func(ctx context.Context, a *reactor.Attempt) error { return r.react(ctx, d, a) },
+	}
+	if d.subscription != nil {
+		described.Run = func(ctx context.Context, a *reactor.Attempt) error { return r.deliver(ctx, d, a) }
 	}
 	if d.timers != nil {
 		described.Timers = d.timers.forReactor(r.by.environment)
@@ -149,7 +152,8 @@ func (r *reactions) stats() (all []ReactionStats) {
 func (r *reactions) Commit(ctx context.Context, p waltz.Partition, key string, record *records.Record) (waltz.ID, bool, error) {
 	admit := r.by.admit
 	ownerless := record.Claim != nil && record.Claim.Owner == ""
-	if ownerless || record.Step == records.Adopted { // anybody may begin, adopt or give up a lane
+	addsKind := record.Claim != nil && record.Claim.Kinds.Adds()
+	if ownerless || addsKind || record.Step == records.Adopted { // anybody may begin, extend, adopt or give up a lane
 		admit = r.by.learnFence
 	}
 	guard := r.by.expiry.Guard(ctx, p, key, record.By, record)
@@ -254,8 +258,16 @@ func (r *reactions) applied(ctx context.Context, c *waltz.Committed) (*model.Tra
 		<-ctx.Done()
 		return nil, err
 	}
+	if err := cmp.Or(r.checkApplied(ctx, c), err); err != nil {
+		return nil, err
+	}
+	return d, d.Failed
+}
+
+// checkApplied waits until the tables have passed a cause, and returns an error unless they have applied it.
+func (r *reactions) checkApplied(ctx context.Context, c *waltz.Committed) error {
 	if r.by.gate.Admit(c.Partition) != nil { // the pause may come later than a cause after the fence
-		return nil, reactor.ErrPaused
+		return reactor.ErrPaused
 	}
 
 	// Even rows that a decision has checked can violate a constraint that somebody has added.
@@ -264,15 +276,13 @@ func (r *reactions) applied(ctx context.Context, c *waltz.Committed) (*model.Tra
 		letter, err = r.letters[c.Partition].find(ctx, r.by.tables, c)
 		return err
 	}); failed != nil {
-		return nil, failed
+		return failed
 	}
 	switch {
 	case letter != nil && letter.Discarded:
-		return nil, errCauseDiscarded
+		return errCauseDiscarded
 	case letter != nil:
-		return nil, fmt.Errorf("its cause, transaction %d of partition %d, is a dead letter or waits behind one: see waltz dead list", c.ID, c.Partition)
-	case err == nil:
-		err = d.Failed
+		return fmt.Errorf("its cause, transaction %d of partition %d, is a dead letter or waits behind one: see waltz dead list", c.ID, c.Partition)
 	}
-	return d, err
+	return nil
 }

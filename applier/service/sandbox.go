@@ -51,6 +51,8 @@ type Sandbox struct {
 	commits   waltz.ID
 	done      map[string]sandboxRequest // by their keys
 	open      []sandboxTask             // by the time when they are due
+
+	undelivered map[*reaction][]*model.Transaction // by subscription
 }
 
 // defaultLocksMax is how many locks a log allows, unless it is told otherwise.
@@ -59,6 +61,7 @@ const defaultLocksMax = 256
 // NewSandbox returns a sandbox with empty tables. If Open would refuse the kinds, its methods return that error.
 func NewSandbox(all ...Event) *Sandbox {
 	b := &Sandbox{Now: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
+	b.undelivered = map[*reaction][]*model.Transaction{}
 	b.done = map[string]sandboxRequest{}
 	b.state = sandboxSource{rows: map[model.RowID]rowtype.Row{}, entries: index.Set{}, entities: map[string]any{}}
 	e := &environment{

@@ -40,10 +40,14 @@ func (b *Sandbox) schedule(t sandboxTask) {
 
 // committed adds the tasks that a transaction causes.
 func (b *Sandbox) committed(p *model.Put) {
+	committed := waltz.Committed{ID: b.commits - 1, Time: b.Now.UTC(), Header: p.Kind.Header, Data: p.Data}
+	cause := &model.Transaction{Committed: committed, Parsed: p.Parsed}
+
 	for _, r := range b.reactions {
 		switch {
+		case r.subscription != nil && slices.Contains(r.subscription.Headers, p.Kind.Header):
+			b.enqueue(r, cause)
 		case r.cause == p.Kind:
-			cause := &model.Transaction{Committed: waltz.Committed{Header: p.Kind.Header, Data: p.Data}, Parsed: p.Parsed}
 			b.add(r, job{decoded: cause}, b.Now.Add(r.delay))
 		case r.timers != nil:
 			b.addTimers(r, p.Rows)
@@ -92,7 +96,7 @@ func (b *Sandbox) addRows(ctx context.Context, t *sandboxTask) error {
 const advanceMax = 1_000_000
 
 // Advance sets Now forward, and runs the reactions that become due, and those that they cause. It returns their transactions. With
-// 0, Advance runs the reactions that have no delay. Effects are really called, so give them a provider for tests.
+// 0, Advance runs the reactions that have no delay. Effects and subscriptions are really called, so give them a provider for tests.
 // A schedule runs for the instants that Advance passes, and not for those that are skipped by setting Now.
 //
 // If reactions fail, Advance continues with the others, and returns the first error. The next call tries the failed
@@ -133,6 +137,9 @@ func (b *Sandbox) Advance(d time.Duration) (transactions []any, err error) {
 func (b *Sandbox) react(t *sandboxTask) (transaction any, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), t.Timeout)
 	defer cancel()
+	if t.subscription != nil {
+		return nil, b.deliver(ctx, t)
+	}
 	if t.fanOut != nil && t.due == nil {
 		return nil, b.addRows(ctx, t)
 	}
@@ -142,7 +149,7 @@ func (b *Sandbox) react(t *sandboxTask) (transaction any, err error) {
 		transaction, err = b.decide(ctx, c)
 	} else {
 		attempt := Attempt{Number: t.attempts, MayHaveRun: t.attempts > 1}
-		transaction, err = t.call(withAttempt(ctx, attempt), effectKey(t.key, t.at), ownValue(t.decoded))
+		transaction, err = t.call(withAttempt(withPosition(ctx, &t.decoded.Committed), attempt), effectKey(t.key, t.at), ownValue(t.decoded))
 		transaction = resultOf(b.decider.program, transaction)
 	}
 	if t.decide == nil && err == nil && transaction != nil {

@@ -42,6 +42,13 @@ func NewTable[K comparable, R any](name string) *Table[K, R] {
 		return project.LoadRows(ctx, v, &t.table, keys)
 	}
 	t.table.Memory = memory.NewEntity(name, load).InBulk()
+	t.table.Use = func(text string) (model.Use, error) {
+		var key K
+		if err := t.table.Rows.UnpackKey(text, reflect.ValueOf(&key).Elem()); err != nil {
+			return model.Use{}, err
+		}
+		return t.use(key)
+	}
 	return t
 }
 

@@ -25,14 +25,17 @@ type Reaction struct {
 	Findings   []Finding `json:"advice"`
 	// AwaitsRelease says that the log was restored or has lost its tail, and that the reaction waits for an operator.
 	AwaitsRelease bool `json:"awaits_release,omitempty"`
-	Paused        bool `json:"paused,omitempty"` // by an operator, in any partition
+	Paused        bool `json:"paused,omitempty"`       // by an operator, in any partition
+	Subscription  bool `json:"subscription,omitempty"` // known only with the log
 
-	db      string        // the flag that names its database
-	overdue time.Duration // of the oldest task or timer that nobody runs
-	stalled time.Duration // for how long an owner has finished nothing
-	late    time.Duration // of the oldest task or timer in a backlog that moves
-	lasts   bool          // its failures are more than a few retries
-	ran     bool          // some lane has had an owner
+	subscription
+	attempts int           // the most that a failing task has had
+	db       string        // the flag that names its database
+	overdue  time.Duration // of the oldest task or timer that nobody runs
+	stalled  time.Duration // for how long an owner has finished nothing
+	late     time.Duration // of the oldest task or timer in a backlog that moves
+	lasts    bool          // its failures are more than a few retries
+	ran      bool          // some lane has had an owner
 }
 
 // add adds a finding, unless another lane has caused the same one.
@@ -79,6 +82,9 @@ func (r *Reaction) judge(o *Options) {
 	if r.Dropped {
 		return
 	}
+	if r.Subscription {
+		defer r.judgeReceiver()
+	}
 	lastError := ""
 	if r.Last != nil {
 		lastError = fmt.Sprintf(" The last error: %.300q.", r.Last.Error)
@@ -90,6 +96,8 @@ func (r *Reaction) judge(o *Options) {
 	}
 	if r.Paused {
 		r.add(Warn, "An operator has paused it, so its tasks wait."+lastError+" To let them run:", "waltz reaction resume "+withLog)
+	} else if r.Subscription && r.Failing > 0 && r.Last != nil {
+		r.addBlocked(o, lastError)
 	} else if r.Failing > 0 {
 		level := Note
 		if r.lasts || r.late >= lateMax {
@@ -100,8 +108,12 @@ func (r *Reaction) judge(o *Options) {
 		const text = "An instance has claimed it, but has finished no task for %s, which is more than its Timeout. A call may hang: restart that instance. To see the tasks:"
 		r.add(Bad, fmt.Sprintf(text, roughly(r.stalled)), r.listOpen(o))
 		setStage(r.Findings, waiting)
-	} else if r.late >= lateMax {
-		const text = "It has a backlog, of which the oldest task has been due for %s. If that time keeps growing, raise its Concurrency. To see the tasks:"
-		r.add(Warn, fmt.Sprintf(text, roughly(r.late)), r.listOpen(o))
+	} else if r.late >= lateMax && r.filled == r.past {
+		const text = "It has a backlog, of which the oldest task has been due for %s. If that time keeps growing, %s. To see the tasks:"
+		remedy := "raise its Concurrency"
+		if r.Subscription {
+			remedy = "send each batch in one call"
+		}
+		r.add(Warn, fmt.Sprintf(text, roughly(r.late), remedy), r.listOpen(o))
 	}
 }

@@ -146,6 +146,7 @@ func (t *tally) countFailing(ctx context.Context) error {
 	for _, f := range all {
 		r := t.reaction(f.Last.Reaction)
 		r.Failing = f.Tasks
+		r.attempts = f.Attempts()
 		r.lasts = f.Lasts(t.o.now())
 		r.failed(f.Last, f.Failure)
 	}
@@ -171,7 +172,7 @@ func (t *tally) countOpen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.judgeLanes(ctx, lanes)
+	return cmp.Or(t.judgeLanes(ctx, lanes), t.noteSubscriptions(ctx, lanes))
 }
 
 func reactionsPart(seen []sourceResult) Part {

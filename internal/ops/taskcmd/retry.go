@@ -46,7 +46,7 @@ those that are failing, delayed or not yet attempted. The command fails if there
 tasks whose subject is not known, after it has discarded the others.
 
 --open discards one task that is not dead-lettered, such as one that a provider has done
-before a restore.
+before a restore, or the event that blocks a subscription.
 
 With either flag, the command writes the outcomes itself, so it also works while the
 service is stopped or held. An attempt that has already begun is not canceled.`,

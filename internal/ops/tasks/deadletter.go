@@ -16,6 +16,9 @@ func (t *Set) DeadLetter(ctx context.Context, c *waltz.Client, task reaction.Tas
 	if err != nil {
 		return err
 	}
+	if claim.Subscribed() {
+		return fmt.Errorf("%s is a subscription, and a later retry would break its order: pause it, or skip the event for good with discard --open", task.Reaction)
+	}
 	end, err := c.HighWaterMark(ctx, task.Partition)
 	if err != nil {
 		return err
@@ -28,8 +31,7 @@ func (t *Set) DeadLetter(ctx context.Context, c *waltz.Client, task reaction.Tas
 	if err != nil {
 		return err
 	}
-	causes := task.Causes(claim.Header, claim.Source)
-	if !causes.Has(cause[0].Header, cause[0].Key) || task.ID <= claim.Start && !claim.Partial() {
+	if !task.Causes(&claim).Has(&cause[0]) || task.ID <= claim.Start && !claim.Partial() {
 		return fmt.Errorf("%s is not a cause of the reaction %s", name, task.Reaction)
 	}
 	task.Stamp = cause[0].Stamp

@@ -53,6 +53,10 @@ func (t *Set) discardPage(ctx context.Context, c *waltz.Client, l reaction.Lane,
 	if err != nil {
 		return 0, err
 	}
+	source, err := t.sourceOf(ctx, c, l)
+	if err != nil {
+		return 0, err
+	}
 	rounds := reaction.Rounds{}
 	for _, task := range page {
 		found, err := x.Rounds(ctx, l, reaction.Range{First: task.ID, Last: task.ID}, true)
@@ -60,6 +64,9 @@ func (t *Set) discardPage(ctx context.Context, c *waltz.Client, l reaction.Lane,
 			return 0, err
 		}
 		rounds[task] = found[task]
+		if source.subscribed { // its events must never become dead letters, which could be retried out of order
+			rounds[task] = max(found[task], 1)
+		}
 	}
 	var done atomic.Int64
 	var g errgroup.Group

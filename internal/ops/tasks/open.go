@@ -163,7 +163,7 @@ func (s *openSearch) searchLane(ctx context.Context, x *reaction.Index, l reacti
 	}
 	for ; first <= end && !s.out.More; first += causesPage {
 		s.status(fmt.Sprintf("searching partition %d for %s: at transaction %d of %d", l.Partition, l.Reaction, first, end))
-		if err := s.searchPage(ctx, x, l, l.Causes(claim.Header, claim.Source), reaction.Range{First: first, Last: min(end, first+causesPage-1)}); err != nil {
+		if err := s.searchPage(ctx, x, l, l.Causes(&claim), reaction.Range{First: first, Last: min(end, first+causesPage-1)}); err != nil {
 			return err
 		}
 	}
@@ -199,7 +199,7 @@ func (s *openSearch) searchPage(ctx context.Context, x *reaction.Index, l reacti
 		if err != nil {
 			return err
 		}
-		if causes.Has(cause.Header, cause.Key) {
+		if causes.Has(&cause) {
 			task := reaction.Task{Lane: l, ID: cause.ID, Stamp: cause.Stamp}
 			candidates = append(candidates, task)
 			subjects[cause.ID] = source.read(&cause)

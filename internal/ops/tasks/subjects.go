@@ -41,7 +41,9 @@ type subject struct {
 type subjectSource struct {
 	field    *reaction.SubjectField // nil if no program has named one
 	recorded bool                   // the tasks are for rows or instants
-	dropped  bool                   // no task runs, so an unknown subject does not matter
+	dropped  bool                   // no task runs, or none can have a subject, so an unknown subject does not matter
+
+	subscribed bool
 }
 
 func (t *Set) sourceOf(ctx context.Context, c *waltz.Client, l reaction.Lane) (s subjectSource, _ error) {
@@ -57,8 +59,9 @@ func (t *Set) sourceOf(ctx context.Context, c *waltz.Client, l reaction.Lane) (s
 	if err != nil {
 		return s, err
 	}
-	s.recorded = claim.Source != ""
-	s.dropped = backlog.Releases(ctx, x, x.Service()).Ignores(l.Reaction)
+	s.subscribed = claim.Subscribed()
+	s.recorded = claim.Source != "" && !s.subscribed
+	s.dropped = s.subscribed || backlog.Releases(ctx, x, x.Service()).Ignores(l.Reaction)
 	id, err := x.LastSubjectField(ctx, l)
 	if err != nil {
 		return s, err

@@ -2,7 +2,7 @@ package contract
 
 import "github.com/waltz-log/waltz/internal/base/txn"
 
-// Reaction is a reaction of a build.
+// Reaction is a reaction of a build. A subscription has one for each of its kinds.
 type Reaction struct {
 	Name  string     `json:"name"`
 	Kind  txn.Header `json:"kind"`  // of its causes; that of a timer or a schedule belongs to no kind

@@ -4,12 +4,14 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // Due says that a timer, an instant of a schedule or a row of a fan-out is due. Its record is the
@@ -49,32 +51,38 @@ const NoHeader txn.Header = 1180194310
 
 // Causes selects the causes of a lane.
 type Causes struct {
-	header txn.Header
+	kinds  Kinds
 	prefix string // of the keys of its records; "": no record is a cause
 }
 
-// Causes returns the causes of a lane with a [Claim.Header] and a [Claim.Source].
-func (l Lane) Causes(header txn.Header, source string) Causes {
-	if source == "" {
-		return Causes{header: header}
+// Causes returns the causes of a lane by the Header, the Source and the Kinds of a claim.
+func (l Lane) Causes(c *Claim) Causes {
+	switch {
+	case c.Subscribed():
+		return Causes{kinds: c.Kinds}
+	case c.Source == "":
+		return Causes{kinds: Kinds{c.Header: txn.None}}
+	case c.Header == NoHeader:
+		return Causes{prefix: l.prefix(duePrefix)}
 	}
-	return Causes{header: header, prefix: l.prefix(duePrefix)}
+	return Causes{kinds: Kinds{c.Header: txn.None}, prefix: l.prefix(duePrefix)}
 }
 
 // Has reports whether a transaction is a cause.
-func (c Causes) Has(header txn.Header, key string) bool {
-	if c.prefix == "" {
-		return header == c.header
+func (c Causes) Has(t *waltz.Committed) bool {
+	if after, listed := c.kinds[t.Header]; listed {
+		return t.ID > after
 	}
-	return header == Header && strings.HasPrefix(key, c.prefix) || header == c.header && header != NoHeader
+	return c.prefix != "" && t.Header == Header && strings.HasPrefix(t.Key, c.prefix)
 }
 
 // Headers returns the headers that the causes may have.
 func (c Causes) Headers() []txn.Header {
-	if c.prefix == "" {
-		return []txn.Header{c.header}
+	all := slices.Sorted(maps.Keys(c.kinds))
+	if c.prefix != "" {
+		all = append(all, Header)
 	}
-	return []txn.Header{c.header, Header}
+	return all
 }
 
 // IsDue reports whether an idempotency key is that of a record with a [Due].

@@ -36,10 +36,10 @@ func (h *Hold) Note(service string, l Lane, c *Claim, logIDs ...string) {
 	}
 }
 
-// NoteNew adds a reaction that begins in a restored log. Timers and schedules act on the restored rows
+// NoteNew adds a reaction that begins in a restored log. Timers, schedules and subscriptions can act
 // without a request, and may have done so in the part of the log that is lost.
 func (h *Hold) NoteNew(source string) {
-	if source == ScheduleSource || strings.HasPrefix(source, TimerSource) {
+	if source == ScheduleSource || source == SubscriptionSource || strings.HasPrefix(source, TimerSource) {
 		h.Inherited = true
 	}
 }

@@ -63,3 +63,10 @@ func (x *Index) Losses(ctx context.Context) (Losses, error) {
 	}
 	return all, nil
 }
+
+// LastLoss returns the last record of a lost tail in a partition, or None.
+func (x *Index) LastLoss(ctx context.Context, p txn.Partition) (txn.ID, error) {
+	last := txn.None
+	err := x.last(ctx, p, lossKeys(x.service, Lost), pageRows, func(_ string, id txn.ID) { last = max(last, id) })
+	return last, err
+}

@@ -11,7 +11,7 @@ import (
 // SettledIn returns up to where a claim proves that no task is open in a log. A restore may have
 // kept the claim, and lost an outcome in another partition.
 func (c *Claim) SettledIn(logID string) txn.ID {
-	if c.Log != logID {
+	if c.Log != logID && !c.Subscribed() {
 		return c.Start
 	}
 	return c.Settled

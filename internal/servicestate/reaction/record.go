@@ -64,7 +64,8 @@ const (
 	Accepted  Step = "accepted"  // an operator has dealt with that
 	Paused    Step = "paused"    // an operator stops a lane: see [Switch]
 	Resumed   Step = "resumed"
-	Adopted   Step = "adopted" // see [Adoptions]
+	Adopted   Step = "adopted"  // see [Adoptions]
+	Draining  Step = "draining" // the calls for the causes in Only still run: see [Call]; the record has no key
 )
 
 // Record is the data of a record. Readers leave out steps and fields that they don't know.
@@ -121,6 +122,8 @@ type Claim struct {
 	// Source names what makes the lane's records with a [Due], such as a column of timers. It is ""
 	// if the lane has none.
 	Source string `json:"source,omitempty"`
+	// Kinds are those of a subscription. Its Header is NoHeader, so earlier releases see no tasks.
+	Kinds Kinds `json:"kinds,omitempty"`
 	// Pace lets operators and standbys see that nobody runs the lane. Instances of earlier releases
 	// drop it.
 	Pace Pace `json:"pace,omitzero"`
@@ -136,6 +139,9 @@ type Claim struct {
 type Call struct {
 	Task   txn.ID `json:"task"`    // its cause
 	RestMS int64  `json:"rest_ms"` // from the claim until the attempt has ended
+	// RenewMS is how often the instance appends a record with the step Draining, so that its death shows. Earlier
+	// releases drop the field, and wait for RestMS.
+	RenewMS int64 `json:"renew_ms,omitempty"`
 }
 
 // Pace has the options of a lane's owner, or without one, of the instance that has made the claim.
@@ -147,6 +153,7 @@ type Pace struct {
 	TimeoutMS int64 `json:"timeout_ms,omitempty"` // of an attempt
 	IdleMS    int64 `json:"idle_ms,omitempty"`    // since it has settled a task of the reaction, or taken one of its lanes
 	Lagging   bool  `json:"lagging,omitempty"`    // its tables don't answer, or are far behind the log
+	Attempts  int   `json:"attempts,omitempty"`   // after which a subscription's failing event needs an operator
 }
 
 // Crashes is what a lane remembers of owners that have died, to find a task that ends the process.

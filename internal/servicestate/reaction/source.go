@@ -10,9 +10,10 @@ import (
 
 // The forms of [Claim.Source]. The texts are stored.
 const (
-	ScheduleSource = "a schedule"
-	TimerSource    = "the timers in " // TABLE.COLUMN follows
-	FanOutSource   = "the rows of "   // TABLE.INDEX follows
+	SubscriptionSource = "a subscription"
+	ScheduleSource     = "a schedule"
+	TimerSource        = "the timers in " // TABLE.COLUMN follows
+	FanOutSource       = "the rows of "   // TABLE.INDEX follows
 )
 
 // Fits returns an error unless a reaction with a cause's header and a source may continue the lane.

@@ -75,6 +75,7 @@ func (c Claim) Completed(earlier Claim) Claim {
 // Placed returns the claim as it is meant when it is in the transaction id.
 func (c Claim) Placed(id txn.ID) Claim {
 	c.ID = id
+	c.Kinds = c.Kinds.placed(id)
 	if c.Stable != nil && c.Stable.Here {
 		c.Stable = &Stable{After: id, Log: c.Stable.Log}
 	}

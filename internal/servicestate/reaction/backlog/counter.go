@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -112,6 +113,10 @@ func (l *lane) readClaim(ctx context.Context, log *waltz.Client, x *reaction.Ind
 	if err != nil {
 		return err
 	}
+	if !maps.Equal(claim.Kinds, l.Claim.Kinds) {
+		l.read = waltz.None
+		l.tasks = nil
+	}
 	l.claimID = id
 	l.Claim = claim
 	l.ClaimedAt = last[0].Time
@@ -151,7 +156,7 @@ func (l *lane) readCauses(ctx context.Context, log *waltz.Client, x *reaction.In
 		return err
 	}
 	defer func() { _ = feed.Close() }()
-	causes := l.Causes(l.Claim.Header, l.Claim.Source)
+	causes := l.Causes(&l.Claim)
 	for l.read < end && len(l.tasks) < limit {
 		batch, err := feed.Next(ctx, 1000)
 		if err != nil {
@@ -159,7 +164,7 @@ func (l *lane) readCauses(ctx context.Context, log *waltz.Client, x *reaction.In
 		}
 		var found []reaction.Timed
 		for _, c := range batch.Transactions {
-			if c.ID <= end && causes.Has(c.Header, c.Key) {
+			if c.ID <= end && causes.Has(&c) {
 				found = append(found, reaction.Timed{Task: reaction.Task{Lane: l.Lane, ID: c.ID, Stamp: c.Stamp}, At: c.Time})
 			}
 		}

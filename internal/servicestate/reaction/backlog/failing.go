@@ -86,3 +86,11 @@ func FindFailing(ctx context.Context, versions []*reaction.Index, keep func(reac
 	}
 	return all, nil
 }
+
+// Attempts returns the most failures that any of the tasks has had.
+func (f Failing) Attempts() (most int) {
+	for _, task := range f.stored {
+		most = max(most, task.Attempts)
+	}
+	return most
+}

@@ -57,7 +57,7 @@ func (d *Decoder) rowLocks(c *waltz.Committed) []uint64 {
 	markers, _ := model.Markers(c)
 	others := []uint64{
 		d.Signature.Service.Hash(), d.Signature.Version.Hash(), model.CountLock(markers).Hash(),
-		model.EntriesMarker().Hash(), bookkeeping().Hash(), uint64(txn.HashKey([]byte(c.Key))),
+		model.EntriesMarker().Hash(), model.ByHandLock().Hash(), bookkeeping().Hash(), uint64(txn.HashKey([]byte(c.Key))),
 	}
 	for name := range d.Program.Subjects {
 		others = append(others, model.Marker(name).Hash())

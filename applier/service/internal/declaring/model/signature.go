@@ -20,6 +20,7 @@ const (
 	countLock    waltz.LockName = "waltz.count"   // with the number of those
 	fieldsLock   waltz.LockName = "waltz.fields"  // with the number of fields, if the data is not JSON
 	ownFieldLock waltz.LockName = "waltz.own"     // with the path of each field that other services may skip
+	byHandLock   waltz.LockName = "waltz.by_hand" // with 0
 
 	// RequestLock is taken with the body of a request that has an idempotency key.
 	RequestLock waltz.LockName = "waltz.request"
@@ -34,6 +35,9 @@ func NewSignature(service string, version int) Signature {
 
 // Marker returns the lock with which a transaction says that it changes a table or an entity.
 func Marker(name waltz.LockName) waltz.LockID { return changesLock.Text(string(name)) }
+
+// ByHandLock returns the lock of an operator's correction. It is a label, and no proof.
+func ByHandLock() waltz.LockID { return byHandLock.ID(0) }
 
 // CountLock returns the lock with which a transaction says how many markers it has.
 func CountLock(markers int) waltz.LockID { return countLock.Int(int64(markers)) }

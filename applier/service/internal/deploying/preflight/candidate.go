@@ -93,7 +93,9 @@ func (c *Candidate) Contract() *contract.Build {
 	b := peers.Describe(c.Name, c.Program, c.Metadata.Release(c.Terms), c.Log.Partitions(), c.Decoding.BlockUnknownKinds, c.Extension.Keys)
 	b.Partitions = c.Set
 	for _, r := range c.Reactions {
-		b.Reactions = append(b.Reactions, contract.Reaction{Name: r.Name, Kind: r.Header, First: cmp.Or(r.MovedFrom, c.Name)})
+		for _, h := range r.Headers() {
+			b.Reactions = append(b.Reactions, contract.Reaction{Name: r.Name, Kind: h, First: cmp.Or(r.MovedFrom, c.Name)})
+		}
 	}
 	return b
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // checkSchedules finds the schedules that name a time which does not exist.
@@ -98,6 +99,12 @@ func reactionsOfRelease(f *inspection, tables *survey.Version, history *fence.Hi
 		TakesOver: history.Standing(&f.Terms) == fence.Raising, Original: tables.Record.OriginalReactions,
 	}
 	release.Dropped = tables.Record.Releases.Ignores
+	release.KindName = func(h waltz.Header) string {
+		if k := f.Program.ByHeader[h]; k != nil {
+			return k.Name
+		}
+		return f.Decoding.KindName(h)
+	}
 	release.Served = f.Rules.RememberReleases && f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
 	release.NewKind = tables.Record.Format > 0 && slices.ContainsFunc(f.Program.Kinds, func(k *model.Kind) bool {
 		return tables.Record.Kinds[k.Header] == nil && f.own.Record.Kinds[k.Header] == nil

@@ -14,25 +14,37 @@ import (
 )
 
 // Replay compares the tables of a candidate's version with a replay of the log. It also returns their deploy metadata.
-func Replay(ctx context.Context, c *Candidate) (*replay.Result, *registry.Record, error) {
+func Replay(ctx context.Context, c *Candidate) (result *replay.Result, record *registry.Record, _ error) {
+	err := withReplayable(ctx, c, func(f *inspection) error {
+		record = f.own.Record
+		r, err := replay.Start(ctx, f.replayOf(f.own))
+		if err == nil {
+			result, err = r.Finish(ctx)
+		}
+		return err
+	})
+	return result, record, err
+}
+
+// WithTables calls do with the options for a replay of a candidate's version.
+func WithTables(ctx context.Context, c *Candidate, do func(replay.Options) error) error {
+	return withReplayable(ctx, c, func(f *inspection) error { return do(f.replayOf(f.own)) })
+}
+
+func withReplayable(ctx context.Context, c *Candidate, do func(*inspection) error) error {
 	f, err := inspect(ctx, c, inPlan)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the database: %w", err)
+		return fmt.Errorf("read the database: %w", err)
 	}
 	defer f.close()
 
 	if err := checkRowSecurity(ctx, f); err != nil {
-		return nil, nil, err
+		return err
 	}
 	if err := cmp.Or(f.found.Err(), f.replayable(f.own)); err != nil {
-		return nil, nil, err
+		return err
 	}
-	r, err := replay.Start(ctx, f.replayOf(f.own))
-	if err != nil {
-		return nil, nil, err
-	}
-	result, err := r.Finish(ctx)
-	return result, f.own.Record, err
+	return do(f)
 }
 
 // replayable returns why the transactions of a version can't be replayed, or nil.

@@ -40,6 +40,8 @@ type Declared struct {
 	Calendar *calendar.Calendar // nil unless it is a schedule
 	Timers   *reactor.Timers    // nil unless it has timers in a column
 
+	Subscription *reaction.Subscription // nil for other reactions
+
 	MovedFrom string // the service in which it began, or ""
 	Effect    bool
 	FromNowOn bool // it does not continue an ignored reaction
@@ -57,7 +59,8 @@ type Release struct {
 	Original   []string // the reactions that every release of the service has had
 	Served     bool     // it has served in edition 2
 	// Dropped reports whether the last release that has served ignores a reaction, too.
-	Dropped func(name string) bool
+	Dropped  func(name string) bool
+	KindName func(waltz.Header) string // may return ""
 
 	Found *findings.List
 }
@@ -171,7 +174,7 @@ func (r *Release) checkRenamed(ctx context.Context, in *Recorded, ignored string
 		if err != nil {
 			return err
 		}
-		if claim.MadeBy(in.Service, in.lane(ignored)) && claim.Fits(ignored, d.Header, d.Source) == nil {
+		if claim.MadeBy(in.Service, in.lane(ignored)) && d.mayContinue(claim) {
 			r.Found.Rule(findings.Reaction, d.Name, fmt.Errorf("the new reaction %s has the causes of %s, which Ignore drops: renaming a reaction loses its open tasks, "+
 				"and can do its work twice. Keep the name %[2]s, also with another function, index or schedule, and remove the Ignore; or, if %[1]s is not to continue that work, add .FromNowOn() to it",
 				d.Name, ignored))

@@ -24,7 +24,7 @@ func (r *Release) Describe(ctx context.Context, in *Recorded, now time.Time) err
 		case in.moves(&d): // CheckFit has reported it
 		case !in.has(d.Name):
 			r.describeNew(&d)
-			if other := in.namesake(ctx, &d); other != "" && !d.FromNowOn {
+			if other := in.namesake(ctx, &d); other != "" && !d.FromNowOn && d.Subscription == nil {
 				r.tell(findings.Warning, d.Name, namesakeText, other)
 			}
 		case claim == nil || claim.Fits(d.Name, d.Header, d.Source) != nil: // it is refused
@@ -32,7 +32,7 @@ func (r *Release) Describe(ctx context.Context, in *Recorded, now time.Time) err
 		default:
 			r.describeKept(&d, in, open[d.Name])
 			r.describeTimers(ctx, &d, in, now)
-			if err := r.describeSchedule(ctx, &d, in, now); err != nil {
+			if err := cmp.Or(r.describeSchedule(ctx, &d, in, now), r.describeKinds(ctx, &d, in)); err != nil {
 				return err
 			}
 		}
@@ -75,6 +75,8 @@ func (r *Release) describeNew(d *Declared) {
 	past := "does nothing for the past"
 	if d.Timers != nil {
 		past = "fires for all rows that are overdue"
+	} else if d.Subscription != nil && d.Subscription.FromBeginning {
+		past = "delivers all past events of its kinds"
 	}
 	r.tell(findings.Change, d.Name, "is new: it begins %s, and %s", r.beginning(), past)
 }
@@ -87,7 +89,7 @@ func (r *Release) describeKept(d *Declared, in *Recorded, open openTasks) {
 	if pace := claim.Pace; pace.LeaseMS > 0 && pace.DelayMS != d.Delay.Milliseconds() {
 		r.tell(findings.Change, d.Name, "changes its delay from %v to %v, also for its open tasks", time.Duration(pace.DelayMS)*time.Millisecond, d.Delay)
 	}
-	if r.StableKeys && claim.Stable == nil {
+	if r.StableKeys && claim.Stable == nil && d.Subscription == nil {
 		r.tell(findings.Change, d.Name, "switches to stable keys %s. Open tasks keep their keys, and the switch stays after a rollback", r.beginning())
 	}
 	if open.unattended {

@@ -27,6 +27,8 @@ type Attempt struct {
 	// Origin is the transaction that has caused the fan-out of Found. It is nil if a restore has lost
 	// that. For all other tasks, it is Cause.
 	Origin *waltz.Committed
+	// Following are the further events of a subscription's batch. Run may leave out the last ones.
+	Following []waltz.Committed
 
 	l      *lane
 	task   *task // belongs to the lane, but its subject never changes
@@ -44,9 +46,10 @@ type Attempt struct {
 type result struct {
 	task     *task
 	settled  bool
-	refused  bool // with ErrPaused
-	offer    bool // another instance may be able to run the task
-	attempts int  // that have failed
+	through  waltz.ID // the last cause of the attempt
+	refused  bool     // with ErrPaused
+	offer    bool     // another instance may be able to run the task
+	attempts int      // that have failed
 	again    time.Time
 	trouble  error // of the log or the database; the lane then chooses the pause
 }
@@ -99,6 +102,7 @@ func (l *lane) start(ctx context.Context, t *task) {
 	t.tried = true
 	t.running = true
 	crashes, verdict := l.trialStarted(t)
+	a.Following = l.following(t)
 	go func() {
 		err := errExited
 		defer func() {
@@ -173,7 +177,7 @@ func (a *Attempt) Limit(ctx context.Context, call func(context.Context) error) (
 	defer cancel()
 	hung := time.AfterFunc(limit+max(limit, graceMin), func() {
 		a.l.noteHung()
-		a.end(Final(fmt.Errorf("the function has not returned, although its context ended after %v: pass the context to every call that can block", limit)))
+		a.reportHung(fmt.Errorf("the function has not returned, although its context ended after %v: pass the context to every call that can block", limit))
 	})
 	defer func() {
 		if !hung.Stop() {
@@ -210,12 +214,16 @@ func (l *lane) noteHung() {
 // end tells the lane what has become of the task. Only the first call counts.
 func (a *Attempt) end(err error) {
 	a.once.Do(func() {
-		l, res := a.l, result{task: a.task, settled: err == nil, attempts: a.Number}
+		l, res := a.l, result{task: a.task, settled: err == nil, through: a.ID, attempts: a.Number}
+		if n := len(a.Following); n > 0 {
+			res.through = a.Following[n-1].ID
+		}
+
 		_, isFinal := errors.AsType[final](err)
 		_, isTrouble := errors.AsType[trouble](err)
 		switch {
 		case err == nil:
-			if l.outcomes.Add(1); a.round > 0 || a.Number > 1 {
+			if l.outcomes.Add(1 + int64(len(a.Following))); a.round > 0 || a.Number > 1 {
 				a.store(nil)
 			}
 		case a.ctx.Err() != nil || errors.Is(err, ErrPaused) || errors.Is(err, errTakenOver):
@@ -235,7 +243,9 @@ func (a *Attempt) end(err error) {
 		case l.paused() && !isFinal: // the attempt was running when the pause came
 			res.attempts = a.Number - 1
 			res.again = l.r.backoffTime().Add(WaitAfter(err))
-		case isFinal || a.round > 0 || a.Number >= l.Attempts:
+		case len(a.Following) > 0:
+			a.split(&res, err)
+		case l.Subscription == nil && (isFinal || a.round > 0 || a.Number >= l.Attempts):
 			l.failures.Add(1)
 			err = a.setAside(err)
 			res.settled = err == nil

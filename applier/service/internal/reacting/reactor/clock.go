@@ -258,8 +258,11 @@ func (l *lane) overdue(t *task) time.Duration {
 	return time.Duration(now-min(at, t.committed))*time.Microsecond - l.Delay
 }
 
-// dueIn returns how long it is until a task is due. One without a delay is always due.
+// dueIn returns how long it is until a task is due. One without a delay is due as soon as it has its turn.
 func (l *lane) dueIn(t *task) time.Duration {
+	if l.awaitsTurn(t) {
+		return forever
+	}
 	if l.Delay == 0 || t.round > 0 {
 		return 0
 	}

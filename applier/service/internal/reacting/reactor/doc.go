@@ -36,7 +36,16 @@
 // A subject whose last call has timed out gets only one slot.
 //
 // An owner that stops does not keep the lane for a subject's slow call. Its last claim names the calls that
-// it still runs, and later owners leave those tasks alone until the calls must have ended.
+// it still runs, and later owners leave those tasks alone until the calls must have ended. It renews that
+// reservation while they run, so that the tasks of a killed process don't wait for their whole timeout.
+//
+// # Subscriptions
+//
+// The lane of a subscription runs one attempt at a time, for its oldest tasks. They get no outcomes: the next claim
+// is their checkpoint, and comes before the next batch. No task is dead-lettered, so a failure blocks the lane.
+//
+// The claims list the kinds. A release adds its own before it decides, and an owner learns of that claim before
+// any later event. An instance that lacks a listed kind gives the lane up, so no checkpoint passes such an event.
 //
 // # Who runs a lane
 //

@@ -16,7 +16,7 @@ const refreshEvery = time.Second
 // noteFailure shows operators that a task is backing off. No decision depends on what it stores.
 func (a *Attempt) noteFailure(err error) {
 	now := int64(time.Since(a.l.r.began))
-	if a.Number > 1 && now-a.l.failureStored.Load() < int64(refreshEvery) {
+	if a.Number > 1 && a.Number != a.l.Attempts && now-a.l.failureStored.Load() < int64(refreshEvery) {
 		return
 	}
 	a.l.failureStored.Store(now)
@@ -60,7 +60,7 @@ func (r *Reactor) deleteEnded(ctx context.Context) (failing bool) {
 		if !r.Set.Has(f.Partition) || int(f.Partition) >= len(r.byNumber) {
 			continue
 		}
-		if !f.Done && f.ID > r.Host.Horizon(f.Partition).Settled(f.Reaction) {
+		if !f.Done && !r.byNumber[f.Partition].hasDelivered(f.Task) && f.ID > r.Host.Horizon(f.Partition).Settled(f.Reaction) {
 			failing = true
 		} else if r.Host.StoreFailure(ctx, f.Task, nil) != nil {
 			return true

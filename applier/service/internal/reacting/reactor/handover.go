@@ -2,13 +2,10 @@ package reactor
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // releaseMax limits the wait for the log when an instance stops. Without the claim, the next owner has to wait for the lease.
@@ -75,81 +72,4 @@ func (l *lane) awaitCanceled() {
 			return
 		}
 	}
-}
-
-// draining has the tasks that earlier owners may still run, and when their calls will have ended.
-type draining map[waltz.ID]time.Time
-
-// drainingCalls returns what the next claim must say. An owner that leaves adds its own calls.
-func (l *lane) drainingCalls(leaves bool) (all []reaction.Call) {
-	now := l.r.backoffTime()
-	ends := maps.Clone(l.draining)
-	if leaves && l.running > 0 {
-		callMax := l.Timeout
-		if l.stopping && l.r.StopMax > 0 {
-			callMax = min(callMax, l.r.StopMax)
-		}
-
-		for _, t := range l.since(0) {
-			if t.running {
-				ends[t.cause.ID] = now.Add(callMax + l.r.Lease) // the call may begin only now, and its outcome must commit
-			}
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(ends)) {
-		if rest := ends[id].Sub(now); rest > 0 {
-			all = append(all, reaction.Call{Task: id, RestMS: rest.Milliseconds()})
-		}
-	}
-	return all
-}
-
-// noteDraining learns the calls of a claim.
-func (l *lane) noteDraining(c *reaction.Claim) {
-	if l.owned() { // the claim only repeats what the lane knows
-		return
-	}
-	now := l.r.backoffTime()
-	clear(l.draining) // a takeover looks for outcomes anyway
-	for _, call := range c.Draining {
-		l.draining[call.Task] = now.Add(time.Duration(call.RestMS) * time.Millisecond)
-	}
-}
-
-// deferDraining lets the window's next task wait, if an earlier owner may still run that task.
-func (l *lane) deferDraining(t *task) bool {
-	end, is := l.draining[t.cause.ID]
-	if !is {
-		return false
-	}
-	if q := l.queues[t.subject]; q != nil && q.head == t {
-		q.head = nil
-	}
-	l.started(t)
-	l.backOff(t, end)
-	return true
-}
-
-// drained reports whether a call of an earlier owner must have ended, or may have ended since the last sweep.
-func (l *lane) drained() bool {
-	for _, end := range l.draining {
-		if !end.After(l.r.backoffTime()) || time.Since(l.swept) >= l.r.Lease {
-			return true
-		}
-	}
-	return false
-}
-
-// sweepDrained settles the tasks that earlier owners have finished, and lets the others run.
-func (l *lane) sweepDrained(ctx context.Context) error {
-	now := l.r.backoffTime()
-	if err := l.catchUp(ctx); err != nil {
-		return err
-	}
-	if err := l.sweep(ctx, 0); err != nil {
-		return err
-	}
-	l.swept = time.Now()
-	maps.DeleteFunc(l.draining, func(_ waltz.ID, end time.Time) bool { return !end.After(now) })
-	return nil
 }

@@ -28,6 +28,8 @@ type news struct {
 	requests []request // at most requestsMax
 	results  []result  // at most one for each attempt that runs
 
+	renewed map[waltz.ID]bool // calls that earlier owners still run
+
 	checkpoint bool     // the horizon has moved
 	operated   waltz.ID // the last record with which an operator has settled tasks, or 0
 }
@@ -64,7 +66,7 @@ func (in *inbox) offer(b *waltz.Batch, causes reaction.Causes) {
 	defer in.mu.Unlock()
 	added := false
 	for i := range b.Transactions {
-		if c := &b.Transactions[i]; causes.Has(c.Header, c.Key) {
+		if c := &b.Transactions[i]; causes.Has(c) {
 			if in.bytes > in.bytesMax {
 				in.causes, in.bytes, in.from = nil, 0, c.ID-1
 			}
@@ -129,6 +131,17 @@ func (in *inbox) claimed(c reaction.Claim) {
 
 func (in *inbox) requested(r request) {
 	in.tell(func(n *news) { n.requests = lastRequests(append(n.requests, r)) })
+}
+
+func (in *inbox) renewed(calls []waltz.ID) {
+	in.tell(func(n *news) {
+		if n.renewed == nil {
+			n.renewed = map[waltz.ID]bool{}
+		}
+		for _, id := range calls {
+			n.renewed[id] = true
+		}
+	})
 }
 
 func (in *inbox) ended(r result) { in.tell(func(n *news) { n.results = append(n.results, r) }) }

@@ -27,6 +27,7 @@ type lane struct {
 	origin    atomic.Pointer[waltz.Committed] // the cause of the fan-out of the last attempt
 	oldestDue atomic.Int64                    // after Reactor.began; 0 unless this instance owns the lane and a task is open
 	lostAt    atomic.Int64                    // number of the last claim that names another instance
+	unclaimed atomic.Int64                    // the first transaction that the last claim has not settled
 
 	begun     chan struct{} // closed when the lane has its last claim, and the partition has begun
 	postponed waltz.ID      // the last claim if the partition has begun without it; otherwise None
@@ -35,12 +36,14 @@ type lane struct {
 	switched waltz.ID // the last record that has set operator; it belongs to the partition
 
 	window
+	delivery
 	read      waltz.ID // each cause up to here is in the window, or settled
 	requests  []request
 	running   int
 	hasTimers bool // as the clock knows it
 	trial     trial
 	draining  draining
+	reserved  reserved
 	trouble   retry.Job // counts the attempts in a row that the log or the database has failed
 	operated  waltz.ID  // see news.operated; 0 once the window agrees
 
@@ -86,7 +89,9 @@ const forever = time.Duration(1<<63 - 1)
 func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l := &lane{Lane: reaction.Lane{Service: cmp.Or(s.MovedFrom, r.Service), Reaction: s.Name, Partition: c.partition}, shared: s, r: r, clock: c}
 	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
-	l.causes = l.Causes(s.Header, s.Source)
+	l.causes = l.Causes(new(s.blankClaim()))
+	l.delivery = delivery{size: BatchMax, delivered: waltz.None}
+	l.reserved.wake = make(chan struct{}, 1)
 	l.expired = waltz.None
 	l.trouble.Name = fmt.Sprintf("finish the tasks of %s in partition %d", s.Name, c.partition)
 	l.trouble.Pauses = retry.Backoff{Min: pauseMax / 4, Max: pauseMax / 2, Jitter: 0.3}
@@ -101,9 +106,19 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	return l
 }
 
+// blankClaim returns a claim that only says what the reaction's causes are.
+func (s *shared) blankClaim() reaction.Claim {
+	c := reaction.Claim{Header: s.Header, Source: s.Source}
+	if s.Subscription != nil {
+		c.Kinds = s.Subscription.First()
+	}
+	return c
+}
+
 // begin sets the last claim.
 func (l *lane) begin(c reaction.Claim) {
 	l.claim, l.heard, l.read = c, time.Now(), l.settledBy(&c)
+	l.unclaimed.Store(int64(c.Settled) + 1)
 	l.noteDraining(&c)
 }
 
@@ -114,6 +129,7 @@ type step func(ctx context.Context) error
 // the lane up.
 func (l *lane) run(ctx, cut context.Context, drain time.Duration) {
 	for {
+		l.awaitKinds(ctx)
 		allowed, _ := l.operator.awaitResume(ctx) // if ctx has ended, the next call says so
 		resumed, ok := l.r.pause.awaitResume(ctx)
 		if !ok {
@@ -168,7 +184,7 @@ func (l *lane) work(ctx, cut context.Context) {
 	for slot := false; ; { // a slot is used only after another look at the news and the lease
 		wait, step := l.plan()
 		next, in := l.next(l.r.backoffTime(), l.dueIn)
-		over := ctx.Err() != nil || l.refused || l.stalled() || l.paused()
+		over := ctx.Err() != nil || l.refused || l.stalled() || l.paused() || l.lacksKinds()
 		// A crash repeats the calls whose outcomes are not in the log yet, so they must not run far ahead.
 		ready := step == nil && l.owned() && next != nil && l.running < 2*l.Concurrency && !over
 		switch {
@@ -228,6 +244,7 @@ func (l *lane) hear() {
 	if n.claim != nil {
 		l.adopt(*n.claim)
 	}
+	l.noteRenewals(n.renewed)
 	l.checkpoint = l.checkpoint || n.checkpoint
 	l.operated = max(l.operated, n.operated)
 	l.requests = lastRequests(append(l.requests, n.requests...))
@@ -240,6 +257,7 @@ func (l *lane) hear() {
 			l.trouble.Reset()
 		}
 		l.trialEnded(r)
+		l.reserved.tasks.Delete(r.task.cause.ID)
 		r.task.running = false
 		delete(l.draining, r.task.cause.ID)
 		if r.task.element == nil { // the attempt may have stored an error after an operator's discard
@@ -252,6 +270,7 @@ func (l *lane) hear() {
 			r.task.attempts = r.attempts
 			l.backOff(r.task, r.again)
 		}
+		l.batchEnded(r)
 	}
 }
 
@@ -268,6 +287,9 @@ func (l *lane) plan() (time.Duration, step) {
 	var due time.Duration
 	if s.oldest != nil && l.owned() {
 		due = s.now.Sub(l.r.began) - s.overdue
+		if l.claim.Filling() { // the past is late only while it does not move
+			due = s.oldest.seen.Sub(l.r.began)
+		}
 	}
 	l.oldestDue.Store(int64(due))
 	plan := l.planOwner
@@ -302,6 +324,9 @@ func (l *lane) plan() (time.Duration, step) {
 
 // accept adds the next cause to the window, if there is room.
 func (l *lane) accept(c waltz.Committed) bool {
+	if l.claim.Kinds.Precedes(c.Header, c.ID) {
+		return true
+	}
 	committed := timeline.Micros(math.MaxInt64)
 	if l.Delay > 0 { // the timeline gets less precise with age
 		committed, _ = l.clock.committed(&c)

@@ -48,19 +48,21 @@ func (l *lane) planOwner(s *standing) (wait time.Duration, _ step) {
 	if s.unrecorded >= checkpointEvery || !l.trimmedAt.IsZero() {
 		wait = min(wait, l.r.Lease/4-s.quiet)
 	}
-	if wait <= 0 || l.interrupted || l.checkpoint && s.unrecorded > 0 || l.trial.crashes != l.claim.Crashes {
+	batchUnrecorded := l.delivered > l.claim.Settled && !l.lacksKinds()
+	if wait <= 0 || l.interrupted || batchUnrecorded || l.checkpoint && s.unrecorded > 0 || l.trial.crashes != l.claim.Crashes {
 		return 0, l.renew
 	}
 	if l.drained() {
 		return 0, l.sweepDrained
 	}
-	if l.fresh != nil {
-		if t := l.fresh.Value.(*task); t.serial > l.checked && t.cause.ID <= l.foreign {
-			return 0, func(ctx context.Context) error { return l.sweep(ctx, l.checked) }
-		}
+	if l.fresh != nil && l.mayBeSettled(l.fresh.Value.(*task)) {
+		return 0, func(ctx context.Context) error { return l.sweep(ctx, l.checked) }
 	}
 	return wait, nil
 }
+
+// mayBeSettled reports whether a task must be looked up in the index before it starts.
+func (l *lane) mayBeSettled(t *task) bool { return t.serial > l.checked && t.cause.ID <= l.foreign }
 
 // standbyLease returns how long the lane's owner may be silent while a task is due.
 func (l *lane) standbyLease() time.Duration {
@@ -116,6 +118,9 @@ func (l *lane) claimFor(ctx context.Context, owner string) error {
 	next.Number, next.Owner, next.Settled, next.Log = next.Number+1, owner, l.settled(), l.r.Log.LogID()
 	next.By = l.r.Service
 	next.Draining = l.drainingCalls(owner == "")
+	if l.Subscription != nil {
+		l.keepKinds(&next)
+	}
 	switch {
 	case owner == "", l.mayRelieve():
 		next.Crashes = reaction.Crashes{}
@@ -159,6 +164,9 @@ func (l *lane) commit(ctx context.Context, c reaction.Claim) (reaction.Claim, wa
 	c.FollowUp = l.Anywhere
 	if c.Owner == "" || c.Owner == l.r.name { // the switch to stable keys leaves the lane to its owner
 		c.Pace = reaction.Pace{DelayMS: l.Delay.Milliseconds(), LeaseMS: l.r.Lease.Milliseconds()}
+	}
+	if l.Subscription != nil {
+		c.Pace.Attempts = l.Attempts
 	}
 	if c.Owner == l.r.name {
 		if !l.owned() {
@@ -218,9 +226,8 @@ func (l *lane) adopt(c reaction.Claim) {
 	}
 	l.asked = time.Time{}
 	settled := l.settledBy(&c)
-	for t := l.firstInOrder(); t != nil && t.cause.ID <= settled; t = l.firstInOrder() {
-		l.settle(t)
-	}
+	l.settleThrough(settled)
+	l.unclaimed.Store(int64(settled) + 1)
 	l.read = max(l.read, settled)
 }
 

@@ -42,7 +42,7 @@ func (l *lane) scan(ctx context.Context, first, last waltz.ID, take func(*waltz.
 		}
 		end = min(b.HighWaterMark, last)
 		for i := 0; i < len(b.Transactions) && b.Transactions[i].ID <= end; i++ {
-			if c := &b.Transactions[i]; l.causes.Has(c.Header, c.Key) && !take(c) {
+			if c := &b.Transactions[i]; l.causes.Has(c) && !take(c) {
 				return c.ID - 1, nil
 			}
 		}

@@ -53,6 +53,9 @@ func newPartition(r *Reactor, number waltz.Partition) *partition {
 		p.lanes = append(p.lanes, l)
 		s.lanes = append(s.lanes, l)
 		p.clock.headers = xslices.AppendNew(p.clock.headers, s.Header)
+		if s.Subscription != nil {
+			p.clock.headers = append(p.clock.headers, s.Subscription.Headers...)
+		}
 	}
 	return p
 }
@@ -75,6 +78,9 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	follower.Go(func() { p.follow(following, end) })
 	for _, l := range p.lanes {
 		follower.Go(func() { l.watchTables(following) })
+		if l.Subjects != nil {
+			follower.Go(func() { l.renewCalls(following) })
+		}
 	}
 	ctx, stopClock := context.WithCancel(ctx)
 	timing.Go(func() { p.watchTrimming(ctx) })
@@ -270,7 +276,10 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 	if err := c.Fits(l.Name, l.Header, l.Source); err != nil {
 		return Final(err)
 	}
-	if p.StableKeys {
+	if l.Subscription != nil {
+		c, err = l.recordKinds(ctx, c)
+	}
+	if err == nil && p.StableKeys {
 		c, err = l.stabilize(ctx, c)
 	}
 	if err == nil && l.Anywhere && c.Log != p.Log.LogID() {
@@ -289,7 +298,14 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 
 // firstClaim records where a new reaction begins.
 func (p *partition) firstClaim(ctx context.Context, l *lane) (reaction.Claim, error) {
-	c := reaction.Claim{Header: l.Header, Source: l.Source, Start: *p.newAfter, Settled: *p.newAfter, Log: p.Log.LogID(), By: p.Service}
+	c := l.blankClaim()
+	c.Start = *p.newAfter
+	c.Settled = c.Start
+	c.Log = p.Log.LogID()
+	c.By = p.Service
+	if l.Subscription != nil && l.Subscription.FromBeginning {
+		c.Settled = waltz.None
+	}
 	if p.StableKeys {
 		stable, err := p.switchToStable(ctx)
 		if err != nil {
@@ -408,6 +424,8 @@ func (p *partition) deliver(c *waltz.Committed) {
 	switch l := p.lanes[i]; {
 	case r.Step == reaction.Paused || r.Step == reaction.Resumed:
 		l.noteSwitch(reaction.Switch{ID: c.ID, Paused: r.Step == reaction.Paused})
+	case r.Step == reaction.Draining:
+		l.inbox.renewed(r.Only)
 	case r.Step == reaction.SetAside || r.Step == reaction.Discarded:
 		parallel.Wake(p.recount)
 		if r.ByOperator {

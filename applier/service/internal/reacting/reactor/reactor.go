@@ -36,6 +36,8 @@ type Reaction struct {
 	Source   string
 	Timers   *Timers
 	Calendar *calendar.Calendar
+	// Subscription makes each lane run batches of tasks in their order. It is nil for other reactions.
+	Subscription *reaction.Subscription
 
 	Timeout                time.Duration
 	Attempts               int
@@ -43,7 +45,7 @@ type Reaction struct {
 	Concurrency            int
 	Subjects               *Subjects // nil: tasks have none
 
-	// Run makes an attempt. It returns nil when the outcome is in the log. It must call the application only within [Attempt.Limit].
+	// Run makes an attempt. It returns nil when the outcome is in the log, or a subscription's batch is delivered. It must call the application only within [Attempt.Limit].
 	Run func(ctx context.Context, a *Attempt) error
 }
 
@@ -135,7 +137,7 @@ type shared struct {
 	failureStored                              atomic.Int64 // when a task that backs off has last stored its error, after Reactor.began
 	progressed                                 atomic.Int64 // from when Pace.IdleMS counts, after Reactor.began
 	troubleWarning, offerWarning, storeWarning throttle
-	slowWarning                                throttle
+	slowWarning, splitWarning, kindsWarning    throttle
 }
 
 // laneIn returns the lane of a partition in the set.

@@ -68,6 +68,9 @@ func (l *lane) beginTrial() {
 	}
 	// So many may have been running. If the culprit is not among them, the next trial is longer.
 	l.trial.left = 2 * l.Concurrency << min(max(c.Takeovers-takeoversMin, 0), 10)
+	if l.Subscription != nil {
+		l.trial.left = BatchMax
+	}
 	if c.Strikes > 0 {
 		l.r.Logger.Warn("an instance has ended while this task of a reaction was running",
 			"reaction", l.Name, "partition", l.Partition, "transaction_id", c.Suspect, "times", c.Strikes)

@@ -153,6 +153,13 @@ func (w *window) settle(t *task) {
 	t.element = nil
 }
 
+// settleThrough removes the tasks up to a cause that nobody has asked for.
+func (w *window) settleThrough(id waltz.ID) {
+	for t := w.firstInOrder(); t != nil && t.cause.ID <= id; t = w.firstInOrder() {
+		w.settle(t)
+	}
+}
+
 // next returns the task that is to be started first, and how long until then. now is the clock of
 // back-offs, and dueIn says when a fresh task is due.
 func (w *window) next(now time.Time, dueIn func(*task) time.Duration) (t *task, in time.Duration) {

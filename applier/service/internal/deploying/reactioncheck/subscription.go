@@ -1,0 +1,55 @@
+package reactioncheck
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Headers returns the kinds of the reaction's causes.
+func (d *Declared) Headers() []waltz.Header {
+	if d.Subscription != nil {
+		return d.Subscription.Headers
+	}
+	return []waltz.Header{d.Header}
+}
+
+// mayContinue reports whether the reaction has the causes of another lane, or as a subscription, some of them.
+func (d *Declared) mayContinue(other *reaction.Claim) bool {
+	disjoint := d.Subscription != nil && len(d.Subscription.Lacks(other.Kinds)) == len(other.Kinds)
+	return !disjoint && other.Fits(d.Name, d.Header, d.Source) == nil
+}
+
+// describeKinds tells how the kinds of a subscription change.
+func (r *Release) describeKinds(ctx context.Context, d *Declared, in *Recorded) error {
+	if d.Subscription == nil {
+		return nil
+	}
+	claim, err := in.fetchClaim(ctx, in.lane(d.Name), in.latest)
+	if err != nil {
+		return err
+	}
+	name := func(h waltz.Header) string { return cmp.Or(r.KindName(h), fmt.Sprint(h)) }
+
+	for _, h := range d.Subscription.Headers {
+		if _, has := claim.Kinds[h]; !has {
+			r.tell(findings.Change, d.Name, "also gets the kind %q %s, without its past. After a rollback, the whole subscription waits "+
+				"for a release that has the kind, and loses nothing", name(h), r.beginning())
+		}
+	}
+	for _, h := range slices.Sorted(maps.Keys(claim.Kinds)) {
+		if slices.Contains(d.Subscription.Dropped, h) {
+			r.tell(findings.Change, d.Name, "no longer gets the kind %q, including its events that still wait", name(h))
+		} else if !slices.Contains(d.Subscription.Headers, h) {
+			r.tell(findings.Warning, d.Name, "has the kind %q, and this release lacks it, so the whole subscription waits for a release that has it: "+
+				"add the kind to Subscribe; or, to skip its events, add .Ignoring(%[1]q) to the subscription", name(h))
+		}
+	}
+	return nil
+}

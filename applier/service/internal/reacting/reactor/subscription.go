@@ -1,0 +1,126 @@
+package reactor
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// A batch has at most BatchMax events. It has more than batchBytesMax only if one event is that large.
+const BatchMax, batchBytesMax = 500, 1 << 20
+
+// delivery is the state of a subscription's lane.
+type delivery struct {
+	size      int      // of the next batch, at most
+	delivered waltz.ID // the last event that this instance has delivered, or None
+}
+
+// awaitsTurn reports whether a task of a subscription must wait for an earlier one. The running call counts even if an
+// operator has discarded its task.
+func (l *lane) awaitsTurn(t *task) bool {
+	return l.Subscription != nil && (l.running > 0 || t != l.first())
+}
+
+// following returns the events that go into one batch with the oldest task. Their tasks stay fresh.
+func (l *lane) following(first *task) (all []waltz.Committed) {
+	if l.Subscription == nil || l.trial.running != nil {
+		return nil
+	}
+
+	bytes := first.cause.DataLen
+	for e := first.element.Next(); e != nil && len(all)+1 < l.size; e = e.Next() {
+		t := e.Value.(*task)
+		if bytes += t.cause.DataLen; bytes > batchBytesMax || l.mayBeSettled(t) {
+			break
+		}
+		t.tried = true
+		all = append(all, t.cause)
+	}
+	return all
+}
+
+// batchEnded settles a batch that was delivered. After a failure, batches begin again with one event and double,
+// which finds the event that fails.
+func (l *lane) batchEnded(r result) {
+	switch {
+	case l.Subscription == nil:
+	case r.settled:
+		l.size = min(2*l.size, BatchMax)
+		l.delivered = r.through
+		l.settleThrough(r.through)
+	default:
+		l.size = 1
+	}
+}
+
+// split ends an attempt whose batch has failed. It does not count, because no single event is known to be at fault.
+func (a *Attempt) split(res *result, err error) {
+	l := a.l
+	l.failures.Add(1)
+	res.attempts = a.Number - 1
+	res.again = l.r.backoffTime().Add(WaitAfter(err))
+	if l.splitWarning.due() {
+		l.r.Logger.Warn("a batch of a subscription has failed, and is tried again in smaller parts", append(a.describe(err), "events", len(a.Following)+1)...)
+	}
+}
+
+// reportHung tells operators of a call that does not return. A subscription keeps waiting for it, since
+// another call could overtake it.
+func (a *Attempt) reportHung(err error) {
+	if a.l.Subscription == nil {
+		a.end(Final(err))
+		return
+	}
+	a.l.r.Logger.Error("a subscription is blocked: restart the instance", a.describe(err)...)
+	a.store(&reaction.Failure{At: time.Now(), Attempts: a.l.Attempts, Error: err.Error() + ", and restart the instance"})
+	parallel.Wake(a.l.r.tidy)
+}
+
+// recordKinds returns a claim with the release's kinds, which is c or a later one. Decisions wait for that, so an
+// owner that lacks a kind learns of it before their events. The lane keeps its owner.
+func (l *lane) recordKinds(ctx context.Context, c reaction.Claim) (_ reaction.Claim, err error) {
+	for err == nil && !maps.Equal(c.Kinds, l.Subscription.Next(c.Kinds)) {
+		c.Number++
+		c.Kinds = l.Subscription.Next(c.Kinds)
+		c, _, err = l.commit(ctx, c)
+	}
+	return c, err
+}
+
+// keepKinds completes the next claim of a subscription. The lane has passed the events of kinds that
+// it lacks, and the checkpoint must not.
+func (l *lane) keepKinds(next *reaction.Claim) {
+	next.Kinds = l.Subscription.Next(l.claim.Kinds)
+	for _, h := range l.Subscription.Lacks(next.Kinds) {
+		next.Settled = min(next.Settled, max(next.Kinds[h], l.claim.Settled))
+	}
+}
+
+func (l *lane) lacksKinds() bool { return l.Subscription.Lacks(l.claim.Kinds) != nil }
+
+// awaitKinds leaves the lane to other instances while it has a kind that this release lacks, or until ctx ends.
+func (l *lane) awaitKinds(ctx context.Context) {
+	if l.lacksKinds() && l.kindsWarning.due() {
+		l.r.Logger.Warn("a subscription has a kind that this release lacks, so it waits for a release that has it: plan has the remedy", "reaction", l.Name)
+	}
+	for ; l.lacksKinds() && ctx.Err() == nil; l.hear() {
+		select {
+		case <-l.inbox.wake:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// hasDelivered reports whether the checkpoint of a subscription has passed a task.
+func (p *partition) hasDelivered(t reaction.Task) bool {
+	for _, l := range p.lanes {
+		if l.Lane == t.Lane && l.Subscription != nil {
+			return int64(t.ID) < l.unclaimed.Load()
+		}
+	}
+	return false
+}

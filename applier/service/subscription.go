@@ -1,0 +1,140 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Message is an event that a subscription delivers.
+type Message struct {
+	Position Position `json:"position"`
+	Kind     string   `json:"kind"`
+	Event    any      `json:"event"` // a value of the kind's Go type
+	// Key is a UUID for the receiver's deduplication. It is the same each time, and differs for every other event
+	// and subscription, also for an event that is committed again after a restore.
+	Key string `json:"key"`
+}
+
+// Subscribe declares a subscription: deliver gets the events of some kinds in each partition's order, at least once, on one
+// instance at a time. kinds are values of their Go types, such as Created{}. [Then] says what name is.
+//
+// A batch has 1 to 500 events of one partition, which the tables have applied. Different partitions are delivered
+// concurrently. Only the events since the last batch but one can repeat, perhaps in other batches. ctx ends after
+// [ReactionOptions.Timeout].
+//
+// Only nil settles a batch. After any error, also [Decline] and [Invalid], or after a panic, the partition waits and
+// is tried again until deliver succeeds or an operator discards the event. [RetryAfter] and [AttemptOf] work as in an [Effect].
+//
+// A kind that a later release adds is delivered from then on. A release that lacks a kind leaves the subscription
+// waiting, so a rollback loses nothing. To remove a kind, name it in [Event.Ignoring].
+func Subscribe(name string, deliver func(ctx context.Context, batch []Message) error, kinds ...any) Event {
+	bind := func(r *reaction, p *model.Program) error { return r.bindSubscription(p, kinds) }
+	return Event{reaction: &reaction{name: name, deliver: deliver, bind: bind, source: records.SubscriptionSource}}
+}
+
+// FromBeginning returns a subscription that also delivers the events from before it existed, including those in the
+// archive. It counts only while the name is new: to deliver everything again, choose another name.
+func (e Event) FromBeginning() Event {
+	r := *cmp.Or(e.reaction, &reaction{name: e.kind.Name}) // Open refuses a kind
+	r.fromBeginning = true
+	e.reaction = &r
+	return e
+}
+
+// subscriptionBackoffMax is short, because a whole partition waits with the failing event.
+const subscriptionBackoffMax = 30 * time.Second
+
+func (r *reaction) bindSubscription(p *model.Program, kinds []any) error {
+	switch {
+	case r.deliver == nil || len(kinds) == 0:
+		return errors.New("want a function and at least one kind, as in Subscribe(name, deliver, Created{}, Deleted{})")
+	case r.Subject != nil:
+		return errors.New("a subscription keeps the order of whole partitions: remove Subject, or use an Effect")
+	}
+
+	s := &records.Subscription{FromBeginning: r.fromBeginning, Dropped: xslices.Map(r.ignoring, txn.HeaderOf)}
+	for h := range p.Ignored {
+		s.Dropped = append(s.Dropped, h)
+	}
+	for _, k := range p.Kinds {
+		if slices.Contains(r.ignoring, k.Name) { // its header may not follow from its name
+			s.Dropped = append(s.Dropped, k.Header)
+		}
+	}
+
+	for _, value := range kinds {
+		k := p.ByType[reflect.TypeOf(value)]
+		switch {
+		case k == nil:
+			return fmt.Errorf("the service has no kind with the type %T: pass a value such as Created{}, and declare its kind with Apply, which needs no table", value)
+		case slices.Contains(r.ignoring, k.Name):
+			return fmt.Errorf("it has the kind %q, and also names it in Ignoring: remove one of the two", k.Name)
+		}
+		s.Headers = xslices.AppendNew(s.Headers, k.Header)
+		s.Dropped = slices.DeleteFunc(s.Dropped, func(h waltz.Header) bool { return h == k.Header }) // Ignore may mean a reaction
+	}
+
+	r.subscription = s
+	r.BackoffMax = cmp.Or(r.BackoffMax, max(subscriptionBackoffMax, r.BackoffMin))
+	return nil
+}
+
+func newMessage(l records.Lane, t *model.Transaction) Message {
+	c := &t.Committed
+	task := records.Task{Lane: l, ID: c.ID, Stamp: c.Stamp}
+	return Message{Position: positionOf(c), Kind: t.Kind.Name, Event: ownValue(t), Key: effectKey(task.DoneKey(), c.Time)}
+}
+
+// deliver makes one attempt at a batch.
+func (r *reactions) deliver(ctx context.Context, of *reaction, a *reactor.Attempt) error {
+	ctx, end := r.by.traceReaction(ctx, of.name, &a.Cause, a.Number)
+	batch, err := r.readBatch(ctx, a)
+	if len(batch) > 0 {
+		err = a.Limit(ctx, func(ctx context.Context) error {
+			return of.deliver(withAttempt(ctx, Attempt{Number: a.Number, MayHaveRun: a.MayHaveRun}), batch)
+		})
+	}
+	end(err)
+	return err
+}
+
+// readBatch decodes the events of an attempt. It ends the batch before an event that can't be delivered, so an error
+// is always that of the first event.
+func (r *reactions) readBatch(ctx context.Context, a *reactor.Attempt) (batch []Message, _ error) {
+	// The decoder of the tables learns from the order of its calls, and these events may be old.
+	decoder := project.NewDecoder(r.by.decoder.DecoderOptions)
+
+	for i, c := range append([]waltz.Committed{a.Cause}, a.Following...) {
+		var t *model.Transaction
+		err := model.Recovered(func() (err error) {
+			t, err = decoder.Understand(c)
+			return cmp.Or(err, t.Failed)
+		})
+
+		switch err = cmp.Or(r.checkApplied(ctx, &c), err); {
+		case err == nil:
+			batch = append(batch, newMessage(a.Lane, t))
+		case errors.Is(err, errCauseDiscarded):
+		case i == 0:
+			a.Following = nil
+			return nil, err
+		default:
+			a.Following = a.Following[:i-1]
+			return batch, nil
+		}
+	}
+	return batch, nil
+}

@@ -110,6 +110,7 @@ sim-mutants: ## which seed of the simulator shows each planted protocol bug, as 
 lint: ## formatting, static checks, protobuf lint, generated code up to date
 	$(LINTER) run
 	cd applier/sqltools && $(LINTER) run
+	cd examples/broker && $(LINTER) run
 	$(BUF) lint
 	@$(MAKE) --no-print-directory check-generated
 

@@ -43,6 +43,7 @@ func TestMemoryComesBackOnce(t *testing.T) {
 
 	for _, place := range places {
 		place.Leave()
+		require.NoError(t, place.Grow(30))
 		place.Leave()
 	}
 

@@ -124,7 +124,12 @@ func (p *Place) Overtake() {
 }
 
 // Grow adds to the memory of a running request, for example as its body arrives. Its only error is [ErrMemory].
+// Like [Place.Leave], it does nothing once the request has ended.
 func (p *Place) Grow(bytes int) error {
+	if p == nil || p.lane == nil {
+		return nil
+	}
+
 	p.gate.mu.Lock()
 	defer p.gate.mu.Unlock()
 	if err := p.gate.chargeLocked(p.lane, bytes); err != nil {

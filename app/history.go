@@ -67,7 +67,7 @@ func (p *program) history(ctx context.Context) error {
 
 	q := service.HistoryQuery{Table: p.line.args[0], Key: p.line.args[1:], Last: out.onlyRow}
 	q.Select = func(step service.Position) bool {
-		out.events++
+		out.hasEvents = true
 		wanted := (since.text == "" || since.compare(step) >= 0) && (at.text == "" || at.compare(step) <= 0)
 		return wanted && since.misfit == nil && at.misfit == nil
 	}
@@ -86,7 +86,8 @@ func (p *program) history(ctx context.Context) error {
 	}
 
 	problem = cmp.Or(since.misfit, at.misfit, problem)
-	if problem != nil && out.printed == 0 && !errors.Is(problem, service.ErrInexact) {
+	hasResult := problem == nil || errors.Is(problem, service.ErrInexact)
+	if usage.Is(problem) || !hasResult && !out.json {
 		return problem
 	}
 	return errors.Join(problem, out.end(problem))

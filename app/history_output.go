@@ -12,7 +12,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/base/xslices"
-	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
 // historyPrinter prints each step at once, also as JSON, so that a long history needs no memory.
@@ -22,8 +21,9 @@ type historyPrinter struct {
 	version int
 	onlyRow bool // the one step stands for the row after it
 
-	events, printed int
-	row             *map[string]string // after the last printed step
+	hasEvents bool // also those that are not printed
+	printed   int
+	row       *map[string]string // after the last printed step
 }
 
 // stepTime has the precision of the log, so that --at with a step's time includes the step.
@@ -81,11 +81,11 @@ func (h *historyPrinter) verdict(problem error) (text string) {
 
 	switch {
 	case problem != nil:
-		return text
-	case h.events == 0:
+		return text + "this is uncertain\n"
+	case !h.hasEvents:
 		return "no event has changed this row, and the table does not have it\n"
 	}
-	return text + "the table agrees with the row's " + plural.Count(h.events, "event") + "\n"
+	return text + "the table agrees with this history\n"
 }
 
 func changesOf(s *service.Step[map[string]string]) (text string) {

@@ -4,6 +4,7 @@
 # says what to install.
 # With the argument quick, it installs only what make test needs: PostgreSQL and MariaDB.
 # With the argument browser, it also installs Chromium and npm, for the tests of pages.
+# With the argument broker, it also installs NATS.
 #
 # The tests start their own servers, on free ports and in temporary folders. So this script
 # starts and enables no services, and services that are running go on.
@@ -33,6 +34,9 @@ fi
 if [ "${1:-}" = browser ]; then
 	command -v chromium >/dev/null && command -v chromedriver >/dev/null || need+=(chromium chromium-driver fonts-dejavu-core)
 	command -v npm >/dev/null || need+=(npm)
+fi
+if [ "${1:-}" = broker ]; then
+	[ -x /usr/sbin/nats-server ] || command -v nats-server >/dev/null || need+=(nats-server)
 fi
 [ ${#need[@]} -gt 0 ] || exit 0
 

@@ -127,6 +127,13 @@ suite_s3() {
 	PATH=$bin:$PATH RACE=1 scripts/test.sh -tags s3 -run SeaweedFS ./internal/archive/objectstore/s3 ./embedded/s3archive ./internal/test/e2e ./cmd/waltz
 }
 
+# A subscription feeds NATS JetStream, through kills, deploys, failovers and outages.
+suite_broker() {
+	scripts/install-deps.sh broker
+	cd examples/broker
+	PATH=$PATH:/usr/sbin ../../scripts/test.sh -v -count 1 -timeout 25m .
+}
+
 # The alert rules, with promtool.
 suite_alerts() {
 	local promtool

@@ -109,6 +109,7 @@ func History(ctx context.Context, o Options, q HistoryQuery, all ...Event) iter.
 }
 
 func (e *environment) historyOf(o replay.Options, u model.Use) history.Query {
+	o.Reorders = e.reorders
 	return history.Query{Options: o, Log: e.log, Logger: e.logger.Logger, Row: u, Partition: e.partitioner.Of(&u)}
 }
 

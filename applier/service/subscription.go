@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
@@ -32,8 +33,8 @@ type Message struct {
 // instance at a time. kinds are values of their Go types, such as Created{}. [Then] says what name is.
 //
 // A batch has 1 to 500 events of one partition, which the tables have applied. Different partitions are delivered
-// concurrently. Only the events since the last batch but one can repeat, perhaps in other batches. ctx ends after
-// [ReactionOptions.Timeout].
+// concurrently. The last batch can repeat, perhaps in other parts. ctx ends after [ReactionOptions.Timeout], or when
+// the instance learns that another one takes over.
 //
 // Only nil settles a batch. After any error, also [Decline] and [Invalid], or after a panic, the partition waits and
 // is tried again until deliver succeeds or an operator discards the event. [RetryAfter] and [AttemptOf] work as in an [Effect].
@@ -65,31 +66,33 @@ func (r *reaction) bindSubscription(p *model.Program, kinds []any) error {
 		return errors.New("a subscription keeps the order of whole partitions: remove Subject, or use an Effect")
 	}
 
-	s := &records.Subscription{FromBeginning: r.fromBeginning, Dropped: xslices.Map(r.ignoring, txn.HeaderOf)}
-	for h := range p.Ignored {
-		s.Dropped = append(s.Dropped, h)
-	}
-	for _, k := range p.Kinds {
-		if slices.Contains(r.ignoring, k.Name) { // its header may not follow from its name
-			s.Dropped = append(s.Dropped, k.Header)
-		}
-	}
-
+	s := &records.Subscription{FromBeginning: r.fromBeginning}
+	s.Dropped = xslices.Map(r.ignoring, func(name string) waltz.Header { return headerOfKind(p, name) })
 	for _, value := range kinds {
 		k := p.ByType[reflect.TypeOf(value)]
 		switch {
 		case k == nil:
 			return fmt.Errorf("the service has no kind with the type %T: pass a value such as Created{}, and declare its kind with Apply, which needs no table", value)
-		case slices.Contains(r.ignoring, k.Name):
+		case slices.Contains(s.Dropped, k.Header):
 			return fmt.Errorf("it has the kind %q, and also names it in Ignoring: remove one of the two", k.Name)
 		}
 		s.Headers = xslices.AppendNew(s.Headers, k.Header)
-		s.Dropped = slices.DeleteFunc(s.Dropped, func(h waltz.Header) bool { return h == k.Header }) // Ignore may mean a reaction
 	}
 
 	r.subscription = s
 	r.BackoffMax = cmp.Or(r.BackoffMax, max(subscriptionBackoffMax, r.BackoffMin))
 	return nil
+}
+
+// headerOfKind also takes the number that a plan prints for a kind whose name is not known.
+func headerOfKind(p *model.Program, name string) waltz.Header {
+	if k := xslices.Find(p.Kinds, func(k *model.Kind) bool { return k.Name == name }); k != nil {
+		return k.Header
+	}
+	if number, err := strconv.ParseInt(name, 10, 32); err == nil {
+		return waltz.Header(number)
+	}
+	return txn.HeaderOf(name)
 }
 
 func newMessage(l records.Lane, t *model.Transaction) Message {

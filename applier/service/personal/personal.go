@@ -70,7 +70,7 @@ func Keys(erasures ...Erasure) service.Event {
 // Of returns the vault of a decision, a service or a sandbox. It panics if their events lack [Keys].
 func Of[In *service.Decision | *service.Service | *service.Sandbox](in In) *Vault { return vaultOf(in) }
 
-// OfEffect is like [Of], for the context of an effect.
+// OfEffect is like [Of], for the context of an effect or a subscription.
 func OfEffect(ctx context.Context) *Vault { return vaultOf(ctx) }
 
 func vaultOf(caller any) *Vault {

@@ -80,7 +80,7 @@ func (t *tally) causeOf(r *Reaction) string {
 	case slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return len(b.Failures) > 0 }):
 		return "An instance has the reaction, but its work keeps failing: waltz service status has the error."
 	case r.Subscription:
-		return "The running release probably lacks one of the subscription's kinds, as after a rollback. Its command plan names the kind and the remedy."
+		return "The running release probably lacks one of the subscription's kinds, as after a rollback. Its command plan names the kind and the remedy. If the release has Ignoring for that kind, restart an instance."
 	}
 	return "An instance has the reaction, so its clock and the log's may disagree, or its calls may hang. Its log output says which. Correct the clock, or restart the instance."
 }

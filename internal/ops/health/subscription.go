@@ -43,11 +43,7 @@ func (t *tally) noteSubscriptions(ctx context.Context, lanes []backlog.State) er
 		r.attemptsMax = max(r.attemptsMax, l.Claim.Pace.Attempts)
 		r.outlivedLoss = r.outlivedLoss || l.Claim.Start < lastLoss
 		r.past += l.Claim.Start + 1
-		if l.Open > 0 {
-			r.filled += min(l.Oldest, l.Claim.Start+1)
-		} else {
-			r.filled += l.Claim.Start + 1
-		}
+		r.filled += min(l.Claim.Settled, l.Claim.Start) + 1
 	}
 	return nil
 }

@@ -66,6 +66,7 @@ const (
 	Resumed   Step = "resumed"
 	Adopted   Step = "adopted"  // see [Adoptions]
 	Draining  Step = "draining" // the calls for the causes in Only still run: see [Call]; the record has no key
+	Yield     Step = "yield"    // a starting instance needs the next claim of a subscription; the record has no key
 )
 
 // Record is the data of a record. Readers leave out steps and fields that they don't know.

@@ -12,7 +12,7 @@ import (
 func (c *Claim) Subscribed() bool { return c.Source == SubscriptionSource }
 
 // Filling reports whether a subscription is still delivering the events from before it existed.
-func (c *Claim) Filling() bool { return c.Settled < c.Start }
+func (c *Claim) Filling() bool { return c.Subscribed() && c.Settled < c.Start }
 
 // Kinds has the kinds of a subscription, each with the last transaction before it was added. That is None for the
 // first kinds. Claims share the map, so nobody changes it.
@@ -51,7 +51,7 @@ type Subscription struct {
 // First returns the kinds for the first claim.
 func (s *Subscription) First() Kinds { return s.Next(nil).placed(txn.None) }
 
-// Next returns the kinds for the release's next claim. A kind that the release merely lacks stays.
+// Next returns the kinds that an instance of the release records at its start. A kind that the release merely lacks stays.
 func (s *Subscription) Next(last Kinds) Kinds {
 	next := Kinds{}
 	for _, h := range s.Headers {
@@ -65,10 +65,10 @@ func (s *Subscription) Next(last Kinds) Kinds {
 	return next
 }
 
-// Lacks returns the recorded kinds that the release neither delivers nor drops. s is nil only if there are no kinds.
+// Lacks returns the recorded kinds that the release does not deliver. s is nil only if there are no kinds.
 func (s *Subscription) Lacks(recorded Kinds) (lacked []txn.Header) {
 	for h := range recorded {
-		if !slices.Contains(s.Headers, h) && !slices.Contains(s.Dropped, h) {
+		if !slices.Contains(s.Headers, h) {
 			lacked = append(lacked, h)
 		}
 	}

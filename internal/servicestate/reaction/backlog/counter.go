@@ -26,6 +26,9 @@ type State struct {
 // The lanes of a reaction together count about openMax tasks, and each at least openMin.
 const openMax, openMin = 10_000, 100
 
+// pastWait is how long the lanes of a subscription together count the events from before it began.
+const pastWait = time.Second
+
 // Counter counts the open tasks of one service in one database. It remembers what it has read, so a
 // further count reads only the new transactions. The zero value is ready. It is for one goroutine.
 type Counter struct {
@@ -132,7 +135,12 @@ func (l *lane) count(ctx context.Context, log *waltz.Client, x *reaction.Index, 
 		return err
 	}
 	l.tasks = open
-	if err := l.readCauses(ctx, log, x, limit); err != nil {
+	if l.Claim.Filling() {
+		// The past may be long, or in an archive that is away. That must not hide the other lanes, and More tells.
+		limited, cancel := context.WithTimeout(ctx, pastWait/time.Duration(len(x.Set())))
+		defer cancel()
+		_ = l.readCauses(limited, log, x, limit)
+	} else if err := l.readCauses(ctx, log, x, limit); err != nil {
 		return err
 	}
 	l.Open = len(l.tasks)

@@ -61,9 +61,15 @@ func (q *Query) partition(ctx context.Context, row *replay.Row) (waltz.Partition
 
 	// Any partition may change a followed row, and nothing records in which order the table has applied them.
 	errFound := errors.New("the partition has an event of the row")
-	var found []waltz.Partition
+	var found, unapplied []waltz.Partition
 	for _, p := range all {
-		err := q.scan(ctx, row, p, func(*replay.Step) error { return errFound })
+		err := q.scan(ctx, row, p, func(s *replay.Step) error {
+			if s.DeadLetter || s.Pending {
+				unapplied = []waltz.Partition{p}
+				return nil
+			}
+			return errFound
+		})
 		if errors.Is(err, errFound) {
 			found = append(found, p)
 		} else if err != nil {
@@ -73,7 +79,7 @@ func (q *Query) partition(ctx context.Context, row *replay.Row) (waltz.Partition
 			return 0, fmt.Errorf("%s follows events of the partitions %d and %d, which have no order: ask the service that commits them", &q.Row, found[0], p)
 		}
 	}
-	return append(found, all...)[0], nil
+	return slices.Concat(found, unapplied, all)[0], nil
 }
 
 // progressStep is after how many transactions a scan looks at the clock.

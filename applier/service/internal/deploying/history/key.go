@@ -29,5 +29,8 @@ func FindRow(p *model.Program, table string, key []string) (u model.Use, err err
 			return u, usage.Errorf("the key's column %s: %w", columns[i].Name, err)
 		}
 	}
-	return t.Use(rowkey.Text(columns, cells))
+	if u, err = t.Use(rowkey.Text(columns, cells)); err != nil {
+		return u, usage.Errorf("the key: %w", err)
+	}
+	return u, nil
 }

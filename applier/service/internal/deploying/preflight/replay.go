@@ -10,7 +10,9 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/plural"
+	"github.com/waltz-log/waltz/internal/viewfit"
 )
 
 // Replay compares the tables of a candidate's version with a replay of the log. It also returns their deploy metadata.
@@ -26,9 +28,24 @@ func Replay(ctx context.Context, c *Candidate) (result *replay.Result, record *r
 	return result, record, err
 }
 
-// WithTables calls do with the options for a replay of a candidate's version.
+// WithTables calls do with the options for a replay of a candidate's version. Like a start, it refuses tables
+// with events that the log has lost, and functions that contradict their samples.
 func WithTables(ctx context.Context, c *Candidate, do func(replay.Options) error) error {
-	return withReplayable(ctx, c, func(f *inspection) error { return do(f.replayOf(f.own)) })
+	return withReplayable(ctx, c, func(f *inspection) error {
+		rows, err := viewfit.Rows(ctx, f.own.State(), viewstate.Service(f.Name))
+		if err != nil {
+			return err
+		}
+		if worst := viewfit.Worst(viewfit.Check(ctx, f.Log, rows)); worst.Err != nil {
+			return worst.Err
+		}
+
+		f.planning = false // a plan would replay all rows
+		if err := cmp.Or(f.compareFunctions(ctx, f.own), f.found.Err()); err != nil {
+			return fmt.Errorf("use the build that serves: %w", err)
+		}
+		return do(f.replayOf(f.own))
+	})
 }
 
 func withReplayable(ctx context.Context, c *Candidate, do func(*inspection) error) error {

@@ -59,11 +59,8 @@ func (r *Row) Partitions() []waltz.Partition { return slices.Sorted(maps.Keys(r.
 // Mark returns the last transaction of a partition that the stored row includes.
 func (r *Row) Mark(p waltz.Partition) waltz.ID { return r.pass.state.marks[p] }
 
-// Reset lets the replay begin again.
-func (r *Row) Reset() {
-	r.value = rowtype.Missing
-	r.doubt = ""
-}
+// Reset lets the replay begin again. A doubt stays, because it may come from another partition.
+func (r *Row) Reset() { r.value = rowtype.Missing }
 
 // Apply takes the next transaction of a partition. It returns nil if that does not concern the row.
 func (r *Row) Apply(c *waltz.Committed, terms *fence.Terms) *Step {
@@ -81,14 +78,16 @@ func (r *Row) Apply(c *waltz.Committed, terms *fence.Terms) *Step {
 	switch {
 	case changesTable && (locked || isLetter || !r.locksAllRows(c, terms, k)):
 		event, writes, doubt = r.decode(c, terms, k)
-	case !changesTable && (locked || p.Program.Followed[r.use.Of.Table]):
+	case !changesTable:
 		clear(p.excuses)
 		p.excuseIgnoredTables(c.Header, k)
-		doubt = p.excuses[r.use.Of.Table].ofRow()
+		if excuse := p.excuses[r.use.Of.Table]; excuse != "" && (locked || !r.locksAllRows(c, terms, new(model.Kind))) {
+			doubt = excuse.ofRow()
+		}
 	}
 
-	concerns := len(writes) > 0 || isLetter && locked || !isLetter && doubt != "" && (locked || r.doubt == "")
-	if !concerns {
+	concerns := len(writes) > 0 || locked && (isLetter || doubt != "")
+	if !concerns && doubt == "" {
 		return nil
 	}
 
@@ -97,6 +96,9 @@ func (r *Row) Apply(c *waltz.Committed, terms *fence.Terms) *Step {
 		if doubt = cmp.Or(doubt, r.write(writes)); doubt != "" && r.doubt == "" {
 			r.doubt = fmt.Sprintf("at %s, %s", Position{c.Partition, c.ID}, doubt)
 		}
+	}
+	if !concerns { // it may have changed any row
+		return nil
 	}
 	s.After = r.value
 	s.Doubt = r.doubt
@@ -108,7 +110,7 @@ func (r *Row) Apply(c *waltz.Committed, terms *fence.Terms) *Step {
 // may be from when its kind had AcceptUnlocked.
 func (r *Row) locksAllRows(c *waltz.Committed, terms *fence.Terms, k *model.Kind) bool {
 	signature := &r.pass.signature
-	if k.Unlocked || k.FollowsInto(r.use.Of) || terms.Number > r.pass.Fence {
+	if k.Unlocked || r.pass.Program.Followed[r.use.Of.Table] || terms.Number > r.pass.Fence {
 		return false
 	}
 
@@ -128,17 +130,23 @@ func (r *Row) decode(c *waltz.Committed, terms *fence.Terms, k *model.Kind) (eve
 			writes = append(writes, w)
 		}
 	}
-	if writes == nil && !c.Took(r.use.Lock) {
-		return parsed.Value, nil, ""
-	}
 
 	exact := r.pass.signature.Exact(c)
 	switch excuse := r.pass.excuse(c, terms, parsed); {
+	case writes == nil && !c.Took(r.use.Lock):
+		if hadOtherFunction := excuse == ignored || excuse == Withdrawn; hadOtherFunction && !exact {
+			doubt = excuse.ofRow()
+		}
 	case excuse != "":
 		doubt = excuse.ofRow()
+	case r.pass.state.skips:
+		doubt = skipped.ofRow()
+	case r.pass.Reorders:
+		doubt = "PolicyDeadLetter lets later events overtake a dead letter"
 	case exact && (writes == nil || OtherKeys(c, parsed)):
 		doubt = "the event's function names other rows than when it was committed"
-	case exact && slices.ContainsFunc(parsed.Found.Unknown, func(path string) bool { return !k.Ignores(path) }):
+	case exact && slices.ContainsFunc(parsed.Found.Unknown, func(path string) bool { return !k.Ignores(path) }),
+		exact && !k.JSON && k.WriterHadMoreFields(c):
 		doubt = "the event has a field that this build lacks"
 	}
 	return parsed.Value, writes, doubt

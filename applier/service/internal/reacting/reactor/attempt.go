@@ -36,6 +36,7 @@ type Attempt struct {
 	claim  int64 // number of the lane's claim at the start
 	stable *reaction.Stable
 	ctx    context.Context
+	cancel context.CancelFunc // of a batch
 	once   sync.Once
 	freed  bool
 
@@ -102,7 +103,9 @@ func (l *lane) start(ctx context.Context, t *task) {
 	t.tried = true
 	t.running = true
 	crashes, verdict := l.trialStarted(t)
-	a.Following = l.following(t)
+	if l.Subscription != nil {
+		l.beginBatch(a)
+	}
 	go func() {
 		err := errExited
 		defer func() {
@@ -119,7 +122,7 @@ func (l *lane) start(ctx context.Context, t *task) {
 		} else if failed := l.r.copies.admit(ctx); failed != nil {
 			err = failed
 		} else {
-			err = l.Run(ctx, a)
+			err = l.Run(a.ctx, a)
 		}
 	}()
 }

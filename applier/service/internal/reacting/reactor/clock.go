@@ -260,8 +260,8 @@ func (l *lane) overdue(t *task) time.Duration {
 
 // dueIn returns how long it is until a task is due. One without a delay is due as soon as it has its turn.
 func (l *lane) dueIn(t *task) time.Duration {
-	if l.awaitsTurn(t) {
-		return forever
+	if l.Subscription != nil {
+		return l.turnIn(t)
 	}
 	if l.Delay == 0 || t.round > 0 {
 		return 0

@@ -2,6 +2,7 @@ package reactor
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -52,24 +53,36 @@ func (l *lane) renewCalls(ctx context.Context) {
 			return
 		}
 
-		record := &reaction.Record{Step: reaction.Draining, Service: l.Service, Reaction: l.Name}
+		var calls []waltz.ID
 		for id := range l.reserved.tasks.Range {
-			record.Only = append(record.Only, id.(waltz.ID))
+			calls = append(calls, id.(waltz.ID))
 		}
-		if record.Only == nil {
-			continue
+		if calls != nil {
+			l.signal(ctx, reaction.Draining, calls)
+			parallel.Wake(l.reserved.wake)
 		}
+	}
+}
 
-		// The record needs neither the tables nor the fence, which may both have left this instance behind.
-		limited, cancel := context.WithTimeout(ctx, l.renewEvery())
-		_, _ = l.r.Log.Append(limited, l.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data()}) // the next one will do
-		cancel()
-		parallel.Wake(l.reserved.wake)
+// signal appends a record that the caller repeats, so it ignores errors. The record needs neither the tables nor the
+// fence, which may both have left this instance behind.
+func (l *lane) signal(ctx context.Context, step reaction.Step, tasks []waltz.ID) {
+	ctx, cancel := context.WithTimeout(ctx, l.renewEvery())
+	defer cancel()
+	record := reaction.Record{Step: step, Service: l.Service, Reaction: l.Name, Only: tasks}
+	_, _ = l.r.Log.Append(ctx, l.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data()})
+}
+
+// excuseSilence prolongs all reservations after a step that has failed or was slow, because nobody can renew
+// while the log is away.
+func (l *lane) excuseSilence(began time.Time, err error) {
+	if err != nil || time.Since(began) > l.renewEvery() {
+		l.noteRenewals(maps.Keys(l.draining))
 	}
 }
 
 // noteRenewals prolongs some reservations.
-func (l *lane) noteRenewals(calls map[waltz.ID]bool) {
+func (l *lane) noteRenewals(calls iter.Seq[waltz.ID]) {
 	for id := range calls {
 		if r, is := l.draining[id]; is {
 			r.renewed = l.r.backoffTime()
@@ -98,7 +111,7 @@ func (l *lane) drainingCalls(leaves bool) (all []reaction.Call) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(ends)) {
-		if r := ends[id]; r.end().After(now) {
+		if r := ends[id]; r.limit.After(now) {
 			all = append(all, reaction.Call{Task: id, RestMS: r.limit.Sub(now).Milliseconds(), RenewMS: r.renewEvery.Milliseconds()})
 		}
 	}
@@ -144,7 +157,7 @@ func (l *lane) drained() bool {
 
 // sweepDrained settles the tasks that earlier owners have finished, and lets the others run.
 func (l *lane) sweepDrained(ctx context.Context) error {
-	now := l.r.backoffTime()
+	now, began := l.r.backoffTime(), time.Now()
 	if err := l.catchUp(ctx); err != nil {
 		return err
 	}
@@ -152,6 +165,7 @@ func (l *lane) sweepDrained(ctx context.Context) error {
 		return err
 	}
 	l.swept = time.Now()
+	l.excuseSilence(began, nil)
 	maps.DeleteFunc(l.draining, func(_ waltz.ID, r reservation) bool { return !r.end().After(now) })
 	return nil
 }

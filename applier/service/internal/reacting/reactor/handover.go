@@ -2,6 +2,7 @@ package reactor
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
@@ -22,7 +23,9 @@ func (l *lane) end(ctx, cut context.Context, resumes func() bool) {
 	claim := func(owner string) {
 		ctx, cancel := context.WithTimeout(cut, releaseMax)
 		defer cancel()
-		_ = l.claimFor(ctx, owner) // the lease only runs out
+		if errors.Is(l.claimFor(ctx, owner), ErrPaused) { // after any error, the lease runs out
+			l.cancelBatch(l.claim.Number + 1)
+		}
 	}
 	began := time.Now()
 	for l.hear(); l.running > 0 && cut.Err() == nil && !parallel.Closed(l.r.outOfTime); l.hear() {

@@ -129,3 +129,52 @@ func TestSubjectThatTimesOutEndsAFirstTrial(t *testing.T) {
 		in.kill()
 	}
 }
+
+func TestReservationEndsWithItsProcess(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1)
+	leaving := withSubjects(t, log.Client(), func(ctx context.Context, _ *Attempt) error {
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	leaving.Lease = shortLease
+	leaving.start()
+	causesOf(log, "slow", 1)
+	soon(t, "the call hangs", func() bool { return leaving.calls.Load() == 1 })
+	leaving.SetPaused(true)
+	soon(t, "the lane is free", func() bool { return owner(t, leaving.Log) == "" })
+
+	var skipped atomic.Int64
+	next := withSubjects(t, log.Client(), nil)
+	next.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+	next.start()
+
+	// Together with the two waits, the clock passes the time for which one renewal lasts.
+	for renewals := 1; renewals <= 2; renewals++ {
+		soon(t, "it is renewed", func() bool { return len(records(t, next.Log, reaction.Draining)) >= renewals })
+		causesOf(log, "well", 1)
+		awaitRecords(t, next.Log, reaction.Done, renewals)
+		skipped.Add(int64(3 * time.Second))
+	}
+	causesOf(log, "well", 1)
+	awaitRecords(t, next.Log, reaction.Done, 3)
+	require.EqualValues(t, 1, next.all[0].backingOff.Load(), "the task still waits")
+
+	leaving.frozen.Store(true)
+	leaving.kill()
+	skipped.Add(int64(10 * time.Second))
+	awaitRecords(t, next.Log, reaction.Done, 4)
+}
+
+func TestSilenceDoesNotCountWhileTheLogIsAway(t *testing.T) {
+	t.Parallel()
+	l := withSubjects(t, waltztest.New(t, 1).Client(), nil).partitions[0].lanes[0]
+	l.claim.Owner = l.r.name
+	l.draining[3] = reservation{limit: time.Now().Add(time.Hour), renewEvery: renewMin}
+
+	away, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.Error(t, l.step(away))
+	require.NoError(t, l.step(t.Context()))
+	require.Len(t, l.draining, 1)
+}

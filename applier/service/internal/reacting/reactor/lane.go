@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"sync/atomic"
 	"time"
@@ -90,7 +91,8 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l := &lane{Lane: reaction.Lane{Service: cmp.Or(s.MovedFrom, r.Service), Reaction: s.Name, Partition: c.partition}, shared: s, r: r, clock: c}
 	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
 	l.causes = l.Causes(new(s.blankClaim()))
-	l.delivery = delivery{size: BatchMax, delivered: waltz.None}
+	l.size = BatchMax
+	l.delivered = waltz.None
 	l.reserved.wake = make(chan struct{}, 1)
 	l.expired = waltz.None
 	l.trouble.Name = fmt.Sprintf("finish the tasks of %s in partition %d", s.Name, c.partition)
@@ -232,10 +234,15 @@ func (l *lane) work(ctx, cut context.Context) {
 
 // step takes the step that is needed now. After a failure, that may be another one.
 func (l *lane) step(ctx context.Context) error {
-	if _, step := l.plan(); step != nil {
-		return step(ctx)
+	_, step := l.plan()
+	if step == nil {
+		return nil
 	}
-	return nil
+
+	began := time.Now()
+	err := step(ctx)
+	l.excuseSilence(began, err)
+	return err
 }
 
 // hear takes the news.
@@ -244,7 +251,7 @@ func (l *lane) hear() {
 	if n.claim != nil {
 		l.adopt(*n.claim)
 	}
-	l.noteRenewals(n.renewed)
+	l.noteRenewals(maps.Keys(n.renewed))
 	l.checkpoint = l.checkpoint || n.checkpoint
 	l.operated = max(l.operated, n.operated)
 	l.requests = lastRequests(append(l.requests, n.requests...))
@@ -270,7 +277,9 @@ func (l *lane) hear() {
 			r.task.attempts = r.attempts
 			l.backOff(r.task, r.again)
 		}
-		l.batchEnded(r)
+		if l.Subscription != nil {
+			l.batchEnded(r)
+		}
 	}
 }
 
@@ -316,6 +325,7 @@ func (l *lane) plan() (time.Duration, step) {
 		step = l.loadRequested
 	case drained != nil:
 		step = func(ctx context.Context) error { return l.refill(ctx, drained) }
+	case l.hasBatch():
 	case l.read < begins && (l.bytes <= l.bytesMax/2 || l.fresh == nil && l.bytes < l.bytesMax):
 		step = func(ctx context.Context) error { return l.load(ctx, begins) }
 	}

@@ -48,8 +48,7 @@ func (l *lane) planOwner(s *standing) (wait time.Duration, _ step) {
 	if s.unrecorded >= checkpointEvery || !l.trimmedAt.IsZero() {
 		wait = min(wait, l.r.Lease/4-s.quiet)
 	}
-	batchUnrecorded := l.delivered > l.claim.Settled && !l.lacksKinds()
-	if wait <= 0 || l.interrupted || batchUnrecorded || l.checkpoint && s.unrecorded > 0 || l.trial.crashes != l.claim.Crashes {
+	if wait <= 0 || l.interrupted || l.needsCheckpoint() || l.checkpoint && s.unrecorded > 0 || l.trial.crashes != l.claim.Crashes {
 		return 0, l.renew
 	}
 	if l.drained() {
@@ -76,6 +75,7 @@ func (l *lane) planStandby(s *standing) (time.Duration, step) {
 	lease := l.standbyLease()
 	ownerHadTime := l.claim.Owner == "" || s.now.Sub(l.trimmedAt) > max(lease, 2*time.Second)
 	far := s.unrecorded >= 10*checkpointEvery || !l.trimmedAt.IsZero() && ownerHadTime // a new claim is overdue
+	far = far || l.needsCheckpoint()
 	switch {
 	case l.claim.Owner == "" && (s.due || far), s.quiet >= lease && (far || s.due && s.now.Sub(s.first.seen) >= lease):
 		return 0, func(ctx context.Context) error { return l.takeOver(ctx, far) }
@@ -115,12 +115,9 @@ func (l *lane) claimFor(ctx context.Context, owner string) error {
 		l.asked = time.Now()
 	}
 	next := l.claim
-	next.Number, next.Owner, next.Settled, next.Log = next.Number+1, owner, l.settled(), l.r.Log.LogID()
+	next.Number, next.Owner, next.Settled, next.Log = next.Number+1, owner, l.claimable(), l.r.Log.LogID()
 	next.By = l.r.Service
 	next.Draining = l.drainingCalls(owner == "")
-	if l.Subscription != nil {
-		l.keepKinds(&next)
-	}
 	switch {
 	case owner == "", l.mayRelieve():
 		next.Crashes = reaction.Crashes{}

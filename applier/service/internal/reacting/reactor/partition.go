@@ -424,6 +424,8 @@ func (p *partition) deliver(c *waltz.Committed) {
 	switch l := p.lanes[i]; {
 	case r.Step == reaction.Paused || r.Step == reaction.Resumed:
 		l.noteSwitch(reaction.Switch{ID: c.ID, Paused: r.Step == reaction.Paused})
+	case r.Step == reaction.Yield:
+		l.yieldsUntil.Store(int64(time.Since(p.began) + yieldFor))
 	case r.Step == reaction.Draining:
 		l.inbox.renewed(r.Only)
 	case r.Step == reaction.SetAside || r.Step == reaction.Discarded:
@@ -436,6 +438,7 @@ func (p *partition) deliver(c *waltz.Committed) {
 	case r.Claim != nil && c.Key == l.ClaimKey(max(0, r.Claim.Number)):
 		if r.Claim.Owner != "" && r.Claim.Owner != p.name {
 			l.lostAt.Store(r.Claim.Number)
+			l.cancelBatch(r.Claim.Number)
 		}
 		l.inbox.claimed(r.Claim.Placed(c.ID))
 	case r.Range != nil && r.Range.First >= 0 && r.Range.Last >= r.Range.First && (r.Step == reaction.Retry || r.Step == reaction.Discard):

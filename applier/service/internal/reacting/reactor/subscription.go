@@ -3,6 +3,7 @@ package reactor
 import (
 	"context"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
@@ -17,17 +18,43 @@ const BatchMax, batchBytesMax = 500, 1 << 20
 type delivery struct {
 	size      int      // of the next batch, at most
 	delivered waltz.ID // the last event that this instance has delivered, or None
+
+	batch       atomic.Pointer[Attempt] // that runs, or nil
+	yieldsUntil atomic.Int64            // after Reactor.began; no batch starts before
 }
 
-// awaitsTurn reports whether a task of a subscription must wait for an earlier one. The running call counts even if an
-// operator has discarded its task.
-func (l *lane) awaitsTurn(t *task) bool {
-	return l.Subscription != nil && (l.running > 0 || t != l.first())
+// turnIn returns how long a task of a subscription must wait. The running call counts even if an operator has
+// discarded its task.
+func (l *lane) turnIn(t *task) time.Duration {
+	if l.running > 0 || t != l.first() {
+		return forever
+	}
+	return max(0, time.Duration(l.yieldsUntil.Load())-time.Since(l.r.began))
+}
+
+// hasBatch reports whether the lane could deliver now. That comes before loading, which may search for long.
+func (l *lane) hasBatch() bool {
+	t := l.first()
+	return l.Subscription != nil && l.owned() && t != nil && l.running == 0 && !t.again.After(l.r.backoffTime())
+}
+
+// beginBatch completes an attempt of a subscription.
+func (l *lane) beginBatch(a *Attempt) {
+	a.Following = l.following(a.task)
+	a.ctx, a.cancel = context.WithCancel(a.ctx)
+	l.batch.Store(a)
+}
+
+// cancelBatch cancels the running batch if it has begun before a claim, so that it does not overlap the next owner's.
+func (l *lane) cancelBatch(claim int64) {
+	if a := l.batch.Load(); a != nil && a.claim < claim {
+		a.cancel()
+	}
 }
 
 // following returns the events that go into one batch with the oldest task. Their tasks stay fresh.
 func (l *lane) following(first *task) (all []waltz.Committed) {
-	if l.Subscription == nil || l.trial.running != nil {
+	if l.trial.running != nil {
 		return nil
 	}
 
@@ -46,15 +73,15 @@ func (l *lane) following(first *task) (all []waltz.Committed) {
 // batchEnded settles a batch that was delivered. After a failure, batches begin again with one event and double,
 // which finds the event that fails.
 func (l *lane) batchEnded(r result) {
-	switch {
-	case l.Subscription == nil:
-	case r.settled:
-		l.size = min(2*l.size, BatchMax)
-		l.delivered = r.through
-		l.settleThrough(r.through)
-	default:
+	l.batch.Swap(nil).cancel()
+	if !r.settled {
 		l.size = 1
+		return
 	}
+
+	l.size = min(2*l.size, BatchMax)
+	l.delivered = r.through
+	l.settleThrough(r.through)
 }
 
 // split ends an attempt whose batch has failed. It does not count, because no single event is known to be at fault.
@@ -80,10 +107,17 @@ func (a *Attempt) reportHung(err error) {
 	parallel.Wake(a.l.r.tidy)
 }
 
+// yieldFor is how long an owner starts no batch when another instance needs a claim.
+const yieldFor = time.Second
+
 // recordKinds returns a claim with the release's kinds, which is c or a later one. Decisions wait for that, so an
 // owner that lacks a kind learns of it before their events. The lane keeps its owner.
 func (l *lane) recordKinds(ctx context.Context, c reaction.Claim) (_ reaction.Claim, err error) {
-	for err == nil && !maps.Equal(c.Kinds, l.Subscription.Next(c.Kinds)) {
+	for asked := time.Now(); err == nil && !maps.Equal(c.Kinds, l.Subscription.Next(c.Kinds)); {
+		if time.Since(asked) > yieldFor/2 { // a busy owner could win every claim
+			asked = time.Now()
+			l.signal(ctx, reaction.Yield, nil)
+		}
 		c.Number++
 		c.Kinds = l.Subscription.Next(c.Kinds)
 		c, _, err = l.commit(ctx, c)
@@ -91,13 +125,20 @@ func (l *lane) recordKinds(ctx context.Context, c reaction.Claim) (_ reaction.Cl
 	return c, err
 }
 
-// keepKinds completes the next claim of a subscription. The lane has passed the events of kinds that
-// it lacks, and the checkpoint must not.
-func (l *lane) keepKinds(next *reaction.Claim) {
-	next.Kinds = l.Subscription.Next(l.claim.Kinds)
-	for _, h := range l.Subscription.Lacks(next.Kinds) {
-		next.Settled = min(next.Settled, max(next.Kinds[h], l.claim.Settled))
+// claimable returns what the next claim may settle. The lane passes the events of kinds that it lacks, and
+// the checkpoint must not.
+func (l *lane) claimable() waltz.ID {
+	settled := l.settled()
+	for _, h := range l.Subscription.Lacks(l.claim.Kinds) {
+		settled = min(settled, max(l.claim.Kinds[h], l.claim.Settled))
 	}
+	return settled
+}
+
+// needsCheckpoint reports whether a subscription has finished a batch, or the past, since its last claim.
+func (l *lane) needsCheckpoint() bool {
+	finished := l.delivered > l.claim.Settled || l.claim.Filling() && l.settled() >= l.claim.Start
+	return finished && !l.lacksKinds()
 }
 
 func (l *lane) lacksKinds() bool { return l.Subscription.Lacks(l.claim.Kinds) != nil }

@@ -102,7 +102,7 @@ func (l *lane) admit(next *task) bool {
 	case !onTrial:
 		l.r.gate.leave(l)
 		return next != nil && !l.r.gate.closed.Load()
-	case l.running > 0 || !l.r.gate.take(l, suspected):
+	case l.running > 0 || !l.r.gate.take(l, suspected && !l.convicted(next)):
 		return false
 	case !c.Running || c.Task != next.cause.ID:
 		l.name(next)
@@ -131,15 +131,21 @@ func (l *lane) trialStarted(t *task) (crashes int, _ error) {
 	}
 	l.trial.running = t
 	l.trial.left--
-	attempts := l.Attempts
-	if t.round > 0 {
-		attempts = 1
-	}
-	if c.Suspect != t.cause.ID || c.Strikes < max(strikesMin, attempts-takeoversMin) {
+	if !l.convicted(t) {
 		return 0, nil
 	}
 	return c.Strikes + takeoversMin, Final(fmt.Errorf("the process has ended %d times while this task was running, "+
 		"at last with no other task beside it: look for an exit, a panic in another goroutine or a lack of memory", c.Strikes))
+}
+
+// convicted reports whether a task has ended the process so often that it is not called again.
+func (l *lane) convicted(t *task) bool {
+	attempts := l.Attempts
+	if t.round > 0 {
+		attempts = 1
+	}
+	c := &l.trial.crashes
+	return c.Suspect == t.cause.ID && c.Strikes >= max(strikesMin, attempts-takeoversMin)
 }
 
 // trialEnded is called for each result. The process has survived the attempt.

@@ -88,6 +88,7 @@ if [ -d /run/systemd/system ]; then
 		postgresql) "${as_root[@]}" systemctl disable postgresql.service ;;
 		pgbouncer) "${as_root[@]}" systemctl disable pgbouncer.service ;;
 		nginx) "${as_root[@]}" systemctl disable nginx.service ;;
+		nats-server) "${as_root[@]}" systemctl disable nats-server.service ;;
 		mariadb-server) "${as_root[@]}" systemctl disable mariadb.service ;;
 		esac
 	done

@@ -26,7 +26,7 @@ Commands:
   plan     say what this build would do, and how to roll it back; writes nothing
   verify   compare every row with a replay of the log; writes nothing without --record
   status   say whether the log, the instances, the tables and the reactions are well; writes nothing
-  history  show how a row has got its value; takes a table, its key, and --since or --at; writes nothing
+  history  show how a row has got its value; takes a table and its key, perhaps with --since or --at; writes nothing
   migrate  create and change the tables, as their owner
   commit   commit one transaction, to correct rows; takes a kind and its JSON
   reaction list, pause, resume, retry, discard, dead-letter or release; each has its own --help
@@ -38,6 +38,7 @@ Examples:
   %[1]s plan && %[1]s --listen :8080 --metrics-listen :9090
   %[1]s status --strict
   %[1]s history seats A1 --since 7d
+  %[1]s history --at 2027-01-31 -- floors -1
   %[1]s reaction pause --reaction charge
   %[1]s commit booked '{"Seat":"A1","Customer":17}' --dry-run
   %[1]s keys missing
@@ -177,7 +178,7 @@ func (c *commandLine) parse(args []string, getenv func(string) string) error {
 	case builtIn && c.command == commandKeys && !slices.Contains([]string{"missing", "adopt"}, strings.Join(c.args, " ")):
 		return usage.Errorf("keys takes the command missing or adopt: see --help")
 	case builtIn && c.command == commandHistory && (len(c.args) == 0 || c.since.text != "" && c.at.text != ""):
-		return usage.Errorf("history takes a table, its key, and either --since or --at: see --help")
+		return usage.Errorf("history takes a table and its key, and may have either --since or --at: see --help")
 	case builtIn && !slices.Contains([]string{commandCommit, commandKeys, commandHistory}, c.command) && c.reaction == nil && len(c.args) > 0:
 		return usage.Errorf("unexpected argument %q: see --help", safeurl.Show(c.args[0]))
 	case c.output != "text" && c.output != "json":

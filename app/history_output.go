@@ -74,6 +74,8 @@ func (h *historyPrinter) verdict(problem error) (text string) {
 		text = "the row was: " + cellsOf(*h.row, slices.Sorted(maps.Keys(*h.row))) + "\n"
 	} else if h.onlyRow {
 		text = "there was no such row\n"
+	} else if h.printed == 0 && h.hasEvents {
+		text = "the row has only earlier events\n"
 	}
 	if h.version > 1 {
 		text += fmt.Sprintf("these are the values of Version %d; earlier versions may have shown others\n", h.version)

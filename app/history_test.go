@@ -45,6 +45,7 @@ $`, whole)
 
 	for args, want := range map[string]string{
 		"1 --since 0:2":                      `^0:2 `,
+		"1 --since 0:3":                      `^the row has only earlier`,
 		"1 --since 1h":                       `^0:0 `,
 		"1 --at 0:1":                         `^0:1 .*\nthe row was: id 1, text "b`,
 		"1 --at " + strings.Fields(whole)[1]: `the row was: id 1, text a\n`,

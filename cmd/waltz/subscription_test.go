@@ -29,11 +29,11 @@ type feeder struct {
 	received chan service.Message
 }
 
-func startFeeder(t *testing.T, log payoutLog) *feeder {
+func startFeeder(t *testing.T, log payoutLog, name string, more ...service.Event) *feeder {
 	f := &feeder{t: t, log: log, db: sqliteFile(t), received: make(chan service.Message, 100)}
 	items := service.NewTable[string, fedItem]("items")
 	added := service.Apply("added", func(w *service.Writes, i fedItem) { items.Put(w, i.Name, i) }, items)
-	feed := service.Subscribe("feed", func(_ context.Context, batch []service.Message) error {
+	feed := service.Subscribe(name, func(_ context.Context, batch []service.Message) error {
 		if strings.Contains(fmt.Sprint(batch), "poison") {
 			return errors.New("the index refuses it")
 		}
@@ -41,10 +41,11 @@ func startFeeder(t *testing.T, log payoutLog) *feeder {
 			f.received <- m
 		}
 		return nil
-	}, fedItem{}).With(service.ReactionOptions{Attempts: 2, BackoffMax: 50 * time.Millisecond})
+	}, fedItem{}).FromBeginning().With(service.ReactionOptions{Attempts: 2, BackoffMax: 50 * time.Millisecond})
 
 	var err error
-	f.Service, err = service.Open(t.Context(), service.Options{Name: "shop", Edition: 2, Log: log.address, Database: sqlite.At(f.db)}, added, feed)
+	o := service.Options{Name: "shop", Edition: 2, Log: log.address, Database: sqlite.At(f.db)}
+	f.Service, err = service.Open(t.Context(), o, append(more, added, feed)...)
 	require.NoError(t, err)
 	t.Cleanup(parallel.Start(context.Background(), func(ctx context.Context) { assert.NoError(t, f.Run(ctx)) }))
 	return f
@@ -75,7 +76,7 @@ func (f *feeder) awaitStatus(pattern string) (status string) {
 
 func TestOperatorUnblocksASubscription(t *testing.T) {
 	t.Parallel()
-	f := startFeeder(t, (&payouts{t: t}).serveLog(t.TempDir()))
+	f := startFeeder(t, (&payouts{t: t}).serveLog(t.TempDir()), "feed")
 	poison, _, unwanted, _ := f.add("poison"), f.add("a"), f.add("b"), f.add("c")
 	status := f.awaitStatus(`reactions bad .*4 open.*blocked in 1 partition, last at the event 0:` + poison + `,.*the index refuses it`)
 
@@ -92,7 +93,7 @@ func TestOperatorUnblocksASubscription(t *testing.T) {
 func TestSubscriptionAfterARestore(t *testing.T) {
 	t.Parallel()
 	p := &payouts{t: t}
-	f := startFeeder(t, p.serveLog(t.TempDir()))
+	f := startFeeder(t, p.serveLog(t.TempDir()), "feed")
 	f.add("kept")
 	f.next("kept")
 	f.awaitStatus(` 0 open`)
@@ -103,7 +104,7 @@ func TestSubscriptionAfterARestore(t *testing.T) {
 		lost = f.next(fmt.Sprint(n))
 	}
 
-	f = startFeeder(t, p.restore(backup))
+	f = startFeeder(t, p.restore(backup), "feed")
 	f.add("19")
 	f.awaitStatus(` 1 open.*its reactions are held.*receiver may have events that the log has lost`)
 	require.Empty(t, f.received)
@@ -114,4 +115,15 @@ func TestSubscriptionAfterARestore(t *testing.T) {
 	require.Greater(t, again.Position.Sequence(), lost.Position.Sequence())
 	require.NotEqual(t, lost.Key, again.Key)
 	f.awaitStatus(`reactions ok .*receiver may have events`)
+
+	// The last release may have a subscription that is newer than the backup, instead of the first one.
+	f = startFeeder(t, p.restore(backup), "refill", service.Ignore("feed"))
+	f.add("new")
+	awaitHold(t, f.db)
+	f.awaitStatus(`delivering the past`)
+	f.log.says(t, f.db, 0, "reaction", "release")
+	f.next("kept")
+	f.next("new")
+	require.NotContains(t, f.awaitStatus(`reactions ok .* 0 open.*refill: Its receiver may have events`), "shop/feed")
+	require.NotContains(t, f.log.says(t, f.db, 0, "reaction", "list", "--open"), "feed")
 }

@@ -192,6 +192,9 @@ func reactionsPart(seen []sourceResult) Part {
 		for _, one := range r.inspection.value.Reactions {
 			findings = append(findings, within("reaction "+one.Service+"/"+one.Name, one.Findings)...)
 			reactions++
+			if one.Subscription && one.Dropped { // each refill leaves one behind, and its events are no backlog
+				continue
+			}
 			open += *cmp.Or(one.Open, new(0))
 			failing += one.Failing
 			dead += one.Dead

@@ -30,7 +30,7 @@ func (t *tally) noteSubscriptions(ctx context.Context, lanes []backlog.State) er
 	_, ancestors = reaction.SplitMoves(ancestors)
 
 	for _, l := range lanes {
-		lastLoss, err := t.versions[0].LastLoss(ctx, l.Partition)
+		lastLoss, err := t.versions[0].LastLoss(ctx, l.Partition, t.o.Client.LogID())
 		if err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (r *Reaction) addBlocked(o *Options, lastError string) {
 		level = Warn
 	}
 
-	const text = "It is blocked in %s, last at the event %d:%d, which the service tries again.%s Only if the receiver must never get that event:"
+	const text = "It is blocked in %s, last at the event %d:%d, until the cause is removed.%s Repair the receiver or the function. Only if the receiver must never get that event:"
 	command := fmt.Sprintf("waltz reaction discard %s %s %s --partition %d --id %d --open", r.db, o.LogFlags, r.selection(), r.Last.Partition, r.Last.ID)
 	r.add(level, fmt.Sprintf(text, counted(r.Failing, "partition"), r.Last.Partition, r.Last.ID, lastError), command)
 }

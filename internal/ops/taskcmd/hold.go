@@ -57,7 +57,9 @@ func (cmd *Call) release(ctx context.Context) error {
 				return err
 			}
 			released, err := t.Release(ctx, c)
-			if v, _ := dbidentity.Of(c).Read(ctx); err == nil && v.Unconfirmed() && v.Record.Policy == dbidentity.Hold {
+			v, _ := dbidentity.Of(c).Read(ctx)
+			copied := v.Unconfirmed() && v.Record.Policy == dbidentity.Hold
+			if err == nil && copied {
 				warnf(cmd, "reactions stay held, because the database may be a copy. %s: %s", dbidentity.Advice, dbidentity.Command)
 			}
 			switch {
@@ -70,7 +72,9 @@ func (cmd *Call) release(ctx context.Context) error {
 			}
 			for _, service := range released {
 				remark := ""
-				if !slices.Contains(held, service) {
+				if copied {
+					remark = ", but still wait for " + dbidentity.Command
+				} else if !slices.Contains(held, service) {
 					remark = "; the database did not show them as held"
 				}
 				fmt.Fprintf(cmd.Stdout, "the reactions of %s are released%s\n", service, remark)

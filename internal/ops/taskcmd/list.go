@@ -247,7 +247,8 @@ func printFailing(out io.Writer, all []failingJSON) error {
 	for _, f := range all {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s%s\n", f.Service, f.Reaction, f.Tasks, f.FailedAt.Format(time.RFC3339), subjects.cell(f.Subject), oneLine(f.Error))
 	}
-	fmt.Fprint(w, "The service tries these again by itself, and sets them aside after their last attempt.\n\n")
+	fmt.Fprint(w, "The service tries these again by itself, and sets them aside after their last attempt.\n"+
+		"A subscription keeps trying, and the status names its event.\n\n")
 	return w.Flush()
 }
 

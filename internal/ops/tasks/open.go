@@ -149,8 +149,9 @@ func (s *openSearch) searchLane(ctx context.Context, x *reaction.Index, l reacti
 	if err == nil {
 		expired, err = backlog.Expired(limited, s.log, x, l)
 	}
+	retired := claim.Subscribed() && s.tasks.o.Reaction == "" && backlog.Releases(limited, x, l.Service).Ignores(l.Reaction)
 	cancel()
-	if err != nil {
+	if err != nil || retired {
 		return err
 	}
 	if l.Partition == x.Set().First() || s.tasks.o.Partition >= 0 {

@@ -255,3 +255,18 @@ func TestSubscriptionInASandbox(t *testing.T) {
 		require.ErrorContains(t, service.NewSandbox(bankWith(mistake)...).Given(), want)
 	}
 }
+
+func TestKindIsAddedBeforeItsEventsWhileTheArchiveIsAway(t *testing.T) {
+	s := newArchivedSite(t)
+	padding := service.Apply("order", func(*service.Writes, order) {})
+	var got receiver
+	r := s.start(bankWith(padding, got.subscribe(sent{}))...)
+	r.put(funded{"a", 1})
+	putBack := s.trimAndRemove(r)
+
+	r = s.start(bankWith(padding, got.subscribe(sent{}, funded{}))...)
+	require.ErrorIs(t, r.tryPutWithin(3*time.Second, funded{"a", 2}), context.DeadlineExceeded)
+	putBack()
+	r.put(funded{"a", 3})
+	got.awaits(t, funded{"a", 3})
+}

@@ -2,6 +2,7 @@ package reactor
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -185,6 +186,9 @@ func (l *lane) noteProgress() { l.progressed.Store(int64(time.Since(l.r.began)))
 
 func (l *lane) fetchClaim(ctx context.Context, id waltz.ID) (reaction.Claim, error) {
 	all, err := l.r.byNumber[l.Partition].fetchOld(ctx, id)
+	if errors.Is(err, errArchive) && l.Subscription != nil { // requests must wait, because the release may add a kind
+		all, err = l.r.records().Fetch(ctx, l.Partition, []waltz.ID{id})
+	}
 	if err != nil {
 		return reaction.Claim{}, err
 	}

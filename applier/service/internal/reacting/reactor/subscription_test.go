@@ -120,3 +120,35 @@ func TestBatchEndsBeforeAnotherOwnerContinues(t *testing.T) {
 		soon(t, name, func() bool { return call.Err() != nil })
 	}
 }
+
+// slowHost loses each claim to a busy owner, unless that yields.
+type slowHost struct {
+	*instance
+	owner *lane
+}
+
+func (h slowHost) Commit(ctx context.Context, p waltz.Partition, key string, r *reaction.Record) (waltz.ID, bool, error) {
+	soon(h.t, "the owner has claimed, or yields", func() bool {
+		return int64(len(records(h.t, h.Log, reaction.Claimed))) > r.Claim.Number || h.owner.yieldsUntil.Load() > 0
+	})
+	return h.instance.Commit(ctx, p, key, r)
+}
+
+func TestBusyOwnerLetsAnotherInstanceAddAKind(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1)
+	log.Delay(10 * time.Millisecond)
+	busy := subscriber(t, log.Client(), func(context.Context, *Attempt) error {
+		causesOf(log, "next", 1)
+		return nil
+	}).start()
+	causesOf(log, "first", 1)
+
+	next := subscriber(t, log.Client(), nil)
+	next.Host = slowHost{next, busy.all[0].lanes[0]}
+	next.all[0].Subscription.Headers = []waltz.Header{causeHeader, causeHeader + 1}
+	next.SetPaused(true)
+	next.start()
+	require.NotEmpty(t, records(t, next.Log, reaction.Yield))
+	soon(t, "the owner lacks the kind, and leaves", func() bool { return owner(t, next.Log) == "" })
+}

@@ -72,7 +72,7 @@ func (r *Row) Apply(c *waltz.Committed, terms *fence.Terms) *Step {
 
 	var (
 		event  any
-		writes []model.Write
+		writes []*model.Write
 		doubt  string
 	)
 	switch {
@@ -119,14 +119,14 @@ func (r *Row) locksAllRows(c *waltz.Committed, terms *fence.Terms, k *model.Kind
 }
 
 // decode returns a transaction's writes to the row, and why the tables may have done something else to the row.
-func (r *Row) decode(c *waltz.Committed, terms *fence.Terms, k *model.Kind) (event any, writes []model.Write, doubt string) {
+func (r *Row) decode(c *waltz.Committed, terms *fence.Terms, k *model.Kind) (event any, writes []*model.Write, doubt string) {
 	parsed, err := Parse(Function{k, terms.Number}, c)
 	if err = cmp.Or(err, parsed.Err); err != nil {
 		return parsed.Value, nil, fmt.Sprintf("this build can't read the event: %v", err)
 	}
 
-	for _, w := range parsed.Writes {
-		if w.ID() == r.use.ID() {
+	for i := range parsed.Writes {
+		if w := &parsed.Writes[i]; w.ID() == r.use.ID() {
 			writes = append(writes, w)
 		}
 	}
@@ -153,11 +153,11 @@ func (r *Row) decode(c *waltz.Committed, terms *fence.Terms, k *model.Kind) (eve
 }
 
 // write changes the row, or returns why it can't.
-func (r *Row) write(writes []model.Write) (doubt string) {
+func (r *Row) write(writes []*model.Write) (doubt string) {
 	row := r.value
-	for i := range writes {
+	for _, w := range writes {
 		var err error
-		if row, err = writes[i].Apply(row); err != nil {
+		if row, err = w.Apply(row); err != nil {
 			return fmt.Sprintf("the event's function fails: %v", err)
 		}
 	}

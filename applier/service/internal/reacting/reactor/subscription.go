@@ -11,7 +11,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// A batch has at most BatchMax events. It has more than batchBytesMax only if one event is that large.
+// BatchMax limits the events of a batch. A batch has more than batchBytesMax only if one event is that large.
 const BatchMax, batchBytesMax = 500, 1 << 20
 
 // delivery is the state of a subscription's lane.

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
@@ -32,7 +33,7 @@ type Query struct {
 
 // Read calls visit for each step, until that returns an error. Then it compares the result with the table.
 func Read(ctx context.Context, q Query, visit func(*replay.Step) error) error {
-	row, err := replay.StartRow(ctx, q.Options, q.Row)
+	row, err := replay.StartRow(ctx, q.Options, q.Row, project.LoadRows)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
@@ -37,13 +36,16 @@ type Step struct {
 	Doubt         string // why the table may have had another row, from some step on
 }
 
+// RowLoader reads the rows with some keys.
+type RowLoader func(ctx context.Context, v model.View, t *model.Table, keys []string) (map[string]rowtype.Row, error)
+
 // StartRow reads a row from its table, together with the state of the tables. o needs no Scan.
-func StartRow(ctx context.Context, o Options, u model.Use) (*Row, error) {
+func StartRow(ctx context.Context, o Options, u model.Use, load RowLoader) (*Row, error) {
 	r := &Row{use: u, marker: model.Marker(u.Of.LockName)}
 	r.pass = pass{run: &run{Options: o, signature: model.NewSignature(o.Service, o.Version)}, excuses: map[*model.Table]Excuse{}}
 
 	return r, o.Snapshot(ctx, func(ctx context.Context, v model.View) error {
-		rows, err := project.LoadRows(ctx, v, u.Of.Table, []string{u.Key})
+		rows, err := load(ctx, v, u.Of.Table, []string{u.Key})
 		if err != nil {
 			return fmt.Errorf("%w; use the build that serves", err)
 		}

@@ -108,21 +108,37 @@ func (a *Attempt) reportHung(err error) {
 }
 
 // yieldFor is how long an owner starts no batch when another instance needs a claim.
-const yieldFor = time.Second
+const yieldFor = 3 * time.Second
 
 // recordKinds returns a claim with the release's kinds, which is c or a later one. Decisions wait for that, so an
 // owner that lacks a kind learns of it before their events. The lane keeps its owner.
 func (l *lane) recordKinds(ctx context.Context, c reaction.Claim) (_ reaction.Claim, err error) {
-	for asked := time.Now(); err == nil && !maps.Equal(c.Kinds, l.Subscription.Next(c.Kinds)); {
-		if time.Since(asked) > yieldFor/2 { // a busy owner could win every claim
-			asked = time.Now()
-			l.signal(ctx, reaction.Yield, nil)
-		}
+	recorded := func() bool { return maps.Equal(c.Kinds, l.Subscription.Next(c.Kinds)) }
+	for err == nil && !recorded() {
 		c.Number++
 		c.Kinds = l.Subscription.Next(c.Kinds)
-		c, _, err = l.commit(ctx, c)
+		if c, _, err = l.commit(ctx, c); err == nil && !recorded() { // a busy owner could win every claim
+			l.signal(ctx, reaction.Yield, nil)
+			c, err = l.lastClaim(ctx)
+		}
 	}
 	return c, err
+}
+
+func (l *lane) lastClaim(ctx context.Context) (c reaction.Claim, _ error) {
+	if err := l.catchUp(ctx); err != nil {
+		return c, err
+	}
+
+	var id waltz.ID
+	err := l.r.index(ctx, func(ctx context.Context, x *reaction.Index) (err error) {
+		id, err = x.LastClaim(ctx, l.Lane)
+		return err
+	})
+	if err != nil {
+		return c, err
+	}
+	return l.fetchClaim(ctx, id)
 }
 
 // claimable returns what the next claim may settle. The lane passes the events of kinds that it lacks, and

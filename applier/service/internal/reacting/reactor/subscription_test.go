@@ -138,10 +138,15 @@ func TestBusyOwnerLetsAnotherInstanceAddAKind(t *testing.T) {
 	t.Parallel()
 	log := waltztest.New(t, 1)
 	log.Delay(10 * time.Millisecond)
+	batches := 0
 	busy := subscriber(t, log.Client(), func(context.Context, *Attempt) error {
-		causesOf(log, "next", 1)
+		if batches++; batches < 200 { // then the test fails, instead of running forever
+			causesOf(log, "next", 1)
+		}
 		return nil
-	}).start()
+	})
+	busy.Lease = time.Hour
+	busy.start()
 	causesOf(log, "first", 1)
 
 	next := subscriber(t, log.Client(), nil)

@@ -146,6 +146,8 @@ func TestOpenOnAFullDisk(t *testing.T) {
 	defer b.done()
 	b.log.FailOpen(fmt.Errorf("claim: %w", syscall.ENOSPC))
 	b.log.End(0, nil)
+	// An attempt that the ending session still takes gets its answer only from the next session.
+	b.eventually(func() bool { return b.Ready() != nil }, "the session is lost")
 	b.eventually(func() bool {
 		got := b.append(b.attempt(1, txn.None))
 		return got.no != nil && got.no.Reason == wire.StorageFull

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
@@ -147,6 +148,18 @@ func TestHistorySaysWhyItIsNotExact(t *testing.T) {
 		require.ErrorIs(t, err, service.ErrInexact)
 		require.ErrorContains(t, err, want)
 	}
+}
+
+func TestHistoryDoubtsAPolicyThatReorders(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	s.Tune = func(o *applier.Options) { o.Policy = applier.PolicyDeadLetter }
+	r := s.start(bank...)
+	r.put(funded{"a", 1})
+
+	_, err := stepsOf(r, wallets, "a")
+	require.ErrorIs(t, err, service.ErrInexact)
+	require.ErrorContains(t, err, "overtake a dead letter")
 }
 
 func TestHistoryNamesCauses(t *testing.T) {

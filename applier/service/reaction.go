@@ -95,9 +95,7 @@ type ReactionOptions struct {
 
 // With returns a reaction, such as one of [Then] or [Effect], with other limits.
 func (e Event) With(o ReactionOptions) Event {
-	r := *cmp.Or(e.reaction, &reaction{name: e.kind.Name}) // Open refuses a kind
-	r.ReactionOptions, e.reaction = o, &r
-	return e
+	return e.editReaction(func(r *reaction) { r.ReactionOptions = o })
 }
 
 // MovedFrom returns an [Effect] or a [Then] that continues the reaction with the same name in another service. It
@@ -109,8 +107,13 @@ func (e Event) With(o ReactionOptions) Event {
 //
 // A reaction can't move to a service whose keys have already expired: see [Options.RequestKeysFor].
 func (e Event) MovedFrom(first string) Event {
+	return e.editReaction(func(r *reaction) { r.movedFrom = first })
+}
+
+// editReaction changes a copy, because several services may share the declaration.
+func (e Event) editReaction(edit func(*reaction)) Event {
 	r := *cmp.Or(e.reaction, &reaction{name: e.kind.Name}) // Open refuses a kind
-	r.movedFrom = first
+	edit(&r)
 	e.reaction = &r
 	return e
 }

@@ -49,10 +49,7 @@ func Subscribe(name string, deliver func(ctx context.Context, batch []Message) e
 // FromBeginning returns a subscription that also delivers the events from before it existed, including those in the
 // archive. It counts only while the name is new: to deliver everything again, choose another name.
 func (e Event) FromBeginning() Event {
-	r := *cmp.Or(e.reaction, &reaction{name: e.kind.Name}) // Open refuses a kind
-	r.fromBeginning = true
-	e.reaction = &r
-	return e
+	return e.editReaction(func(r *reaction) { r.fromBeginning = true })
 }
 
 // subscriptionBackoffMax is short, because a whole partition waits with the failing event.

@@ -93,3 +93,19 @@ func TestOneTraceThroughReactions(t *testing.T) {
 	require.Equal(t, "00-"+callersTrace+"-"+succeeded.SpanContext.SpanID().String()+"-01", <-parents)
 	require.NotContains(t, fmt.Sprintf("%+v", spans), "secret")
 }
+
+func TestBatchContinuesTheTraceOfItsFirstEvent(t *testing.T) {
+	w := newWorld(t)
+	var seen atomic.Value
+	feed := service.Subscribe("feed", func(ctx context.Context, _ []service.Message) error {
+		seen.Store(trace.SpanContextFromContext(ctx).TraceID().String())
+		return nil
+	}, ordered{})
+	shop, _ := start(t, w.options("shop", onSQLite(t)), onOrdered, feed)
+	require.Equal(t, 200, post(shop, `{"Order":"a","Pieces":1}`, "traceparent", sampled))
+
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		assert.Contains(t, w.paths(), "caller > decide POST /orders/{shop} > append ordered > react feed: shop ok")
+	}, waitMax, 5*time.Millisecond)
+	require.Equal(t, callersTrace, seen.Load())
+}

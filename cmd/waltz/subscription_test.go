@@ -90,6 +90,33 @@ func TestOperatorUnblocksASubscription(t *testing.T) {
 	require.NotContains(t, f.awaitStatus(`reactions ok .*0 open, 0 failing, 0 dead`), "Its receiver")
 }
 
+func TestPausedSubscriptionContinuesInAMovedLog(t *testing.T) {
+	t.Parallel()
+	p := &payouts{t: t}
+	old := startFeeder(t, p.serveLog(t.TempDir()), "feed")
+	old.add("before")
+	before := old.next("before")
+	old.awaitStatus(` 0 open`)
+
+	old.log.says(t, old.db, 0, "reaction", "pause", "--reaction", "feed")
+	old.add("waiting")
+	old.awaitStatus(` 1 open.*An operator has paused it`)
+
+	dir := t.TempDir() + "/moved"
+	moveLog(t, old.log.address, "--dir", dir)
+	f := startFeeder(t, p.serveLog(dir), "feed")
+	f.add("after")
+	f.awaitStatus(` 2 open.*An operator has paused it`)
+	require.Empty(t, old.received)
+	require.Empty(t, f.received)
+
+	f.log.says(t, f.db, 0, "reaction", "resume", "--reaction", "feed")
+	waiting, after := f.next("waiting"), f.next("after")
+	require.Greater(t, waiting.Position.Sequence(), before.Position.Sequence())
+	require.Greater(t, after.Position.Sequence(), waiting.Position.Sequence())
+	require.NotContains(t, f.awaitStatus(`reactions ok .* 0 open`), "Its receiver")
+}
+
 func TestSubscriptionAfterARestore(t *testing.T) {
 	t.Parallel()
 	p := &payouts{t: t}

@@ -86,11 +86,16 @@ func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond 
 // judgeTasks judges the oldest open task of a lane.
 func (c *overdueCheck) judgeTasks(r *Reaction, l *backlog.State) {
 	r.ran = r.ran || l.Claim.Owner != "" || l.Claim.Settled > l.Claim.Start
-	if l.Open == 0 {
-		return
-	}
 	pace := l.Claim.Pace
 	grace := max(unattendedMin, leasesMax*millis(pace.LeaseMS))
+	if l.Open == 0 {
+		// An instance that searches a long past for the next event looks the same, so this is no proof.
+		if uncounted := l.Claim.Filling() && l.More; uncounted && c.now.Sub(l.ClaimedAt) >= grace {
+			r.add(Warn, "It shows no progress with the past, which could not be counted in time. Check that an instance runs it, and that the archive answers.", "")
+		}
+		return
+	}
+
 	overdue := c.now.Sub(l.OldestAt) - millis(pace.DelayMS)
 	future := l.OldestAt.Sub(c.now) > grace
 	stalled := min(overdue, millis(pace.IdleMS)) > max(grace, millis(pace.TimeoutMS))

@@ -128,3 +128,16 @@ func TestOverdueTasks(t *testing.T) {
 		assert.Equal(t, test.want, newPart(PartReactions, "", append(r.Findings, in.ReactionFindings...)).Level, name)
 	}
 }
+
+func TestUncountedPastWithoutProgressIsAWarning(t *testing.T) {
+	t.Parallel()
+	for sinceClaim, want := range map[time.Duration]Level{time.Second: OK, time.Minute: Warn} {
+		c := overdueCheck{now: time.Now()}
+		l := backlog.State{More: true, ClaimedAt: c.now.Add(-sinceClaim)}
+		l.Claim = reaction.Claim{Source: reaction.SubscriptionSource, Start: 100}
+
+		var r Reaction
+		c.judgeTasks(&r, &l)
+		assert.Equal(t, want, newPart(PartReactions, "", r.Findings).Level, sinceClaim)
+	}
+}

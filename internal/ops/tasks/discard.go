@@ -64,15 +64,17 @@ func (t *Set) discardPage(ctx context.Context, c *waltz.Client, l reaction.Lane,
 			return 0, err
 		}
 		rounds[task] = found[task]
-		if source.subscribed { // its events must never become dead letters, which could be retried out of order
-			rounds[task] = max(found[task], 1)
-		}
 	}
 	var done atomic.Int64
 	var g errgroup.Group
 	for task, round := range rounds {
+		if round == reaction.Ended {
+			continue
+		}
+		// A subscription's events must never become dead letters, which could be retried out of order.
+		deadLetterFirst := round == 0 && !source.subscribed
 		g.Go(func() error {
-			discarded, err := discard(ctx, c, task, round, x.Mark(l.Partition))
+			discarded, err := discard(ctx, c, task, deadLetterFirst, x.Mark(l.Partition))
 			if discarded {
 				done.Add(1)
 			}
@@ -85,13 +87,10 @@ func (t *Set) discardPage(ctx context.Context, c *waltz.Client, l reaction.Lane,
 	return int(done.Load()), cmp.Or(err, untold)
 }
 
-// discard ends a task that had some rounds at the transaction seen. An open task is dead-lettered first, because
+// discard ends a task that had no outcome at the transaction seen. An open task is dead-lettered first, because
 // owners of every release notice that. So the task does not run if the command is interrupted.
-func discard(ctx context.Context, c *waltz.Client, task reaction.Task, rounds int, seen waltz.ID) (discarded bool, _ error) {
-	if rounds == reaction.Ended {
-		return false, nil
-	}
-	if rounds == 0 {
+func discard(ctx context.Context, c *waltz.Client, task reaction.Task, deadLetterFirst bool, seen waltz.ID) (discarded bool, _ error) {
+	if deadLetterFirst {
 		if err := appendAbout(ctx, c, task, reaction.SetAside, task.AsideKey(0), seen); err != nil && !keyUsed(err) {
 			return false, err
 		}

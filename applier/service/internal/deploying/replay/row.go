@@ -42,7 +42,7 @@ type RowLoader func(ctx context.Context, v model.View, t *model.Table, keys []st
 // StartRow reads a row from its table, together with the state of the tables. o needs no Scan.
 func StartRow(ctx context.Context, o Options, u model.Use, load RowLoader) (*Row, error) {
 	r := &Row{use: u, marker: model.Marker(u.Of.LockName)}
-	r.pass = pass{run: &run{Options: o, signature: model.NewSignature(o.Service, o.Version)}, excuses: map[*model.Table]Excuse{}}
+	r.pass = pass{run: &run{Options: o, signature: model.NewSignature(o.Service, o.Version)}}
 
 	return r, o.Snapshot(ctx, func(ctx context.Context, v model.View) error {
 		rows, err := load(ctx, v, u.Of.Table, []string{u.Key})
@@ -80,11 +80,9 @@ func (r *Row) Apply(c *waltz.Committed, terms *fence.Terms) *Step {
 	switch {
 	case changesTable && (locked || isLetter || !r.locksAllRows(c, terms, k)):
 		event, writes, doubt = r.decode(c, terms, k)
-	case !changesTable:
-		clear(p.excuses)
-		p.excuseIgnoredTables(c.Header, k)
-		if excuse := p.excuses[r.use.Of.Table]; excuse != "" && (locked || !r.locksAllRows(c, terms, new(model.Kind))) {
-			doubt = excuse.ofRow()
+	case !changesTable && slices.Contains(p.ignoredTables(c.Header, k), r.use.Of.Table):
+		if locked || !r.locksAllRows(c, terms, new(model.Kind)) {
+			doubt = ignored.ofRow()
 		}
 	}
 

@@ -342,6 +342,9 @@ func TestBrowserViews(t *testing.T) {
 	b.See(".view", "shop")
 	require.NotContains(t, webdriver.Eval[string](b, "document.documentElement.outerHTML"), "Tr0ub4dor")
 	b.Look("views-failure")
+
+	// This gateway has started after the browser, so it stops first. The page must not ask it any more.
+	b.Call("/url", webdriver.Object{"url": "about:blank"}, nil)
 }
 
 func TestBrowserReactions(t *testing.T) {

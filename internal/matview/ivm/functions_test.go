@@ -167,7 +167,8 @@ func TestFunctionsGiveTheResultOfTheSelect(t *testing.T) {
 // choose returns the SQL of the cases that the database runs in a shape.
 func (j *judge) choose(cases []functionCase, kind string, s shape) (chosen []string) {
 	for _, c := range cases {
-		if c.kind != kind || !strings.Contains(c.on, j.letter) || slices.Contains(c.except, j.letter+":"+s.name) {
+		excepted := slices.Contains(c.except, j.letter+":"+s.name) || slices.Contains(c.except, j.release+":"+s.name)
+		if c.kind != kind || !strings.Contains(c.on, j.letter) || excepted {
 			continue
 		}
 		if s == shapes[kind][0] || j.runs(s.around(j.dialect, c.sql)) {

@@ -69,6 +69,7 @@ type judge struct {
 	db      *sql.DB
 	dialect sqldialect.Dialect
 	letter  string // of the database in functions_test.txt
+	release string // the letter and the major version, only for MySQL
 	table   ivm.Table
 	views   int
 }
@@ -92,6 +93,9 @@ func newJudge(t *testing.T, system string) *judge {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, j.db.Close()) })
 	j.db.SetMaxOpenConns(1) // the statements of an index need one connection
+	if j.letter == "y" {
+		require.NoError(t, j.db.QueryRowContext(t.Context(), "SELECT concat('y', substring_index(version(), '.', 1))").Scan(&j.release))
+	}
 
 	var columns string
 	for _, c := range j.table.Columns {

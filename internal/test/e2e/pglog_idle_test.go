@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"path"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -19,13 +20,38 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
-// meter is a proxy that counts what PostgreSQL answers.
+// meter is a proxy that counts the traffic of PostgreSQL.
 type meter struct {
-	address           string
-	statements, bytes atomic.Int64
+	address                     string
+	statements, answered, asked atomic.Int64 // the last two count bytes
 }
 
-func newMeter(t *testing.T, address string) *meter {
+// Write counts what a client sends.
+func (m *meter) Write(sent []byte) (int, error) {
+	m.asked.Add(int64(len(sent)))
+	return len(sent), nil
+}
+
+// take returns the statements a second and the GB a month of each instance, since the last call.
+func (m *meter) take(instances int, period time.Duration) (statements, answered, asked float64) {
+	const gigabytesAMonth = 30 * 24 * 3600 / 1e9
+	rate := func(n *atomic.Int64) float64 { return float64(n.Swap(0)) / float64(instances) / period.Seconds() }
+	return rate(&m.statements), rate(&m.answered) * gigabytesAMonth, rate(&m.asked) * gigabytesAMonth
+}
+
+// startMetered starts instances of the README's service, and books a seat for each partition at each.
+func startMetered(t testing.TB, address string, instances, partitions int) *meter {
+	m := newMeter(t, fmt.Sprint(address, "&partitions=", partitions))
+	for n := range instances {
+		i := seatsOn(t, m.address, m.address)
+		for seat := range partitions {
+			require.Equal(t, http.StatusOK, bookSeat(t, i, fmt.Sprint(n, "-", seat), 1))
+		}
+	}
+	return m
+}
+
+func newMeter(t testing.TB, address string) *meter {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
@@ -51,7 +77,7 @@ func (m *meter) forward(client net.Conn, address string) {
 		return
 	}
 	go func() {
-		io.Copy(server, client)
+		io.Copy(server, io.TeeReader(client, m))
 		server.Close()
 	}()
 
@@ -61,33 +87,57 @@ func (m *meter) forward(client net.Conn, address string) {
 			m.statements.Add(1)
 		}
 		size, _ := answers.Discard(1 + int(binary.BigEndian.Uint32(header[1:])))
-		m.bytes.Add(int64(size))
+		m.answered.Add(int64(size))
 	}
 }
 
 func TestIdleInstancesAskLittleOfPostgreSQL(t *testing.T) {
 	testrun.Long(t)
-	const instances, seconds, month = 2, 5, 30 * 24 * 3600
+	const instances, period = 2, 5 * time.Second
 	server := dbtest.PostgreSQL(t)
 
 	for partitions, direct := range map[int]string{1: "", 2: "&listen=auto&advertise=127.0.0.1", 16: ""} {
 		t.Run(fmt.Sprint("partitions=", partitions, direct), func(t *testing.T) {
 			t.Parallel()
-			m := newMeter(t, fmt.Sprint(server.NewDatabase(t), "&partitions=", partitions, direct))
-			for n := range instances {
-				i := seatsOn(t, m.address, m.address)
-				for seat := range partitions {
-					require.Equal(t, http.StatusOK, bookSeat(t, i, fmt.Sprint(n, "-", seat), 1))
-				}
-			}
+			m := startMetered(t, server.NewDatabase(t)+direct, instances, partitions)
 
 			// The first periods still have the work of the start.
 			poll.Eventually(t, func() bool {
-				statements := float64(m.statements.Swap(0)) / instances / seconds
-				gigabytes := float64(m.bytes.Swap(0)) / instances / seconds * month / 1e9
+				statements, gigabytes, _ := m.take(instances, period)
 				t.Logf("each instance: %.1f statements a second, %.1f GB a month", statements, gigabytes)
 				return statements > 0 && statements <= 10 && gigabytes <= 2.5
-			}, time.Minute, seconds*time.Second)
+			}, time.Minute, period)
+		})
+	}
+}
+
+// BenchmarkIdle measures whole minutes, so it includes the rarer jobs that the test's short periods can miss.
+func BenchmarkIdle(b *testing.B) {
+	server := dbtest.PostgreSQL(b)
+	pooler := dbtest.PgBouncer(b, server, "transaction")
+
+	for _, c := range []struct {
+		name                  string
+		through               *dbtest.Server
+		instances, partitions int
+	}{{"two", server, 2, 1}, {"partitions", server, 2, 16}, {"pooled-one", pooler, 1, 1}, {"pooled-two", pooler, 2, 1}} {
+		b.Run(c.name, func(b *testing.B) {
+			database, err := url.Parse(server.NewDatabase(b))
+			require.NoError(b, err)
+			m := startMetered(b, c.through.URL(path.Base(database.Path)), c.instances, c.partitions)
+
+			minutes := time.NewTicker(time.Minute)
+			defer minutes.Stop()
+			<-minutes.C // the first one has the work of the start
+			m.take(c.instances, time.Minute)
+			for b.Loop() {
+				<-minutes.C
+			}
+
+			statements, answered, asked := m.take(c.instances, b.Elapsed())
+			b.ReportMetric(statements, "statements/s")
+			b.ReportMetric(answered, "GB-from/month")
+			b.ReportMetric(asked, "GB-to/month")
 		})
 	}
 }

@@ -24,7 +24,7 @@ func seatsOn(t testing.TB, log, db string) *instance {
 	return i
 }
 
-func bookSeat(t *testing.T, i *instance, seat string, customer int) int {
+func bookSeat(t testing.TB, i *instance, seat string, customer int) int {
 	body := fmt.Sprintf(`{"Seat":%q,"Customer":%d}`, seat, customer)
 	return final(t.Context(), t, []*instance{i}, "POST", "/bookings", fmt.Sprint(seat, customer), body).status
 }

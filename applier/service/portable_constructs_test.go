@@ -200,7 +200,7 @@ var constructs = []construct{
 	{sql: "due + INTERVAL '1' DAY", fails: inSQLite},
 	{sql: "day + 1", fails: butPostgres},
 	{sql: "day + 0", warns: butPostgres},
-	{sql: "json_array(points * 2) -> 0 ->> '$'", means: "points * 2", fails: butSQLite},
+	{sql: "json_quote(points * 2) -> '$' ->> '$'", means: "points * 2", fails: butSQLite},
 
 	// Aggregates and windows.
 	{sql: "SELECT sum(ALL rate) + round(avg(total), 2) FROM s"},

@@ -4,5 +4,5 @@
 //
 // Time is virtual (testing/synctest). Every call of the database or the log blocks until the scheduler
 // releases it, and the scheduler releases one call when all goroutines are blocked. So a seed decides the
-// order of the calls and the faults between them, and replays.
+// order of the calls and the faults between them. It replays, except with the race detector.
 package sim

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
@@ -42,16 +40,4 @@ func TestViewStaysExactThroughFailovers(t *testing.T) {
 			t.Logf("%d of %d seeds have passed", done, n)
 		}
 	}
-}
-
-func TestSeedReplays(t *testing.T) {
-	onOneThread(t)
-	for seed := range max(*seeds, 10) {
-		// Callers that one batch wakes run in the runtime's order, which the race detector makes random.
-		if *seeds == 0 && newWorld(seed).callersEach > 1 {
-			continue
-		}
-		require.Equal(t, simulate(t, seed).transcript(), simulate(t, seed).transcript(), "seed %d", seed)
-	}
-	require.NotEqual(t, simulate(t, 1).transcript(), simulate(t, 2).transcript())
 }

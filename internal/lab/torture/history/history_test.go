@@ -228,3 +228,22 @@ func TestRecordingRefuses(t *testing.T) {
 		require.ErrorContains(t, h.Add(bytes.NewBufferString(text)), reason)
 	}
 }
+
+// An owner that wakes from a pause still refuses appends, and does not know what its successor has committed.
+func TestConflictMayNameAnEarlierTransaction(t *testing.T) {
+	locks := []txn.Lock{{Hash: 1, Mode: txn.LockWrite}}
+	h := &history.History{
+		Ops: []history.Op{
+			{Name: "a", Data: []byte("a"), Locks: locks, Mark: txn.None, Invoked: 1, Returned: 2, Outcome: history.Committed, ID: 0},
+			{Name: "b", Data: []byte("b"), Locks: locks, Mark: 0, Invoked: 3, Returned: 4, Outcome: history.Committed, ID: 1},
+			{Name: "c", Data: []byte("c"), Locks: locks, Mark: txn.None, Invoked: 5, Returned: 6, Outcome: history.Conflict, ID: 0},
+		},
+		Logs: map[txn.Partition][]history.Entry{0: {{ID: 0, Data: []byte("a")}, {ID: 1, Data: []byte("b")}}},
+	}
+	require.NoError(t, h.Check())
+	require.NoError(t, history.CheckLinear(h, 0, 100, time.Minute))
+
+	// A caller that has seen the named transaction would not know what to wait for.
+	h.Ops[2].Mark = 0
+	requireBroken(t, history.Linear, history.CheckLinear(h, 0, 100, time.Minute))
+}

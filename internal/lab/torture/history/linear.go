@@ -22,9 +22,10 @@ import (
 // because the order of the log is known.
 //
 // An append that was refused belongs to the window of the transaction that caused the
-// conflict. It must have happened after that transaction and before the next one that
-// took the same lock. Answers of stale, and all that concerns [Op.After], are checked only
-// by [History.Check].
+// conflict. It must have happened after that transaction, which need not be the last one
+// that took the lock: an owner refuses without asking whether it has been replaced, because
+// no later transaction can undo a conflict. Answers of stale, the cause's own locks, and all
+// that concerns [Op.After], are checked only by [History.Check].
 //
 // timeout is the longest time for one window. A window that takes longer is an error.
 func CheckLinear(h *History, p txn.Partition, size int, timeout time.Duration) error {
@@ -207,10 +208,12 @@ func step(s state, in call, out answer) (bool, state) {
 	if in.look {
 		return out.id == s.next-1, s
 	}
-	conflicts := func(lock int) bool { return s.last[lock] > in.mark }
 	if out.outcome == Conflict {
-		return slices.ContainsFunc(in.checks, func(l int) bool { return conflicts(l) && s.last[l] == out.id }), s
+		takenSince := func(lock int) bool { return s.last[lock] >= out.id }
+		return out.id > in.mark && slices.ContainsFunc(in.checks, takenSince), s
 	}
+
+	conflicts := func(lock int) bool { return s.last[lock] > in.mark }
 	if out.id != s.next || slices.ContainsFunc(in.checks, conflicts) {
 		return false, s
 	}

@@ -10,7 +10,7 @@ import (
 
 // tighten makes the search fast. It narrows the time interval of each operation of a
 // window, using the order of the log: transactions happened in the order of their IDs,
-// and each refusal or look happened between two of them. It also orders operations with
+// each look between two of them, and each refusal after its cause. It also orders operations with
 // equal times so that a search that tries the earliest first succeeds at once. It does
 // not change which orders are possible.
 //
@@ -27,9 +27,8 @@ func (b *builder) tighten(operations []porcupine.Operation) bool {
 	}
 	from[n], to[n] = math.MinInt64, math.MaxInt64
 	between := make([][2]int, len(operations)) // the operation happened after place [0] and before place [1]
-	ends := b.ends(operations)
 	for i, op := range operations {
-		a, z, reads := b.between(op, ends)
+		a, z, reads := b.between(op)
 		between[i] = [2]int{a, z}
 		if !reads {
 			continue
@@ -67,9 +66,8 @@ func (b *builder) tighten(operations []porcupine.Operation) bool {
 
 // between returns the two places in the log between which a refusal or a look happened.
 // -1 and len(b.committed) are outside of the window. For these operations, reads is true.
-// For a transaction, before is its own place and reads is false. A refusal that is wrong
-// in every state may be anywhere, because the search will reject it.
-func (b *builder) between(op porcupine.Operation, ends map[refusal]int) (after, before int, reads bool) {
+// For a transaction, before is its own place and reads is false.
+func (b *builder) between(op porcupine.Operation) (after, before int, reads bool) {
 	out := op.Output.(answer)
 	at := int(out.id - b.first)
 	switch {
@@ -78,40 +76,7 @@ func (b *builder) between(op porcupine.Operation, ends map[refusal]int) (after, 
 	case op.Input.(call).look:
 		return at, at + 1, true
 	}
-	end := at
-	for _, l := range op.Input.(call).checks {
-		if z, marked := ends[refusal{l, at}]; marked {
-			end = max(end, z)
-		}
-	}
-	if end == at {
-		return -1, len(b.committed), true
-	}
-	return at, end, true
-}
-
-// refusal is a reason to refuse an append: a lock, and the place of the transaction that
-// marked it.
-type refusal struct{ lock, by int }
-
-// ends returns, for each mark of a lock in the window, the place of the next mark of that
-// lock.
-func (b *builder) ends(operations []porcupine.Operation) map[refusal]int {
-	ends, last := make(map[refusal]int), make(map[int]int)
-	for _, op := range operations { // transactions are in the order of the log
-		if op.Output.(answer).outcome != Committed {
-			continue
-		}
-		at := int(op.Output.(answer).id - b.first)
-		for _, l := range op.Input.(call).marks {
-			if by, marked := last[l]; marked && by != at {
-				ends[refusal{l, by}] = at
-			}
-			last[l] = at
-			ends[refusal{l, at}] = len(b.committed)
-		}
-	}
-	return ends
+	return at, len(b.committed), true
 }
 
 // rank replaces the times by their ranks in one order of all calls and returns. At equal

@@ -2,6 +2,7 @@ package storagetest
 
 import (
 	"slices"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/zeebo/xxh3"
@@ -74,11 +75,22 @@ func (m *model) suffix() {
 	const slack = 64 << 10 // it is an estimate by whole frames
 	all := len(m.join(m.Start, m.Last))
 	bytes := m.rand.IntN(all + 1000)
-	got, err := m.s.Suffix(m.t.Context(), m.Partition, int64(bytes))
-	require.NoError(m.t, err)
-	require.GreaterOrEqual(m.t, got, m.Start)
-	size := len(m.join(got, m.Last))
-	require.InDelta(m.t, min(bytes, all), size, slack)
+
+	// A truncation shortens the files in the background. Meanwhile their index may be unreadable,
+	// which makes the suffix longer, but never shorter.
+	deadline := time.Now().Add(10 * time.Second)
+	for {
+		got, err := m.s.Suffix(m.t.Context(), m.Partition, int64(bytes))
+		require.NoError(m.t, err)
+		require.GreaterOrEqual(m.t, got, m.Start)
+
+		excess := len(m.join(got, m.Last)) - min(bytes, all)
+		require.GreaterOrEqual(m.t, excess, -slack)
+		if excess <= slack {
+			return
+		}
+		require.True(m.t, time.Now().Before(deadline), "the suffix stays %d bytes too long", excess)
+	}
 }
 
 func (m *model) sum() {

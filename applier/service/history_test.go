@@ -52,7 +52,9 @@ func savings(fence int, rename func(string) string) []service.Event {
 func TestEachStepEqualsWhatTheTableHeld(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(testrun.Size(1, 3, 30)) {
-		onAnySystem(t, 1, func(t *testing.T, s site) { checkHistories(s, rand.New(rand.NewPCG(seed, 0))) })
+		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
+			onAnySystem(t, 1, func(t *testing.T, s site) { checkHistories(s, rand.New(rand.NewPCG(seed, 0))) })
+		})
 	}
 }
 

@@ -379,7 +379,12 @@ var goFlags = sync.OnceValues(exec.Command("go", "env", "GOFLAGS").Output)
 func (r *reader) environment() []string {
 	usual, err := goFlags()
 	require.NoError(r, err)
-	flags := slices.Concat(strings.Fields(string(usual)), testrun.ProgramFlags(), []string{"-buildvcs=false"})
+
+	flags := append(strings.Fields(string(usual)), "-buildvcs=false")
+	for _, flag := range testrun.ProgramFlags() {
+		flags = append(flags, "'"+flag+"'") // its value may have spaces
+	}
+
 	return slices.Concat(os.Environ(), []string{
 		"WHERE=" + r.where, "BIN=" + r.tools, "GOBIN=" + r.tools,
 		"PATH=" + r.tools + string(filepath.ListSeparator) + os.Getenv("PATH"),

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/test/poll"
 )
 
 func (m *model) confirm() {
@@ -78,19 +79,15 @@ func (m *model) suffix() {
 
 	// A truncation shortens the files in the background. Meanwhile their index may be unreadable,
 	// which makes the suffix longer, but never shorter.
-	deadline := time.Now().Add(10 * time.Second)
-	for {
+	poll.Eventually(m.t, func() bool {
 		got, err := m.s.Suffix(m.t.Context(), m.Partition, int64(bytes))
 		require.NoError(m.t, err)
 		require.GreaterOrEqual(m.t, got, m.Start)
 
 		excess := len(m.join(got, m.Last)) - min(bytes, all)
 		require.GreaterOrEqual(m.t, excess, -slack)
-		if excess <= slack {
-			return
-		}
-		require.True(m.t, time.Now().Before(deadline), "the suffix stays %d bytes too long", excess)
-	}
+		return excess <= slack
+	}, 10*time.Second, time.Millisecond, "the suffix of %d bytes stays too long", bytes)
 }
 
 func (m *model) sum() {

@@ -925,7 +925,7 @@ type Refused struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Reason        Reason                 `protobuf:"varint,2,opt,name=reason,proto3,enum=waltz.client.v1.Reason" json:"reason,omitempty"`
-	TransactionId int64                  `protobuf:"varint,3,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"` // LOCK_CONFLICT: the highest ID that conflicts; STALE: the floor; MARK_TOO_OLD, OUT_OF_RANGE: the high-water mark; TRIMMED: the first readable ID
+	TransactionId int64                  `protobuf:"varint,3,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"` // LOCK_CONFLICT: the highest conflicting ID that the server knows; STALE: the floor; MARK_TOO_OLD, OUT_OF_RANGE: the high-water mark; TRIMMED: the first readable ID
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`                                   // for people: details, and what to do
 	Limit         int64                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`                                      // TOO_LARGE, TOO_MANY_LOCKS: the limit
 	unknownFields protoimpl.UnknownFields

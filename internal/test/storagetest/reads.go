@@ -2,7 +2,6 @@ package storagetest
 
 import (
 	"slices"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/zeebo/xxh3"
@@ -10,7 +9,6 @@ import (
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/test/poll"
 )
 
 func (m *model) confirm() {
@@ -76,18 +74,11 @@ func (m *model) suffix() {
 	const slack = 64 << 10 // it is an estimate by whole frames
 	all := len(m.join(m.Start, m.Last))
 	bytes := m.rand.IntN(all + 1000)
-
-	// A truncation shortens the files in the background. Meanwhile their index may be unreadable,
-	// which makes the suffix longer, but never shorter.
-	poll.Eventually(m.t, func() bool {
-		got, err := m.s.Suffix(m.t.Context(), m.Partition, int64(bytes))
-		require.NoError(m.t, err)
-		require.GreaterOrEqual(m.t, got, m.Start)
-
-		excess := len(m.join(got, m.Last)) - min(bytes, all)
-		require.GreaterOrEqual(m.t, excess, -slack)
-		return excess <= slack
-	}, 10*time.Second, time.Millisecond, "the suffix of %d bytes stays too long", bytes)
+	got, err := m.s.Suffix(m.t.Context(), m.Partition, int64(bytes))
+	require.NoError(m.t, err)
+	require.GreaterOrEqual(m.t, got, m.Start)
+	size := len(m.join(got, m.Last))
+	require.InDelta(m.t, min(bytes, all), size, slack)
 }
 
 func (m *model) sum() {

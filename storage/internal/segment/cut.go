@@ -151,6 +151,9 @@ func (l *Log) cutLast(end txn.ID) error {
 			return err
 		}
 	}
+
+	// The extent shrinks before the files, so that a reader can tell a truncation from damage.
+	l.publish(Extent{First: e.First, Last: end, Size: a.size, entries: a.entries})
 	if err := l.shorten(segmentName(e.First), a.size); err != nil {
 		return err
 	}
@@ -158,7 +161,6 @@ func (l *Log) cutLast(end txn.ID) error {
 		return err
 	}
 	l.w.active, l.w.sampler = a, a.sampler
-	l.publish(Extent{First: e.First, Last: end, Size: a.size, entries: a.entries})
 	return nil
 }
 

@@ -72,10 +72,24 @@ func (l *Log) damaged(e Extent, first, last txn.ID, off int64, why string) error
 // then rebuilt.
 func (l *Log) seek(e Extent, before func(entry) bool) (at entry, next txn.ID) {
 	at, next, err := l.lookup(e, before)
+	if err == nil {
+		return at, next
+	}
+
+	// Cut may have shortened the index since the caller took the extent.
+	if now, exists := l.segmentAt(e.First); exists && now != e {
+		at, next, err = l.lookup(now, before)
+	}
 	if err != nil {
 		l.suspectIndex(e.First, err)
 	}
 	return at, next
+}
+
+// segmentAt returns the current extent of the segment that begins with first.
+func (l *Log) segmentAt(first txn.ID) (e Extent, exists bool) {
+	e, found := l.find(first)
+	return e, found && e.First == first
 }
 
 func (l *Log) lookup(e Extent, before func(entry) bool) (at entry, next txn.ID, err error) {
@@ -105,7 +119,7 @@ func (l *Log) lookup(e Extent, before func(entry) bool) (at entry, next txn.ID, 
 // suspectIndex notes that an index is damaged, so that Rebuild rebuilds it. It reports
 // the same index only once, and none of a segment that was removed during the read.
 func (l *Log) suspectIndex(first txn.ID, why error) {
-	if all := l.Extents(); len(all) == 0 || first < all[0].First {
+	if _, exists := l.segmentAt(first); !exists {
 		return
 	}
 	name := indexName(first)

@@ -78,8 +78,12 @@ func (w *worker[Tx, S]) alone(ctx context.Context, b *batch[Tx], p part, err err
 
 // lastChance tries to apply a single item. If that fails, the policy decides.
 func (w *worker[Tx, S]) lastChance(ctx context.Context, b *batch[Tx], p part) error {
-	if err := b.items[p.from].err; err != nil {
-		return w.poison(ctx, b, p, err)
+	it := &b.items[p.from]
+	if w.awaits(it) {
+		return w.awaitOther(ctx, b, it)
+	}
+	if it.err != nil {
+		return w.poison(ctx, b, p, it.err)
 	}
 	_, err := w.commit(ctx, b, p, nil)
 	if err == nil || !w.divisible(err) {
@@ -197,7 +201,7 @@ func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside) (at int, err 
 		Ref: w.ref, Old: p.old, New: p.new, Stamp: b.stampOf(p.new), Epoch: w.epoch, Owner: w.a.o.Instance,
 		Transactions: max(0, b.effects(p)-aside.items()), Skipped: aside.skipped, Release: w.row.Release,
 		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(), Expected: w.expect(w.quarantine.digest, p.old),
-		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp,
+		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp, Bookkeeping: w.skips.Statement(b.skipsOf(p)),
 		Work: func(context.Context, Tx) error { return nil },
 	}
 	if w.a.o.Mode == ModeLease {
@@ -236,6 +240,7 @@ func graceful(ctx context.Context, grace time.Duration) (context.Context, func()
 // committed records the results of a step.
 func (w *worker[Tx, S]) committed(b *batch[Tx], p part, aside *setAside, took time.Duration) {
 	w.noteSetAside(aside)
+	w.skips.Committed(b.skipsOf(p))
 	w.row.Stamp = b.stampOf(p.new)
 	w.moved(p, max(0, b.effects(p)-aside.items()), took)
 }

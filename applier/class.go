@@ -30,6 +30,7 @@ type Fault = driver.Fault
 const (
 	CodeDecode    = "decode"     // the codec of the kind can't decode the data
 	CodeNoHandler = "no handler" // the header has no handler, and Options.UnknownHeaders is [StopUnknown]
+	CodeOutdated  = "outdated"   // the partition waits, with an [OutdatedError]
 	CodeHandler   = "handler"    // the handler has returned an error of its own
 	CodePanic     = "panic"      // the handler panicked
 	CodeEscape    = "escape"     // the handler has used its handle in a way that is not allowed

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/applier/internal/kinds"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -28,6 +29,15 @@ var (
 	// ErrEscape means that a handler has used its handle in a way that is not allowed,
 	// for example to end the SQL transaction.
 	ErrEscape = guard.ErrEscape
+	// ErrOutdated means that this release does not know all of a transaction. With edition 2, the instance
+	// then waits for one that does. A codec of your own must return an error that wraps ErrOutdated if the
+	// data has something that it would drop.
+	ErrOutdated = errors.New("this release does not know all of the transaction")
+	// ErrLateHandler means that edition 2 refuses a handler, because the view has skipped transactions of
+	// its kind. See [Handler.FromNowOn].
+	ErrLateHandler = kinds.ErrLate
+	// ErrSecondVersion means that edition 2 refuses to begin a version beside another one. See Options.OwnTables.
+	ErrSecondVersion = errors.New("the schema has another version of the view")
 
 	// The following errors stop a view, or Open returns them. Their texts say what has
 	// happened to which partition, and what to do.

@@ -3,7 +3,11 @@ package applier
 import (
 	"context"
 	"fmt"
+	"reflect"
+	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/shape"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -16,6 +20,9 @@ type Handler[Tx any] struct {
 	effects   map[waltz.Header]string // nil: all its transactions count as applied
 	batched   bool
 	unordered bool
+	fromNowOn bool
+	shape     *shape.Shape // nil unless the data is JSON
+	ignoring  []string     // fields that the shape may lack
 	bucket    func() bucket[Tx]
 	keys      func(b bucket[Tx], record int) []string // nil unless Keyed was called
 	wrong     error                                   // a mistake of the caller, which Open returns
@@ -30,7 +37,7 @@ type Handler[Tx any] struct {
 // is rolled back. See [Policy] for what happens then.
 func On[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, r waltz.Record[T]) error) Handler[Tx] {
 	return Handler[Tx]{
-		headers: []waltz.Header{kind.Header}, kind: kind.Name,
+		headers: []waltz.Header{kind.Header}, kind: kind.Name, shape: shapeOf(kind),
 		bucket: func() bucket[Tx] { return &singles[T, Tx]{records[T]{kind: kind}, apply} },
 	}
 }
@@ -42,7 +49,7 @@ func On[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, r 
 // divides the batch to find the transaction that is wrong.
 func OnBatch[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, rs []waltz.Record[T]) error) Handler[Tx] {
 	return Handler[Tx]{
-		headers: []waltz.Header{kind.Header}, kind: kind.Name, batched: true,
+		headers: []waltz.Header{kind.Header}, kind: kind.Name, shape: shapeOf(kind), batched: true,
 		bucket: func() bucket[Tx] { return &runs[T, Tx]{records[T]{kind: kind}, apply} },
 	}
 }
@@ -97,6 +104,43 @@ func Keyed[T, Tx any](h Handler[Tx], keys func(r waltz.Record[T]) []string) Hand
 		return keys(b.(interface{ at(int) waltz.Record[T] }).at(record))
 	}
 	return h
+}
+
+// Ignoring returns a handler that does without some fields, which the JSON of its kind has and its type lacks.
+// Edition 2 needs that declaration. A field has its name in the JSON, such as note or lines.discount. "*" stands
+// for all fields.
+func (h Handler[Tx]) Ignoring(fields ...string) Handler[Tx] {
+	h.ignoring = slices.Concat(h.ignoring, fields)
+	return h
+}
+
+// FromNowOn returns a handler that may come after the view has skipped transactions of its kind. The tables
+// then lack those for good, although a rebuild applies them. Without this declaration, edition 2 refuses such a
+// handler with [ErrLateHandler].
+func (h Handler[Tx]) FromNowOn() Handler[Tx] {
+	h.fromNowOn = true
+	return h
+}
+
+// shapeOf returns the fields of a kind, or nil if it has a codec of its own.
+func shapeOf[T any](kind waltz.Kind[T]) *shape.Shape {
+	if kind.Codec != nil && kind.Codec != waltz.JSON[T]() {
+		return nil
+	}
+	return shape.Of(reflect.TypeFor[T](), true)
+}
+
+// checkFields returns an [ErrOutdated] if some data has a field that the handler neither knows nor ignores.
+func (h *Handler[Tx]) checkFields(data []byte) error {
+	if h.shape == nil {
+		return nil
+	}
+	for _, path := range h.shape.Scan(data).Unknown {
+		if !shape.Covers(h.ignoring, path) {
+			return unknownPart{viewstate.AwaitsField + path}
+		}
+	}
+	return nil
 }
 
 // Named returns the handler with another name for its kind, for logs and errors. Handlers of

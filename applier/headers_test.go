@@ -27,7 +27,7 @@ func TestOnHeaders(t *testing.T) {
 			func(c waltz.Committed) (string, error) { return fmt.Sprintf("%d:%d", c.ID, c.Header), nil },
 			func(_ context.Context, _ int, rs []string) error { got = append(got, rs...); return nil },
 			func(r string) []string { return []string{r} })
-		b := newBatch([]Handler[int]{h}, SkipUnknown)
+		b := newBatch([]Handler[int]{h}, reading{})
 		for id, header := range []waltz.Header{1, 2, 3, 1} {
 			b.add(waltz.Committed{ID: waltz.ID(id), Header: header})
 			b.mark = waltz.ID(id)
@@ -46,7 +46,7 @@ func TestNoKeysRefusesContexts(t *testing.T) {
 	err := a.Snapshot(t.Context(), 0, "order-7", func(context.Context, int, txcontext.State) error { return nil })
 	require.ErrorContains(t, err, "view report has no idempotency keys")
 	require.ErrorContains(t, a.EachKey(t.Context(), 0, nil), "view report has no idempotency keys")
-	b := newBatch([]Handler[int]{}, SkipUnknown)
+	b := newBatch([]Handler[int]{}, reading{})
 	b.noKeys = true
 	b.add(waltz.Committed{Key: "order-7"})
 	require.Empty(t, b.keys)

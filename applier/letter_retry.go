@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -67,7 +68,8 @@ func (p *partition[Tx, S]) retryLetters(ctx, late context.Context, row driver.Ro
 }
 
 func (p *partition[Tx, S]) newLetterRetry(late context.Context, row driver.Row, q *quarantine, retry retryFunc) *letterRetry[Tx, S] {
-	return &letterRetry[Tx, S]{partition: p, late: late, retry: retry, row: row, quarantine: q, batch: newBatch(p.a.handlers, StopUnknown)}
+	b := newBatch(p.a.handlers, reading{letters: true, strict: p.a.o.Edition >= edition.Second})
+	return &letterRetry[Tx, S]{partition: p, late: late, retry: retry, row: row, quarantine: q, batch: b}
 }
 
 // run goes over the letters from an ID on, up to the row's mark.
@@ -293,5 +295,8 @@ func (w *worker[Tx, S]) adopt(ctx context.Context, row driver.Row, q *quarantine
 	w.quarantine = q
 	w.epoch = row.Epoch
 	w.lettersMark = row.HighWaterMark
-	return w.accept(ctx, row, time.Time{})
+	if err := w.accept(ctx, row, time.Time{}); err != nil {
+		return err
+	}
+	return w.loadReading(ctx)
 }

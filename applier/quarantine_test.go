@@ -163,7 +163,7 @@ func TestKeysSurviveTheDatabase(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		named := rapid.SliceOf(rapid.OneOf(rapid.String(), rapid.Map(rapid.SliceOf(rapid.Byte()), func(b []byte) string { return string(b) }))).Draw(t, "keys")
 		h := Keyed(On(single, func(context.Context, *memoryTx, waltz.Record[word]) error { return nil }), func(waltz.Record[word]) []string { return slices.Clone(named) })
-		b := newBatch([]Handler[*memoryTx]{h}, StopUnknown)
+		b := newBatch([]Handler[*memoryTx]{h}, reading{unknown: StopUnknown})
 		b.add(waltz.Committed{Header: single.Header})
 		keys, err := b.keysChanged(0)
 		require.NoError(t, err)

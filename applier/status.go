@@ -19,9 +19,10 @@ const (
 	StateStandingBy              // another instance has the lease
 	StateRetrying                // the database has trouble, and the applier tries again
 	StateStopped                 // the view can't go on, and Run has returned the reason
+	StateWaiting                 // this release does not know all of the next transaction, and no other instance has applied it
 )
 
-var stateNames = [...]string{"idle", "starting", "applying", "standing by", "retrying", "stopped"}
+var stateNames = [...]string{"idle", "starting", "applying", "standing by", "retrying", "stopped", "waiting"}
 
 // String returns the name of the state, as it is in logs and in the database.
 func (s State) String() string {
@@ -35,9 +36,10 @@ func (s State) String() string {
 // knows.
 type PartitionStatus struct {
 	Partition     waltz.Partition
+	Edition       int // of the applier
 	State         State
 	Since         time.Time // when the state began
-	Fault         Fault     // why it is retrying or stopped
+	Fault         Fault     // why it is retrying, waiting or stopped
 	Err           error     // the error itself, which may have values of rows
 	HighWaterMark waltz.ID  // high-water mark of the view
 	LogMark       waltz.ID  // high-water mark of the log, as last reported; never below HighWaterMark
@@ -72,9 +74,10 @@ type PartitionStatus struct {
 }
 
 // NeedsSomebody reports whether somebody must do something: the partition has
-// stopped, or it has trouble that does not pass by itself, such as a full disk.
+// stopped, waits for another release, or has trouble that does not pass by itself, such as a full disk.
 func (s PartitionStatus) NeedsSomebody() bool {
-	return s.State == StateStopped || s.State == StateRetrying && (s.Fault.Class == ClassPage || s.Fault.Cause == ClassPage)
+	lasting := s.State == StateRetrying && (s.Fault.Class == ClassPage || s.Fault.Cause == ClassPage)
+	return s.State == StateStopped || s.State == StateWaiting || lasting
 }
 
 // Lag says how far a partition of a view is behind the log.

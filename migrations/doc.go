@@ -38,7 +38,7 @@
 // don't need them either. These rights are enough on PostgreSQL:
 //
 //	GRANT USAGE ON SCHEMA public TO applier;
-//	GRANT SELECT, INSERT, UPDATE, DELETE ON waltz_high_water_marks, waltz_keys, waltz_dead_letters TO applier;
+//	GRANT SELECT, INSERT, UPDATE, DELETE ON waltz_high_water_marks, waltz_keys, waltz_dead_letters, waltz_view_kinds TO applier;
 //	GRANT SELECT ON waltz_schema_version TO applier;
 //
 // On MySQL and MariaDB, these are enough:
@@ -60,7 +60,8 @@
 //
 // The tables of services have their own migrations ([Options.Services]) and their own version table
 // (waltz_services_version). So has the table waltz_sinks ([Options.Sinks], waltz_sinks_version), and
-// the optional tables waltz_heartbeats and waltz_service_copies ([Options.Heartbeats], waltz_heartbeats_version). A
+// the optional tables waltz_heartbeats and waltz_service_copies ([Options.Heartbeats], waltz_heartbeats_version), and the
+// optional table waltz_view_kinds ([Options.Kinds], waltz_kinds_version). A
 // program can therefore share a database with a newer one of another sort. The command
 // "waltz migrate grants" prints the privileges for all of these tables.
 //

@@ -17,7 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
-//go:embed sqlite/*.sql postgres/*.sql mysql/*.sql sinks/*/*.sql service/*/*.sql heartbeats/*/*.sql
+//go:embed sqlite/*.sql postgres/*.sql mysql/*.sql sinks/*/*.sql service/*/*.sql heartbeats/*/*.sql kinds/*/*.sql
 var files embed.FS
 
 // Dialect is a kind of database.
@@ -36,11 +36,12 @@ const (
 	LockTable    = "waltz_schema_lock"
 )
 
-// The version tables of the registry of sinks, of the tables of services, and of the heartbeats.
+// The version tables of the registry of sinks, of the tables of services, of the heartbeats, and of the kinds of views.
 const (
 	SinksVersionTable      = "waltz_sinks_version"
 	ServicesVersionTable   = "waltz_services_version"
 	HeartbeatsVersionTable = "waltz_heartbeats_version"
+	KindsVersionTable      = "waltz_kinds_version"
 )
 
 // Options of a migrator. The zero value works.
@@ -59,6 +60,10 @@ type Options struct {
 	// Heartbeats selects the migrations of waltz_heartbeats, in which services and sinks tell "waltz status"
 	// that they run. They also work without that table. It can't be set together with Sinks or Services.
 	Heartbeats bool
+
+	// Kinds selects the migrations of waltz_view_kinds, in which a view with handlers remembers the kinds that
+	// it handles and skips. It also works without that table. It can't be set together with another selection.
+	Kinds bool
 }
 
 // Migrator migrates one database. Use [New] to make one. Its methods may be called
@@ -99,6 +104,8 @@ func (e *SchemaError) Error() string {
 		what, remedy, table = "the tables of services", `run "waltz migrate up --services"`, e.table
 	case HeartbeatsVersionTable:
 		what, remedy, table = "the heartbeats", `run "waltz migrate up --heartbeats"`, e.table
+	case KindsVersionTable:
+		what, remedy, table = "the kinds of views", `run "waltz migrate up --kinds"`, e.table
 	}
 	if e.Database > e.Known {
 		return fmt.Sprintf("the schema of %s is at version %d, newer than the %d that this program knows: upgrade the program, because a schema is never downgraded", what, e.Database, e.Known)
@@ -125,6 +132,10 @@ func New(db *sql.DB, dialect Dialect, o Options) (*Migrator, error) {
 		return nil, errors.New("migrations: Sinks and Services are both set: use a migrator for each")
 	case o.Heartbeats && (o.Sinks || o.Services):
 		return nil, errors.New("migrations: Heartbeats is set together with Sinks or Services: use a migrator for each")
+	case o.Kinds && (o.Sinks || o.Services || o.Heartbeats):
+		return nil, errors.New("migrations: Kinds is set together with Sinks, Services or Heartbeats: use a migrator for each")
+	case o.Kinds:
+		folder, table = "kinds/"+folder, KindsVersionTable
 	case o.Heartbeats:
 		folder, table = "heartbeats/"+folder, HeartbeatsVersionTable
 	case o.Sinks:

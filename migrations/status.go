@@ -133,7 +133,11 @@ func (m *Migrator) applied(ctx context.Context) (map[int64]bool, error) {
 // repeatable returns the tables of migrations that can be repeated. If somebody has dropped one of
 // these tables, the migrations are pending again.
 func (m *Migrator) repeatable() []string {
-	return map[string][]string{ServicesVersionTable: viewstate.ServiceTables(), HeartbeatsVersionTable: {heartbeat.Table, viewstate.CopiesTable}}[m.table]
+	return map[string][]string{
+		ServicesVersionTable:   viewstate.ServiceTables(),
+		HeartbeatsVersionTable: {heartbeat.Table, viewstate.CopiesTable},
+		KindsVersionTable:      {viewstate.ViewKindsTable},
+	}[m.table]
 }
 
 // hasTables reports whether the database has all tables of repeatable migrations.

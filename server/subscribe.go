@@ -68,6 +68,7 @@ func feedOptions(r *clientpb.SubscribeRequest) (feed.Options, error) {
 		return o, wire.Refuse(wire.Invalid, "%d headers, at most %d are allowed", len(r.GetHeaders()), headersMax)
 	}
 	o.Headers = xslices.Integers[txn.Header](r.GetHeaders())
+	o.OmitNone = r.GetOmitNone()
 	switch r.GetData() {
 	case clientpb.DataMode_DATA_MODE_ALL:
 		o.Mode = feed.All

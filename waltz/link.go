@@ -98,6 +98,7 @@ func (l *link) subscribe(ctx context.Context, o *SubscribeOptions, mark ID, stam
 	case o.Headers != nil:
 		r.Data = clientpb.DataMode_DATA_MODE_FILTERED
 		r.Headers = xslices.Integers[int32](slices.Compact(slices.Sorted(slices.Values(o.Headers))))
+		r.OmitNone = o.OmitNone
 	}
 	return l.openStream(ctx, clientpb.Waltz_Subscribe_FullMethodName, r)
 }

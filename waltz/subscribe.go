@@ -25,6 +25,9 @@ type SubscribeOptions struct {
 	HeadersOnly bool
 	// Headers, if not nil, leaves out the data of transactions with other headers.
 	Headers []Header
+	// OmitNone asks the server to send those other transactions all the same, without their
+	// data. An older server still omits them: see [Batch.Omitted].
+	OmitNone bool
 	// BufferBytes limits how much data waits for Next. At the limit, the server stops
 	// sending to this subscriber. Others don't notice. Default: [BufferBytesDefault].
 	BufferBytes int

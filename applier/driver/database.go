@@ -177,6 +177,9 @@ type Step[Tx any] struct {
 	// or 0 if it is not known.
 	Seen      waltz.ID
 	SeenStamp waltz.Stamp
+	// Bookkeeping is a statement without arguments that belongs to the step, or "". Only the drivers of this
+	// module get one.
+	Bookkeeping string
 }
 
 // Key is an idempotency key and the first transaction that has it.

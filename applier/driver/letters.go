@@ -43,6 +43,17 @@ type Crosser interface {
 	Cross(ctx context.Context, r Ref, h waltz.Hole, by string) error
 }
 
+// Discarder is a [Letters] that can discard a transaction before the view has reached it. The letter then
+// lies above the mark, and the applier skips its transaction.
+type Discarder interface {
+	// Discards returns the discarded letters of all versions of a view, with their data.
+	Discards(ctx context.Context, name string) ([]Letter, error)
+	// DiscardAhead stores a letter as discarded, and raises the epoch of its partition, if the view has begun.
+	// It changes nothing if the letter is there already. If the mark has passed the transaction without
+	// such a letter, the error is [ErrLost].
+	DiscardAhead(ctx context.Context, name string, version int, l Letter) error
+}
+
 // LetterQuery selects letters of a partition.
 type LetterQuery struct {
 	From      waltz.ID // the first transaction to look at; default 0: all

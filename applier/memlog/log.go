@@ -214,7 +214,7 @@ func (f *feed) take(max int) (waltz.Batch, <-chan struct{}) {
 		}
 		if f.wanted == nil || f.wanted[c.Header] {
 			b.Transactions = append(b.Transactions, c)
-		} else if c.Key != "" {
+		} else if c.Key != "" || f.o.OmitNone {
 			c.Data, c.Skipped = nil, true
 			b.Transactions = append(b.Transactions, c)
 		} else {

@@ -45,6 +45,11 @@
 // changes are refused with a *txcontext.IncompleteError. All others go on. Until the applier has
 // tried to apply the transaction, nobody knows that it can't be applied, and decisions count it.
 //
+// # Newer releases
+//
+// A newer instance may apply a transaction whose kind or fields this release does not know. The view then
+// forgets all values of the partition, and reads them from the tables once these have the transaction.
+//
 // # Bounds
 //
 // Values and idempotency keys use a limited amount of memory. When it is full, values that were not read lately

@@ -86,7 +86,7 @@ func (p *partition[S]) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	feed, err := p.v.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: end + 1, Stamp: stamp, Headers: p.v.o.Headers})
+	feed, err := p.v.log.Subscribe(ctx, p.v.subscription(p.number, end, stamp))
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,10 @@ func (p *partition[S]) trim(mark waltz.ID) {
 // read returns what the view remembers of a transaction.
 func (p *partition[S]) read(c *waltz.Committed) (past, error) {
 	t := past{id: c.ID, bytes: len(c.Data), key: strings.Clone(c.Key)} // it shares memory with all that has arrived with it
-	if c.Skipped {
+	if p.v.judge != nil && !p.v.judge.Understands(c) {
+		return t, applier.ErrOutdated
+	}
+	if c.Skipped || !p.v.wants(c.Header) {
 		return t, nil
 	}
 	changes, err := p.changes(c)

@@ -68,6 +68,11 @@ func (d *database) perform(ctx context.Context, c *conn, step *driver.Step[*Tx])
 	if err := insertLetters(ctx, c, step); err != nil {
 		return err
 	}
+	if step.Bookkeeping != "" {
+		if _, err := c.exec(ctx, step.Bookkeeping); err != nil {
+			return err
+		}
+	}
 	reached(step, driver.StageWorked)
 	if err := c.stillOpen(ctx); err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/waltz"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/admission"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/internal/base/shape"
 )
 
 // bodyMax limits the body of a request, in bytes.

@@ -40,6 +40,11 @@ func perform(ctx context.Context, s *session, step *driver.Step[Tx]) error {
 	if err := insertLetters(s, step); err != nil {
 		return err
 	}
+	if step.Bookkeeping != "" {
+		if _, err := s.exec(step.Bookkeeping); err != nil {
+			return err
+		}
+	}
 	if step.Lease > 0 {
 		if _, err := s.exec(extendLease, step.Lease.Milliseconds(), step.Number); err != nil {
 			return err

@@ -12,24 +12,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/internal/servicestate/fence"
-	"github.com/waltz-log/waltz/internal/servicestate/horizon"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 const (
-	// namesWait limits the wait for the names of kinds. A log works while its metadata is unreachable.
-	namesWait = time.Second
 	// resumeEvery limits how often a search asks for a newer checkpoint of a partition.
 	resumeEvery = time.Minute
 	// feedBytes limits what the feed of one partition reads ahead.
@@ -211,7 +205,6 @@ func (s *Search) passHole(ctx context.Context, p *partition, m *viewstate.Stampe
 type describedLog interface {
 	Bounds(context.Context, txn.Partition) (waltz.Bounds, error)
 	Retention(context.Context) (waltz.Retention, error)
-	Kinds(context.Context) (map[txn.Header]string, error)
 }
 
 // subscribe opens a feed with data, because a feed without data has no locks.
@@ -235,11 +228,11 @@ func (s *Search) subscribe(ctx context.Context, p *partition, m *viewstate.Stamp
 
 // uncovered returns nil if a transaction is no reason to refuse a decision.
 func (s *Search) uncovered(ctx context.Context, c *waltz.Committed) *Transaction {
-	if s.covers(c.Header) || !takesLocks(c) {
+	if s.covers(c.Header) || !concern.TakesLocks(c) {
 		return nil
 	}
-	name := s.kindName(ctx, c.Header)
-	if strings.HasPrefix(name, "waltz.") {
+	name := concern.KindName(ctx, s.Log, c.Header)
+	if concern.IsOwnName(name) {
 		s.internal = append(s.internal, c.Header)
 		return nil
 	}
@@ -248,31 +241,5 @@ func (s *Search) uncovered(ctx context.Context, c *waltz.Committed) *Transaction
 
 // covers reports whether a kind has a rule, is ignored, or is one of Waltz's own.
 func (s *Search) covers(h txn.Header) bool {
-	return slices.Contains(s.Coverage.Kinds, h) || h == fence.Header || h == horizon.Header || h == reaction.Header || slices.Contains(s.internal, h)
-}
-
-// kindName returns the name of a kind, or else its header.
-func (s *Search) kindName(ctx context.Context, h txn.Header) string {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namesWait) // the result outlives the caller
-	defer cancel()
-	if log, is := s.Log.(describedLog); is {
-		if names, err := log.Kinds(ctx); err == nil && names[h] != "" {
-			return names[h]
-		}
-	}
-	return strconv.Itoa(int(h))
-}
-
-// takesLocks reports whether a transaction has other locks than those of its idempotency key and its trace context.
-// The locks with which Waltz's tools keep their place, as in an import, don't count.
-func takesLocks(c *waltz.Committed) bool {
-	if c.Took(waltz.LockName(txn.BookkeepingLock).ID(0)) {
-		return false
-	}
-	key := uint64(txn.HashKey([]byte(c.Key)))
-	locks := slices.DeleteFunc(c.LockHashes(), func(hash uint64) bool { return hash == key })
-	if trace, has := c.TraceContext(); has {
-		return len(locks) > len(trace.Locks())
-	}
-	return len(locks) > 0
+	return slices.Contains(s.Coverage.Kinds, h) || concern.IsOwnHeader(h) || slices.Contains(s.internal, h)
 }

@@ -1007,7 +1007,10 @@ type SubscribeRequest struct {
 	// The stamp that came with high_water_mark (see SubscribeResponse), or 0 if it is not
 	// known. With it, the server refuses with DIVERGED if its log has another transaction at
 	// high_water_mark.
-	Stamp         int64 `protobuf:"varint,6,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	Stamp int64 `protobuf:"varint,6,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	// With DATA_MODE_FILTERED, transactions without a key also come without their data, instead
+	// of being omitted. A server that does not know this field omits them all the same.
+	OmitNone      bool `protobuf:"varint,7,opt,name=omit_none,json=omitNone,proto3" json:"omit_none,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1082,6 +1085,13 @@ func (x *SubscribeRequest) GetStamp() int64 {
 		return x.Stamp
 	}
 	return 0
+}
+
+func (x *SubscribeRequest) GetOmitNone() bool {
+	if x != nil {
+		return x.OmitNone
+	}
+	return false
 }
 
 type SubscribeResponse struct {
@@ -2881,7 +2891,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\x0e2\x17.waltz.client.v1.ReasonR\x06reason\x12%\n" +
 	"\x0etransaction_id\x18\x03 \x01(\x03R\rtransactionId\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\x03R\x05limit\"\xd8\x01\n" +
+	"\x05limit\x18\x05 \x01(\x03R\x05limit\"\xf5\x01\n" +
 	"\x10SubscribeRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12&\n" +
 	"\x0fhigh_water_mark\x18\x02 \x01(\x12R\rhighWaterMark\x12\x1f\n" +
@@ -2889,7 +2899,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"clusterKey\x12-\n" +
 	"\x04data\x18\x04 \x01(\x0e2\x19.waltz.client.v1.DataModeR\x04data\x12\x18\n" +
 	"\aheaders\x18\x05 \x03(\x11R\aheaders\x12\x14\n" +
-	"\x05stamp\x18\x06 \x01(\x03R\x05stamp\"\x9f\x01\n" +
+	"\x05stamp\x18\x06 \x01(\x03R\x05stamp\x12\x1b\n" +
+	"\tomit_none\x18\a \x01(\bR\bomitNone\"\x9f\x01\n" +
 	"\x11SubscribeResponse\x12\x14\n" +
 	"\x05frame\x18\x01 \x01(\fR\x05frame\x12&\n" +
 	"\x0fhigh_water_mark\x18\x02 \x01(\x12R\rhighWaterMark\x12\x1c\n" +

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -29,10 +28,7 @@ var _ driver.Crosser = (*Tables)(nil)
 func (t *Tables) Cross(ctx context.Context, r driver.Ref, h waltz.Hole, by string) error {
 	data, _ := json.Marshal(h) // numbers can't fail
 	text := fmt.Sprintf("the log has lost %s, and the view continues without them", h)
-	var committed any = time.Unix(0, 0).UTC() // not known
-	if t.Dialect == sqldialect.SQLite {
-		committed = 0
-	}
+	committed := t.time(time.Unix(0, 0)) // not known
 	return t.transaction(ctx, func(x *tx) error {
 		n, err := x.exec(`UPDATE waltz_high_water_marks SET epoch = epoch + 1 WHERE high_water_mark < ? AND `+isRow, WithRow(r, int64(h.First))...)
 		if err != nil || n == 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -23,7 +24,7 @@ WHERE name = ? AND version = ? AND attempts = 1 AND failed_at > {now} - {millise
 }
 
 // List implements [driver.Letters].
-func (t *Tables) List(ctx context.Context, r driver.Ref, q driver.LetterQuery) (letters []driver.Letter, err error) {
+func (t *Tables) List(ctx context.Context, r driver.Ref, q driver.LetterQuery) ([]driver.Letter, error) {
 	data, discarded := "NULL", " AND state <> 'discarded'"
 	if q.Data {
 		data = "data"
@@ -31,18 +32,20 @@ func (t *Tables) List(ctx context.Context, r driver.Ref, q driver.LetterQuery) (
 	if q.Discarded {
 		discarded = ""
 	}
+	where := ofPartition + ` AND transaction_id >= ?` + discarded + ` ORDER BY transaction_id LIMIT ?`
+	return t.letters(ctx, t.DB, data, where, r.Name, r.Version, int(r.Partition), int64(q.From), q.Limit)
+}
+
+// letters reads letters. data is the expression for their data.
+func (t *Tables) letters(ctx context.Context, q sqltable.Handle, data, where string, args ...any) (letters []driver.Letter, err error) {
 	query := `
-SELECT transaction_id, state, header, kind, business_key, view_keys, ` + data + `, length(data), committed_at,
+SELECT {partition}, transaction_id, state, header, kind, business_key, view_keys, ` + data + `, length(data), committed_at,
 	error_class, error_code, error, instance, failed_at, attempts, reason, changed_by
-FROM waltz_dead_letters
-WHERE name = ? AND version = ? AND {partition} = ? AND transaction_id >= ?` + discarded + `
-ORDER BY transaction_id LIMIT ?`
-	args := []any{r.Name, r.Version, int(r.Partition), int64(q.From), q.Limit}
-	err = t.each(ctx, t.DB, query, args, func(found *sql.Rows) error {
+FROM waltz_dead_letters ` + where
+	err = t.each(ctx, q, query, args, func(found *sql.Rows) error {
 		l := driver.Letter{}
-		err := found.Scan(&l.ID, &l.State, &l.Header, &l.Kind, &l.Key, &l.ViewKeys, &l.Data, &l.DataLen, instant{&l.Time, time.Microsecond},
+		err := found.Scan(&l.Partition, &l.ID, &l.State, &l.Header, &l.Kind, &l.Key, &l.ViewKeys, &l.Data, &l.DataLen, instant{&l.Time, time.Microsecond},
 			&l.Class, &l.Code, &l.Text, &l.Instance, instant{&l.FailedAt, time.Millisecond}, &l.Attempts, &l.Reason, &l.ChangedBy)
-		l.Partition = r.Partition
 		letters = append(letters, l)
 		return err
 	})

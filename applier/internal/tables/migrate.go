@@ -16,9 +16,16 @@ func Migrate(ctx context.Context, db *sql.DB, d migrations.Dialect, o applier.Op
 		return err
 	}
 	if o.Migrate == applier.MigrateCheck {
-		err = m.Check(ctx)
-	} else {
-		_, err = m.Up(ctx)
+		return m.Check(ctx)
 	}
-	return err
+	if _, err := m.Up(ctx); err != nil || o.NoKinds {
+		return err
+	}
+
+	optional, err := migrations.New(db, d, migrations.Options{Kinds: true})
+	if err != nil {
+		return err
+	}
+	_, _ = optional.Up(ctx) // without the table, the applier warns
+	return nil
 }

@@ -14,3 +14,6 @@ const BookkeepingLock = "waltz.bookkeeping"
 
 // ChangesLock names the locks with which a service says which tables and entities a transaction changes.
 const ChangesLock = "waltz.changes"
+
+// CountLock names the lock with which a service says how many locks named [ChangesLock] a transaction has.
+const CountLock = "waltz.count"

@@ -208,10 +208,3 @@ func (k *Kind) lacks(path string) bool {
 	}
 	return !k.Opaque && k.field(path) == nil
 }
-
-// Covers reports whether a list of names, as Ignoring takes it, includes a field.
-func Covers(names []string, path string) bool {
-	return slices.ContainsFunc(names, func(name string) bool {
-		return name == "*" || path == name || strings.HasPrefix(path, name+".")
-	})
-}

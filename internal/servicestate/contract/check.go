@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
@@ -66,7 +67,7 @@ func (c *Catalog) skipsSinceDeploy(p pair, conflict Conflict) bool {
 
 	k := p.writer.kindNamed(conflict.Kind)
 	fields, known := s.FirstSkips[k.Header]
-	return conflict.Sort == SkippedKind && !known || conflict.Sort == SkippedField && !Covers(fields, conflict.Part)
+	return conflict.Sort == SkippedKind && !known || conflict.Sort == SkippedField && !shape.Covers(fields, conflict.Part)
 }
 
 // tolerates reports whether two services have had a conflict since they met, or its column differs already.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
@@ -36,7 +37,7 @@ func (c *Catalog) FieldChanges(b *Build) (all []FieldChange) {
 			}
 
 			for _, f := range was.Fields {
-				alwaysFilled := old.Detailed && !Covers(was.Omitted, f.Path)
+				alwaysFilled := old.Detailed && !shape.Covers(was.Omitted, f.Path)
 				filled := alwaysFilled || slices.Contains(s.Writes, Use{Kind: k.Header, Field: f.Path})
 				if loss := k.lossOf(f.Path, was, old.Detailed); filled && loss != "" {
 					all = xslices.AppendNew(all, FieldChange{k, f.Path, loss})
@@ -73,7 +74,7 @@ func (f FieldChange) readBy(b *Build) (reads, unprepared bool) {
 	path := k.field(f.Path).Path
 	seesNil := f.Loss == nullable && slices.Contains(k.Nullable, path)
 	expectsOmission := f.Loss == omitted && slices.Contains(k.Omitted, path)
-	return true, !seesNil && !expectsOmission && !Covers(k.Optional, path)
+	return true, !seesNil && !expectsOmission && !shape.Covers(k.Optional, path)
 }
 
 // ofFieldChange returns a conflict if the reader would take a missing value for zero. An omitted value is zero.
@@ -98,7 +99,9 @@ func (c *Catalog) ofFieldChanges(b *Build) (all []Conflict) {
 		for _, k := range other.Kinds {
 			for _, path := range k.Nullable {
 				f := FieldChange{k, path, nullable}
-				wasPrepared := func(old *Build) bool { return old.Kind(k.Header) != nil && Covers(old.Kind(k.Header).Optional, path) }
+				wasPrepared := func(old *Build) bool {
+					return old.Kind(k.Header) != nil && shape.Covers(old.Kind(k.Header).Optional, path)
+				}
 				if c.commits(other, k) && slices.ContainsFunc(c.Entry(b.Service).latest(), wasPrepared) {
 					all = append(all, pair{other, b}.ofFieldChange(f)...)
 				}
@@ -125,7 +128,7 @@ func (c *Catalog) filledFields() (all []Use) {
 		for _, u := range c.Entry(b.Service).Writes {
 			k := b.Kind(u.Kind)
 			known := b.Detailed && k != nil && k.field(u.Field) != nil
-			if known && !Covers(slices.Concat(k.Omitted, k.Nullable, k.OwnFields), u.Field) {
+			if known && !shape.Covers(slices.Concat(k.Omitted, k.Nullable, k.OwnFields), u.Field) {
 				all = append(all, u)
 			}
 		}

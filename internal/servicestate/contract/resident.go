@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
@@ -97,7 +98,7 @@ func (r Resident) ofOwnUses(reader Resident, uses []Use) (all []Conflict) {
 		case k == nil, k.ReadOnly:
 		case !reader.knows(u.Kind):
 			all = append(all, p.conflict(MissingKind, k, "its data", true))
-		case read == nil, k.field(u.Field) == nil, Covers(read.Ignoring, u.Field):
+		case read == nil, k.field(u.Field) == nil, shape.Covers(read.Ignoring, u.Field):
 		case read.lacks(u.Field):
 			all = append(all, p.conflict(MissingField, k, u.Field, true))
 		default:

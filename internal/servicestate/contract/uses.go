@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
 )
@@ -78,7 +79,7 @@ func (p pair) ofField(k *Kind, u Use) []Conflict {
 	}
 
 	own := slices.Contains(k.OwnFields, u.Field)
-	if own || Covers(read.Ignoring, u.Field) {
+	if own || shape.Covers(read.Ignoring, u.Field) {
 		return p.drift(p.conflict(SkippedField, k, u.Field, own), u.Table, u.Column)
 	}
 	return []Conflict{p.conflict(MissingField, k, u.Field, true)}

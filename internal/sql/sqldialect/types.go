@@ -107,3 +107,9 @@ const Collation = "/*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_09
 func (d Dialect) TableOptions() string {
 	return []string{" STRICT, WITHOUT ROWID", "", " ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 " + Collation}[d]
 }
+
+// ComparesBytes reports whether a collation of MySQL or MariaDB takes no two strings for equal. Most of those
+// whose names end in _bin ignore trailing spaces.
+func ComparesBytes(collation string) bool {
+	return strings.HasSuffix(collation, "_nopad_bin") || strings.HasSuffix(collation, "_0900_bin")
+}

@@ -7,12 +7,13 @@ import (
 
 // filter removes what a subscriber did not ask for.
 type filter struct {
-	mode    Mode
-	headers map[txn.Header]struct{}
+	mode     Mode
+	omitNone bool
+	headers  map[txn.Header]struct{}
 }
 
 func newFilter(o Options) filter {
-	f := filter{mode: o.Mode, headers: make(map[txn.Header]struct{}, len(o.Headers))}
+	f := filter{mode: o.Mode, omitNone: o.OmitNone, headers: make(map[txn.Header]struct{}, len(o.Headers))}
 	for _, h := range o.Headers {
 		f.headers[h] = struct{}{}
 	}
@@ -57,7 +58,7 @@ func (f *filter) matching(frame record.Frame) (_ record.Frame, omitted int) {
 		}
 		out = append(out, frame[from:to]...)
 		from, to = off, off
-		if len(r.Key) > 0 {
+		if len(r.Key) > 0 || f.omitNone {
 			out = record.AppendWithoutData(out, &r)
 		} else {
 			omitted++

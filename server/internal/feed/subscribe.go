@@ -58,6 +58,7 @@ type Options struct {
 	Stamp         txn.SessionID // of the transaction at HighWaterMark, to be checked; 0 if unknown
 	Mode          Mode
 	Headers       []txn.Header // for Filtered
+	OmitNone      bool         // for Filtered: also send the transactions without a key
 	Room          Room         // default: there is always room
 }
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/internal/base/shape"
 )
 
 // fieldSampleSize is after how many transactions a field is reported that none of them has had.

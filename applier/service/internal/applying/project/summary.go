@@ -2,8 +2,8 @@ package project
 
 import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/waltz"

@@ -167,7 +167,7 @@ func (c *Column) onMySQL(binary bool) {
 	case c.Base == "char" || !c.text(): // CHAR drops trailing spaces
 		c.Loose = true
 	default:
-		c.Loose = !strings.HasSuffix(collation, "_nopad_bin") && !strings.HasSuffix(collation, "_0900_bin")
+		c.Loose = !sqldialect.ComparesBytes(collation)
 		if c.Base != "varchar" || c.Length > mysqlKeyMax {
 			c.Type = fmt.Sprintf("varchar(%d)", min(c.Length, mysqlKeyMax))
 		}

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -7,8 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier/internal/plain"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
-	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -53,7 +52,7 @@ type Declaration struct {
 }
 
 // Ignores reports whether the kind skips a field, a table or an entity on purpose.
-func (d *Declaration) Ignores(name string) bool { return contract.Covers(d.Ignoring, name) }
+func (d *Declaration) Ignores(name string) bool { return shape.Covers(d.Ignoring, name) }
 
 // Kind is a kind of transaction of an open service.
 type Kind struct {

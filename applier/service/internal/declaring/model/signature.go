@@ -17,7 +17,7 @@ const (
 	serviceLock  waltz.LockName = txn.ServiceLock // with the name of the service
 	versionLock  waltz.LockName = "waltz.version" // with Options.Version
 	changesLock  waltz.LockName = txn.ChangesLock // with the name of each subject that it changes
-	countLock    waltz.LockName = "waltz.count"   // with the number of those
+	countLock    waltz.LockName = txn.CountLock   // with the number of those
 	fieldsLock   waltz.LockName = "waltz.fields"  // with the number of fields, if the data is not JSON
 	ownFieldLock waltz.LockName = "waltz.own"     // with the path of each field that other services may skip
 	byHandLock   waltz.LockName = "waltz.by_hand" // with 0

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/internal/base/shape"
 )
 
 // MayDrop reports whether [Type.Dropped] can find something.

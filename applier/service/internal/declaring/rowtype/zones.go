@@ -3,7 +3,7 @@ package rowtype
 import (
 	"reflect"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )

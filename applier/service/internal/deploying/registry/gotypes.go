@@ -3,7 +3,7 @@ package registry
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/shape"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 )
 

@@ -128,3 +128,10 @@ func (c *scanner) name(n *node) (*node, error) {
 
 // nameMax limits the name of an unknown field in messages and in the database, in bytes.
 const nameMax = 100
+
+// Covers reports whether a list of names, as Ignoring takes it, includes a field.
+func Covers(names []string, path string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		return name == "*" || path == name || strings.HasPrefix(path, name+".")
+	})
+}

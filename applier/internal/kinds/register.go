@@ -1,0 +1,159 @@
+package kinds
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Database is what a [Register] needs of a driver.
+type Database interface {
+	// ReadState calls read outside of an SQL transaction.
+	ReadState(ctx context.Context, read func(viewstate.Store) error) error
+	// EditState calls edit in an SQL transaction, and again if that has to be repeated.
+	EditState(ctx context.Context, edit func(viewstate.Store) error) error
+	// SkipStatement returns the value for [driver.Step.Bookkeeping] that stores facts.
+	SkipStatement(v viewstate.View, facts viewstate.KindFacts) string
+	Fault(err error) (driver.Fault, bool)
+}
+
+// ErrLate means that a handler comes after the view has skipped transactions of its kind.
+var ErrLate = errors.New("the handler comes too late")
+
+// Register is the access of one instance to what its view remembers. Its methods may be called concurrently.
+type Register struct {
+	DB         Database // nil: the view remembers nothing
+	View       viewstate.View
+	Release    Release
+	RefuseLate bool
+	Logger     *slog.Logger
+
+	entered atomic.Bool
+	off     atomic.Bool // the table can't be used
+	latest  atomic.Pointer[viewstate.KindFacts]
+	told    sync.Map // the headers of the missed kinds that were logged
+}
+
+// Remembers reports whether the view has the table.
+func (r *Register) Remembers() bool { return r.DB != nil && !r.off.Load() }
+
+// Latest returns the last result of Load.
+func (r *Register) Latest() viewstate.KindFacts {
+	if facts := r.latest.Load(); facts != nil {
+		return *facts
+	}
+	return nil
+}
+
+// Load stores the release's declarations where they are missing, and returns all facts. Nobody may change the
+// result. The error is [ErrLate], that of ctx, or a transient one of the database.
+func (r *Register) Load(ctx context.Context) (viewstate.KindFacts, error) {
+	if !r.Remembers() {
+		return nil, nil
+	}
+
+	facts, err := r.load(ctx)
+	if err == nil {
+		r.entered.Store(true)
+		r.latest.Store(&facts)
+		r.logMissed(facts)
+		return facts, nil
+	}
+
+	f, _ := r.DB.Fault(err)
+	lasts := errors.Is(err, errNoTable) || !f.Class.Transient()
+	if !lasts || errors.Is(err, ErrLate) || ctx.Err() != nil {
+		return nil, err
+	}
+	if !r.off.Swap(true) {
+		r.Logger.Warn(`the view can't remember its kinds, so nobody notices if one release skips a kind that another one handles: `+
+			`run "waltz migrate up --kinds", grant what "waltz migrate grants" prints, and start again`, "error", err)
+	}
+	return nil, nil
+}
+
+var errNoTable = errors.New("the table " + viewstate.ViewKindsTable + " is missing, or the user may not read it")
+
+func (r *Register) load(ctx context.Context) (facts viewstate.KindFacts, _ error) {
+	starting := !r.entered.Load()
+	edit := r.Release.reenter
+	if starting {
+		edit = r.Release.enter
+		if err := r.probe(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	err := r.DB.ReadState(ctx, func(s viewstate.Store) (err error) {
+		facts, err = s.KindFacts(ctx, r.View)
+		return err
+	})
+	if err != nil || !changes(facts, edit) {
+		return facts, err
+	}
+
+	var late []waltz.Header
+	err = r.DB.EditState(ctx, func(s viewstate.Store) error {
+		return s.EditKindFacts(ctx, r.View, func(stored viewstate.KindFacts, marks []viewstate.Mark) {
+			facts = stored
+			if starting && r.RefuseLate {
+				late = r.Release.late(stored)
+			}
+			if len(late) == 0 {
+				edit(stored, marks)
+			}
+		})
+	})
+	if err == nil && len(late) > 0 {
+		return nil, r.lateError(facts, late[0])
+	}
+	return facts, err
+}
+
+// probe makes sure that no batch will fail because of the table.
+func (r *Register) probe(ctx context.Context) error {
+	var has bool
+	err := r.DB.ReadState(ctx, func(s viewstate.Store) (err error) {
+		has, err = s.HasViewKinds(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if !has {
+		return errNoTable
+	}
+	return r.DB.EditState(ctx, func(s viewstate.Store) error { return s.ProbeViewKinds(ctx) })
+}
+
+func (r *Register) lateError(facts viewstate.KindFacts, h waltz.Header) error {
+	own := viewstate.KindFacts{fact(h, viewstate.Handled): r.Release.Handles[h]}
+	return fmt.Errorf("%w: the view has skipped transactions of the kind %s, such as %s: to apply them, rebuild the view in a new schema or database; "+
+		"to do without them, declare the handler with FromNowOn", ErrLate, own.Describe(h), facts[fact(h, viewstate.Skipped)])
+}
+
+// logMissed logs each missed kind once, and again after an operator has ended its alarm.
+func (r *Register) logMissed(facts viewstate.KindFacts) {
+	for _, h := range facts.With(viewstate.Handled) {
+		if facts.Has(h, viewstate.Skipped) {
+			r.logOnce(facts, h, facts[fact(h, viewstate.Skipped)])
+		} else {
+			r.told.Delete(h)
+		}
+	}
+}
+
+func (r *Register) logOnce(facts viewstate.KindFacts, h waltz.Header, position string) {
+	if _, told := r.told.LoadOrStore(h, true); told {
+		return
+	}
+	r.Logger.Error("the view has skipped transactions of a kind that one of its releases handles, so its tables and decisions may be wrong: "+
+		"rebuild the view, and set Options.Edition to 2; waltz status says more", "kind", facts[fact(h, viewstate.Handled)], "header", h, "transaction", position)
+}

@@ -1,0 +1,41 @@
+package memory
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// judge is implemented by an *applier.Applier. It tells which transactions may change values in ways that
+// Options.Changes does not know.
+type judge interface {
+	Understands(c *waltz.Committed) bool
+}
+
+// findJudge returns an error if the tables have edition 2, and a wrapper hides their judge.
+func (v *View[S]) findJudge() error {
+	v.judge, _ = v.tables.(judge)
+	v.strict = slices.ContainsFunc(v.tables.Status(), func(s applier.PartitionStatus) bool { return s.Edition >= edition.Second })
+	if v.strict && v.judge == nil {
+		return errors.New("the tables have edition 2, but lack the applier's method Understands: add it to the type that wraps the applier")
+	}
+	return nil
+}
+
+// subscription asks for what follows a transaction. A judge needs all headers, and with edition 2 the locks,
+// which come only with the data.
+func (v *View[S]) subscription(p waltz.Partition, after waltz.ID, stamp waltz.Stamp) waltz.SubscribeOptions {
+	o := waltz.SubscribeOptions{Partition: p, From: after + 1, Stamp: stamp, OmitNone: v.judge != nil}
+	if !v.strict {
+		o.Headers = v.o.Headers
+	}
+	return o
+}
+
+// wants reports whether transactions with a header may change entities.
+func (v *View[S]) wants(h waltz.Header) bool {
+	return v.o.Headers == nil || slices.Contains(v.o.Headers, h)
+}

@@ -1,0 +1,142 @@
+package applier
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/concern"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// reading has the rules by which a feed's transactions are applied, skipped or refused. They don't change
+// while the feed lasts. If the database has other ones, the worker begins again. The zero value skips every
+// kind without a handler.
+type reading struct {
+	strict    bool // edition 2
+	unknown   UnknownHeaders
+	letters   bool // the transactions are dead letters, which need a handler
+	remembers bool // skipped kinds are stored
+	ignores   map[waltz.Header]bool
+	ownKinds  *sync.Map // headers whose names have shown that they are Waltz's own
+	facts     viewstate.KindFacts
+	discards  map[waltz.ID]waltz.Committed // that operators have ordered above the mark
+}
+
+func (a *Applier[Tx, S]) newReading(facts viewstate.KindFacts) reading {
+	return reading{
+		strict: a.o.Edition >= edition.Second, unknown: a.o.UnknownHeaders, remembers: a.kinds.Remembers(),
+		ignores: a.kinds.Release.Ignores, ownKinds: &a.ownKinds, facts: facts,
+	}
+}
+
+// discarded reports whether an operator has discarded a transaction. A log that has lost its tail uses the
+// same IDs again, so the data is compared, too.
+func (r *reading) discarded(c *waltz.Committed) bool {
+	one, is := r.discards[c.ID]
+	return is && one.Header == c.Header && (c.Skipped || bytes.Equal(one.Data, c.Data))
+}
+
+// maySkip reports whether the mark may pass a transaction for which this release has no handler.
+func (r *reading) maySkip(c *waltz.Committed) bool {
+	switch {
+	case r.letters:
+		return false
+	case r.strict && r.facts.Has(c.Header, viewstate.Handled):
+		return false
+	case r.ignores[c.Header]:
+		return true
+	case !r.strict:
+		return r.unknown == SkipUnknown
+	}
+
+	if _, own := r.ownKinds.Load(c.Header); own || concern.IsOwnHeader(c.Header) {
+		return true
+	}
+	return r.unknown == SkipUnknown && (!concern.TakesLocks(c) || concern.SharesNothing(c))
+}
+
+// equal reports whether other rules give the same results above a mark.
+func (r *reading) equal(other *reading, mark waltz.ID) bool {
+	ahead := func(discards map[waltz.ID]waltz.Committed) []waltz.ID {
+		return slices.DeleteFunc(slices.Sorted(maps.Keys(discards)), func(id waltz.ID) bool { return id <= mark })
+	}
+	sameKinds := slices.Equal(r.facts.With(viewstate.Handled), other.facts.With(viewstate.Handled))
+	return sameKinds && slices.Equal(ahead(r.discards), ahead(other.discards))
+}
+
+// loadReading reads the rules again if the epoch has changed, as every change of them makes it. It ends a
+// worker whose feed has used other rules.
+func (w *worker[Tx, S]) loadReading(ctx context.Context) error {
+	if w.skips != nil && w.readingEpoch == w.row.Epoch {
+		return nil
+	}
+
+	var now reading
+	err := w.retry(ctx, func() error {
+		facts, err := w.a.kinds.Load(ctx)
+		if err != nil {
+			return err
+		}
+		now = w.a.newReading(facts)
+		now.discards, err = w.discardsAhead(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if w.following && !w.reading.equal(&now, w.row.HighWaterMark) {
+		return errAgain
+	}
+
+	if !w.following {
+		w.reading = now
+	}
+	w.readingEpoch = w.row.Epoch
+	w.skips = w.a.kinds.Skips(w.ref.Partition, now.facts)
+	return nil
+}
+
+// discardsAhead returns the transactions above the mark that an operator has discarded.
+func (w *worker[Tx, S]) discardsAhead(ctx context.Context) (map[waltz.ID]waltz.Committed, error) {
+	all := map[waltz.ID]waltz.Committed{}
+	query := LetterQuery{From: w.row.HighWaterMark + 1, Limit: lettersListed, Data: true, Discarded: true}
+	for {
+		page, err := w.a.db.List(ctx, w.ref, query)
+		if err != nil {
+			return nil, err
+		}
+		for i := range page {
+			if page[i].State == LetterDiscarded {
+				all[page[i].ID] = page[i].Committed
+			}
+			query.From = page[i].ID + 1
+		}
+		if len(page) < query.Limit {
+			return all, nil
+		}
+	}
+}
+
+// Understands reports whether this release knows all that a transaction does to the view. If it does not,
+// a newer instance may apply the transaction, so drop whatever you have cached of the tables. Package
+// applier/memory does so. With edition 2, c must have its data.
+func (a *Applier[Tx, S]) Understands(c *waltz.Committed) bool {
+	r := a.newReading(a.kinds.Latest())
+	handled := false
+	for i := range a.handlers {
+		h := &a.handlers[i]
+		if h.headers != nil && !slices.Contains(h.headers, c.Header) {
+			continue
+		}
+		if r.strict && h.checkFields(c.Data) != nil {
+			return false
+		}
+		handled = true
+	}
+	return handled || !r.facts.Has(c.Header, viewstate.Handled) && r.maySkip(c)
+}

@@ -1,0 +1,120 @@
+package applier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/kinds"
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/concern"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// This file has what Open does because other releases and versions of a view exist.
+
+// newRegister collects what the options and handlers declare about kinds.
+func (a *Applier[Tx, S]) newRegister() (*kinds.Register, error) {
+	r := kinds.Release{Handles: map[waltz.Header]string{}, FromNowOn: map[waltz.Header]bool{}, Ignores: map[waltz.Header]bool{}}
+	for _, h := range a.handlers {
+		for _, header := range h.headers {
+			r.Handles[header] = cut(cmp.Or(h.names[header], h.kind), kindMax)
+			r.FromNowOn[header] = r.FromNowOn[header] || h.fromNowOn
+		}
+	}
+	for _, kind := range a.o.Ignore {
+		header := concern.HeaderOf(kind)
+		if _, handled := r.Handles[header]; handled {
+			return nil, fmt.Errorf("Options.Ignore has %q, but that kind has a handler: remove one of them", kind)
+		}
+		r.Ignores[header] = true
+	}
+
+	register := &kinds.Register{
+		View: viewstate.View{Name: a.o.Name, Version: a.o.Version}, Release: r,
+		RefuseLate: a.o.Edition >= edition.Second, Logger: a.logger,
+	}
+	if !a.o.NoKinds {
+		register.DB, _ = a.db.(kinds.Database)
+	}
+	return register, nil
+}
+
+// enterRelease stores the kinds of this release. After a transient error, Run does that before its first batch.
+func (a *Applier[Tx, S]) enterRelease(ctx context.Context) error {
+	_, err := a.kinds.Load(ctx)
+	if errors.Is(err, ErrLateHandler) {
+		return fmt.Errorf("view %s: %w", a.o.Name, err)
+	}
+	return ctx.Err()
+}
+
+// checkVersion looks for another version beside a new one. Both would apply the log to the same tables.
+func (a *Applier[Tx, S]) checkVersion(ctx context.Context) error {
+	if a.o.OwnTables {
+		return nil
+	}
+	strict := a.o.Edition >= edition.Second
+
+	rows, err := a.db.Rows(ctx, a.o.Name)
+	if err != nil && strict {
+		return fmt.Errorf("view %s: look for other versions: %w", a.o.Name, err)
+	}
+	begun := slices.ContainsFunc(rows, func(r driver.Row) bool { return r.Version == a.o.Version })
+	if begun || len(rows) == 0 {
+		return nil
+	}
+
+	text := fmt.Sprintf("version %d would apply the whole log again, beside version %d, and tables that they share would count everything twice: "+
+		"to rebuild the view, give it a new schema or database; if this version has tables of its own, set Options.OwnTables", a.o.Version, rows[0].Version)
+	if strict {
+		return &worded{"view " + a.o.Name + ": " + text, []error{ErrSecondVersion}}
+	}
+	a.logger.Warn(text)
+	return nil
+}
+
+// inheritDiscards makes a version skip what an operator has discarded in the other versions of its database.
+func (a *Applier[Tx, S]) inheritDiscards(ctx context.Context, rows []driver.Row) error {
+	db, can := a.db.(driver.Discarder)
+	if !can || a.o.Edition < edition.Second {
+		return nil
+	}
+
+	letters, err := db.Discards(ctx, a.o.Name)
+	if err != nil {
+		return fmt.Errorf("view %s: read the discards: %w", a.o.Name, err)
+	}
+	for _, l := range letters {
+		ahead := slices.ContainsFunc(rows, func(r driver.Row) bool { return r.Partition == l.Partition && r.HighWaterMark < l.ID })
+		if !ahead {
+			continue
+		}
+		err := db.DiscardAhead(ctx, a.o.Name, a.o.Version, l)
+		if err != nil && !errors.Is(err, driver.ErrLost) { // otherwise a running instance has passed it meanwhile
+			return fmt.Errorf("view %s: copy a discard of another version: %w", a.o.Name, err)
+		}
+	}
+	return nil
+}
+
+// declareKinds tells the log the names of this release's kinds, so that the status of other views can name them.
+func (a *Applier[Tx, S]) declareKinds(ctx context.Context) {
+	log, can := a.log.(clientLog)
+	if !can || a.o.Edition < edition.Second {
+		return
+	}
+
+	var names []string
+	for header, name := range a.kinds.Release.Handles {
+		if txn.HeaderOf(name) == header {
+			names = append(names, name)
+		}
+	}
+	_ = log.DeclareKinds(ctx, names...) // without the names, messages show the headers
+}

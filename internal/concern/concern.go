@@ -1,0 +1,71 @@
+// Package concern tells whether a transaction of an unknown kind may concern a reader's decisions. It may if
+// it takes a lock of the application. The log stores only the hashes of locks, so any such lock may be the reader's.
+package concern
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// TakesLocks reports whether a transaction has other locks than those of its idempotency key and its trace context.
+// The locks with which Waltz's tools keep their place, as in an import, don't count.
+func TakesLocks(c *waltz.Committed) bool {
+	if c.Took(waltz.LockName(txn.BookkeepingLock).ID(0)) {
+		return false
+	}
+	key := uint64(txn.HashKey([]byte(c.Key)))
+	locks := slices.DeleteFunc(c.LockHashes(), func(hash uint64) bool { return hash == key })
+	if trace, has := c.TraceContext(); has {
+		return len(locks) > len(trace.Locks())
+	}
+	return len(locks) > 0
+}
+
+// SharesNothing reports whether a service has marked a transaction as changing nothing that others read.
+func SharesNothing(c *waltz.Committed) bool { return c.Took(waltz.LockName(txn.CountLock).ID(0)) }
+
+// ownHeaders are those of the records that every service may append.
+var ownHeaders = []waltz.Header{
+	txn.HeaderOf("waltz.fence"), txn.HeaderOf("waltz.horizon"), txn.HeaderOf("waltz.reaction"), txn.HeaderOf("waltz.route"),
+}
+
+// IsOwnHeader reports whether a header is that of Waltz's own records. The records of a capture have
+// no fixed header: see [IsOwnName].
+func IsOwnHeader(h waltz.Header) bool { return slices.Contains(ownHeaders, h) }
+
+// IsOwnName reports whether the name of a kind is that of Waltz's own records.
+func IsOwnName(kind string) bool { return strings.HasPrefix(kind, "waltz.") }
+
+// namesWait limits the wait for the names of kinds. A log works while its metadata is unreachable.
+const namesWait = time.Second
+
+// KindName returns the name that a log has for a kind, or else its header as a number. log may be a
+// *waltz.Client, or anything else with its method Kinds. Other values have no names.
+func KindName(ctx context.Context, log any, h waltz.Header) string {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namesWait) // the result may outlive the caller
+	defer cancel()
+
+	type named interface {
+		Kinds(context.Context) (map[waltz.Header]string, error)
+	}
+	if log, is := log.(named); is {
+		if names, err := log.Kinds(ctx); err == nil && names[h] != "" {
+			return names[h]
+		}
+	}
+	return strconv.Itoa(int(h))
+}
+
+// HeaderOf is the reverse of [KindName]. The name of a kind never looks like a number.
+func HeaderOf(kind string) waltz.Header {
+	if number, err := strconv.ParseInt(kind, 10, 32); err == nil {
+		return waltz.Header(number)
+	}
+	return txn.HeaderOf(kind)
+}

@@ -1,0 +1,203 @@
+package viewstate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// ViewKindsTable is the optional table in which a view with handlers remembers its kinds. Services and
+// sinks don't use it.
+const ViewKindsTable = "waltz_view_kinds"
+
+// Fact is something that a view remembers about a kind.
+type Fact string
+
+// The facts, as they are stored. Each is one row, with a detail.
+const (
+	// Handled means that a release has a handler for the kind. The detail is the kind's name.
+	Handled Fact = "handled"
+	// Ignored means that a release has once declared that it skips the kind.
+	Ignored Fact = "ignored"
+	// Dropped means that the first such release came after one with a handler, and has ended [Handled].
+	Dropped Fact = "dropped"
+	// Skipped means that the mark has passed a transaction of the kind without a handler. The detail is the
+	// position of one such transaction.
+	Skipped Fact = "skipped"
+	// Excused means that the handler came late on purpose. The detail has the marks of that moment, as JSON.
+	Excused Fact = "excused"
+)
+
+// KindFact identifies a row of a view in [ViewKindsTable].
+type KindFact struct {
+	Header txn.Header
+	Fact   Fact
+}
+
+// KindFacts has the details of what a view remembers.
+type KindFacts map[KindFact]string
+
+// Has reports whether the view remembers a fact about a kind.
+func (k KindFacts) Has(h txn.Header, f Fact) bool {
+	_, has := k[KindFact{h, f}]
+	return has
+}
+
+// With returns the kinds that have a fact, in ascending order.
+func (k KindFacts) With(f Fact) (all []txn.Header) {
+	for one := range k {
+		if one.Fact == f {
+			all = append(all, one.Header)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// Missed returns the kinds that one release handles, and of which another has skipped transactions.
+func (k KindFacts) Missed() []txn.Header {
+	return slices.DeleteFunc(k.With(Skipped), func(h txn.Header) bool { return !k.Has(h, Handled) })
+}
+
+// Word returns how options and commands name a handled kind: by its name if the header comes from that, and
+// otherwise by its header.
+func (k KindFacts) Word(h txn.Header) string {
+	if name := k[KindFact{h, Handled}]; txn.HeaderOf(name) == h {
+		return name
+	}
+	return strconv.Itoa(int(h))
+}
+
+// Describe names a handled kind for people.
+func (k KindFacts) Describe(h txn.Header) string {
+	name := k[KindFact{h, Handled}]
+	switch {
+	case name == "":
+		return fmt.Sprint("with the header ", h)
+	case txn.HeaderOf(name) == h:
+		return strconv.Quote(name)
+	}
+	return fmt.Sprintf("%q (header %d)", name, h)
+}
+
+// ExcusedMarks returns the marks up to which the view lacks a kind on purpose, or nil.
+func (k KindFacts) ExcusedMarks(h txn.Header) (marks map[txn.Partition]txn.ID) {
+	_ = json.Unmarshal([]byte(k[KindFact{h, Excused}]), &marks) // it fails if there is no such fact
+	return marks
+}
+
+// ExcuseDetail returns the detail of [Excused] for the marks of a view.
+func ExcuseDetail(marks []Mark) string {
+	ends := map[txn.Partition]txn.ID{}
+	for _, m := range marks {
+		ends[m.Partition] = m.HighWaterMark
+	}
+	text, _ := json.Marshal(ends) // numbers can't fail
+	return string(text)
+}
+
+// HasViewKinds reports whether [ViewKindsTable] exists, and the user may read it.
+func (s Store) HasViewKinds(ctx context.Context) (bool, error) {
+	return sqlcatalog.On(s.conn, s.dialect).Readable(ctx, ViewKindsTable)
+}
+
+// KindFacts returns what a view remembers. The table must exist.
+func (s Store) KindFacts(ctx context.Context, v View) (KindFacts, error) {
+	const query = `SELECT header, fact, detail FROM waltz_view_kinds WHERE name = ? AND version = ?`
+	all := KindFacts{}
+	var header int64
+	var fact, detail string
+	err := s.each(ctx, ViewKindsTable, query, []any{v.Name, v.Version}, []any{&header, &fact, &detail}, func() {
+		all[KindFact{txn.Header(header), Fact(fact)}] = detail
+	})
+	return all, err
+}
+
+// OptionalKindFacts is like [Store.KindFacts], but returns none if the table can't be used.
+func (s Store) OptionalKindFacts(ctx context.Context, v View) (KindFacts, error) {
+	has, err := s.HasViewKinds(ctx)
+	if err != nil || !has {
+		return nil, err
+	}
+	return s.KindFacts(ctx, v)
+}
+
+// ProbeViewKinds fails unless the user may change [ViewKindsTable]. It changes no row.
+func (s Store) ProbeViewKinds(ctx context.Context) error {
+	const insert = `INSERT INTO waltz_view_kinds (name, version, header, fact, detail) SELECT '', 0, 0, '', '' FROM (SELECT 1) AS one WHERE 1 = 0`
+	if err := s.exec(ctx, ViewKindsTable, insert+keepFact(s.dialect)); err != nil {
+		return err
+	}
+	return s.exec(ctx, ViewKindsTable, `DELETE FROM waltz_view_kinds WHERE 1 = 0`)
+}
+
+func keepFact(d sqldialect.Dialect) string {
+	if d == sqldialect.MySQL {
+		return " ON DUPLICATE KEY UPDATE header = header"
+	}
+	return " ON CONFLICT DO NOTHING"
+}
+
+// AddKindFacts returns the statement that stores facts, unless they exist. It has no arguments. The rows
+// are in order, so that the batches of two partitions can't deadlock.
+func AddKindFacts(d sqldialect.Dialect, v View, facts KindFacts) string {
+	sorted := slices.SortedFunc(maps.Keys(facts), func(a, b KindFact) int {
+		return cmp.Or(cmp.Compare(a.Header, b.Header), strings.Compare(string(a.Fact), string(b.Fact)))
+	})
+	rows := xslices.Join(sorted, ", ", func(f KindFact) string {
+		return fmt.Sprintf("(%s, %d, %d, '%s', %s)", d.QuoteText(v.Name), v.Version, f.Header, f.Fact, d.QuoteText(facts[f]))
+	})
+	return "INSERT INTO waltz_view_kinds (name, version, header, fact, detail) VALUES " + rows + keepFact(d)
+}
+
+// EditKindFacts lets edit change what a view remembers, while no batch runs. Call it in a transaction.
+//
+// It raises the view's epochs, so every instance reads the facts again before its next batch. That is not
+// needed for the first facts, because each instance that reads them has stored its own.
+func (s Store) EditKindFacts(ctx context.Context, v View, edit func(KindFacts, []Mark)) error {
+	if err := s.LockMarks(ctx, v); err != nil {
+		return err
+	}
+	marks, err := s.Marks(ctx, v)
+	if err != nil {
+		return err
+	}
+	before, err := s.KindFacts(ctx, v)
+	if err != nil {
+		return err
+	}
+
+	after := maps.Clone(before)
+	edit(after, marks)
+	if maps.Equal(before, after) {
+		return nil
+	}
+
+	if err := s.DeleteKindFacts(ctx, v); err != nil {
+		return err
+	}
+	if len(after) > 0 {
+		if err := s.conn.Exec(ctx, AddKindFacts(s.dialect, v, after)); err != nil {
+			return fmt.Errorf("write %s: %w", ViewKindsTable, err)
+		}
+	}
+	if len(before) == 0 {
+		return nil
+	}
+	return s.exec(ctx, MarksTable, `UPDATE waltz_high_water_marks SET epoch = epoch + 1 WHERE name = ? AND version = ?`, v.Name, v.Version)
+}
+
+// DeleteKindFacts deletes all that a view remembers.
+func (s Store) DeleteKindFacts(ctx context.Context, v View) error {
+	return s.exec(ctx, ViewKindsTable, `DELETE FROM waltz_view_kinds WHERE name = ? AND version = ?`, v.Name, v.Version)
+}

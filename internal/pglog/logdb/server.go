@@ -31,16 +31,13 @@ func (db *DB) Describe(ctx context.Context) (Server, error) {
 	return server, pgdial.OneLine(err)
 }
 
-// versionMin is the oldest supported release of PostgreSQL, as for views.
-const versionMin = 14
-
 // isNeon is true on Neon, which runs with fsync=off, because commits wait for a quorum of its own storage servers.
 const isNeon = `(current_setting('neon.timeline_id', true) <> '' AND current_setting('synchronous_standby_names') = 'walproposer') IS TRUE`
 
 // checkServer returns an error if a log would not be safe on the server.
 func (db *DB) checkServer(ctx context.Context, conn *pgdial.Conn) error {
-	if version := conn.Server().Version / 10000; version < versionMin {
-		return fmt.Errorf("the server is PostgreSQL %d: want %d or later", version, versionMin)
+	if err := conn.Server().CheckVersion(); err != nil {
+		return err
 	}
 
 	var fsync, neon bool

@@ -34,6 +34,8 @@ type Server struct {
 	Encoding   string
 	Proxied    bool // a pooler or a proxy has accepted the connection
 	OwnSession bool // see [pgaddress.OwnSession]
+
+	CockroachDB bool // Version is the release of PostgreSQL that it imitates
 }
 
 // pool has the connections whose sessions begin alike.
@@ -150,13 +152,14 @@ func (p *pool) afterConnect(ctx context.Context, conn *pgx.Conn) error {
 
 // describe asks the server about itself and its limits.
 func (p *pool) describe(ctx context.Context, conn *pgx.Conn) error {
-	const about = `SELECT pg_catalog.pg_backend_pid() <> $1::bigint, current_setting('server_version_num')::int, current_setting('server_encoding')`
+	const about = `SELECT pg_catalog.pg_backend_pid() <> $1::bigint, current_setting('server_version_num')::int, current_setting('server_encoding'),
+		current_setting('crdb_version', true) IS NOT NULL`
 	const limits = `SELECT least(current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int,
 		(SELECT nullif(rolconnlimit, -1) FROM pg_catalog.pg_roles WHERE rolname = session_user),
 		(SELECT nullif(datconnlimit, -1) FROM pg_catalog.pg_database WHERE datname = current_database()))`
 
 	var s Server
-	err := conn.QueryRow(ctx, about, pgx.QueryExecModeExec, conn.PgConn().PID()).Scan(&s.Proxied, &s.Version, &s.Encoding)
+	err := conn.QueryRow(ctx, about, pgx.QueryExecModeExec, conn.PgConn().PID()).Scan(&s.Proxied, &s.Version, &s.Encoding, &s.CockroachDB)
 	if err != nil {
 		return err
 	}

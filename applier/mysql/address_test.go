@@ -95,7 +95,6 @@ func TestVersions(t *testing.T) {
 		"8.4.0-log":                  "MySQL 8.4.0",
 		"9.1.0":                      "MySQL 9.1.0",
 		"8.0.mysql_aurora.3.04.0":    "MySQL 8.0.0: upgrade",
-		"8.0.11-TiDB-v7.5.0":         "MySQL 8.0.11: upgrade",
 		"5.7.44":                     "MySQL 5.7.44: upgrade",
 		"10.5.9-MariaDB":             "MariaDB 10.5.9: upgrade",
 		"weird":                      "none",

@@ -97,7 +97,7 @@ func TestSettingsThatCantBeHad(t *testing.T) {
 func TestSettingsAreAsked(t *testing.T) {
 	good := []string{"1", "+00:00", "READ-COMMITTED", "utf8mb4", "utf8mb4", strictMode, "16777216"}
 	settle := func(answers []string) error {
-		return (&connector{role: writes, session: session{mode: strictMode, lockWait: 1}}).settle(t.Context(), &liar{answers: answers}, server{true, 10, 11, 1})
+		return (&connector{role: writes, session: session{mode: strictMode, lockWait: 1}}).settle(t.Context(), &liar{answers: answers}, server{mariaDB: true, major: 10, minor: 11, patch: 1})
 	}
 	require.NoError(t, settle(good))
 	for i, setting := range []string{"autocommit", "time_zone", "tx_isolation", "character_set_client", "character_set_connection", "sql_mode", "max_allowed_packet"} {

@@ -15,6 +15,7 @@ import (
 // server is the kind of a server and its version.
 type server struct {
 	mariaDB             bool
+	tiDB                bool // the version is that of the MySQL that it imitates
 	major, minor, patch int
 }
 
@@ -23,6 +24,7 @@ type server struct {
 // "5.5.5-10.6.1-MariaDB", for the sake of old replicas.
 func parseVersion(text string) (server, error) {
 	s := server{mariaDB: strings.Contains(strings.ToLower(text), "mariadb")}
+	s.tiDB = strings.Contains(text, "TiDB")
 	number := text
 	if s.mariaDB {
 		number = strings.TrimPrefix(number, "5.5.5-")
@@ -50,6 +52,11 @@ func parseVersion(text string) (server, error) {
 // supported returns an error if the server lacks something that this package needs.
 func (s server) supported() error {
 	switch {
+	case s.tiDB && !s.atLeast(8, 0, 19):
+		return &SettingError{
+			"version", "TiDB, which imitates " + s.String(), "MySQL 8.0.19 or later",
+			"Waltz is untested on TiDB, and needs SQL that this version of MySQL lacks; use MariaDB or MySQL",
+		}
 	case s.mariaDB && !s.atLeast(10, 6, 0):
 		return &SettingError{"version", s.String(), "MariaDB 10.6 or later", "upgrade the server"}
 	case !s.mariaDB && !s.atLeast(8, 0, 19):

@@ -76,7 +76,7 @@ func (p *Pair) closeExcept(t testing.TB, kept *Server) {
 		if s == kept {
 			continue
 		}
-		if err := s.close(); err != nil {
+		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
 	}

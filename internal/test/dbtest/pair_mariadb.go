@@ -25,7 +25,7 @@ func (e *mariaDBEngine) newPrimary() (*Server, error) {
 	}
 	// With these privileges, the tests' account could write to a read-only server.
 	if err := e.execute(s, "REVOKE SUPER, READ_ONLY ADMIN ON *.* FROM "+User+"@'%'"); err != nil {
-		return nil, errors.Join(err, s.close())
+		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
@@ -56,7 +56,7 @@ func (e *mariaDBEngine) newStandby(primary *Server, through string) (*Server, er
 		CHANGE MASTER TO MASTER_HOST = '%s', MASTER_PORT = %s, MASTER_USER = '%s', MASTER_PASSWORD = '%s', MASTER_USE_GTID = slave_pos;
 		START SLAVE`, host, port, User, Password))
 	if err != nil {
-		return nil, errors.Join(err, s.close())
+		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }

@@ -18,7 +18,7 @@ func (e postgresEngine) newPrimary() (*Server, error) {
 	}
 	// Standbys inherit these. They have no slot, and a promotion may wait for the retry interval.
 	if err := errors.Join(e.set(s, "wal_keep_size", "64MB"), e.set(s, "wal_retrieve_retry_interval", "200ms")); err != nil {
-		return nil, errors.Join(err, s.close())
+		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }

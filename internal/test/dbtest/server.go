@@ -229,8 +229,8 @@ func (s *Server) Folder() string { return s.home.dir }
 // Log returns the end of the server's log.
 func (s *Server) Log() string { return process.Tail(s.home.path("log"), 40) }
 
-// close ends the server and removes its folder.
-func (s *Server) close() error {
+// Close ends the server and removes its folder. Tests need not call it.
+func (s *Server) Close() error {
 	err := patiently(s.process().KillAll) // a clean stop is not needed, because the data is deleted
 	if err == nil {
 		err = os.RemoveAll(s.home.path("pid"))

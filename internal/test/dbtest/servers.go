@@ -92,7 +92,7 @@ func (s *shared) close() error {
 	if s.server == nil {
 		return nil
 	}
-	return s.server.close()
+	return s.server.Close()
 }
 
 // Run runs the tests of a package, ends the servers, and checks that no goroutine is
@@ -159,7 +159,7 @@ func own(t testing.TB, start func() (*Server, error)) *Server {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := s.close(); err != nil {
+		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
 	})

@@ -76,7 +76,7 @@ func ZooKeepers(t testing.TB) []*Server {
 			if s == nil {
 				continue
 			}
-			if err := s.close(); err != nil {
+			if err := s.Close(); err != nil {
 				t.Error(err)
 			}
 		}

@@ -31,6 +31,13 @@ demo: ## build bin/ledger, and run its demo on an embedded log and SQLite; LOG=z
 	@GOGC=400 go build -o $(BIN)/ ./examples/ledger
 	@$(BIN)/ledger demo $(if $(LOG),--log "$(LOG)")
 
+# With go run, make would return at Ctrl-C before the demo has cleaned up.
+.PHONY: demo-cluster
+demo-cluster: ## run the ledger on a cluster, on PostgreSQL and MariaDB, with sinks; kill an applier and a server under load, and audit
+	@scripts/install-deps.sh demo
+	@$(MAKE) build MAINS="$(MAINS) ./internal/test/democluster"
+	@$(BIN)/democluster -bin $(BIN)
+
 .PHONY: dist
 dist: ## build archives, Debian packages and checksums for PLATFORMS into dist/
 	@scripts/dist.sh $(PLATFORMS)

@@ -3,6 +3,7 @@
 # PostgreSQL, PgBouncer, MariaDB, ZooKeeper, nginx, Python, Node and curl. If it can't install them, it
 # says what to install.
 # With the argument quick, it installs only what make test needs: PostgreSQL and MariaDB.
+# With the argument demo, it installs only what make demo-cluster needs: those two and ZooKeeper.
 # With the argument browser, it also installs Chromium and npm, for the tests of pages.
 # With the argument broker, it also installs NATS.
 #
@@ -12,6 +13,7 @@ set -euo pipefail
 
 need=()                                   # Debian packages to install
 have_postgres() { compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || command -v postgres >/dev/null; }
+have_compiler() { command -v "${CC:-gcc}" >/dev/null || command -v cc >/dev/null; }
 have_pgbouncer() { [ -x /usr/sbin/pgbouncer ] || command -v pgbouncer >/dev/null; }
 have_mariadb() { command -v mariadbd >/dev/null || [ -x /usr/sbin/mariadbd ]; }
 have_nginx() { [ -x /usr/sbin/nginx ] || command -v nginx >/dev/null; }
@@ -19,10 +21,11 @@ have_zookeeper() { [ -f /usr/share/java/zookeeper.jar ] && command -v java >/dev
 
 have_postgres || need+=(postgresql)
 have_mariadb || need+=(mariadb-server)
-if [ "${1:-}" != quick ] || [ "${RACE:-0}" = 1 ]; then
-	command -v "${CC:-gcc}" >/dev/null || command -v cc >/dev/null || need+=(gcc libc6-dev)
-fi
-if [ "${1:-}" != quick ]; then
+case ${1:-} in
+quick) [ "${RACE:-0}" != 1 ] || have_compiler || need+=(gcc libc6-dev) ;;
+demo) have_zookeeper || need+=(zookeeper) ;;
+*)
+	have_compiler || need+=(gcc libc6-dev)
 	have_pgbouncer || need+=(pgbouncer)
 	have_zookeeper || need+=(zookeeper)
 	have_nginx || need+=(nginx)
@@ -30,7 +33,8 @@ if [ "${1:-}" != quick ]; then
 	node -e 'fetch' 2>/dev/null || need+=(nodejs) # 18 or later
 	command -v curl >/dev/null || need+=(curl)
 	command -v sqlite3 >/dev/null || need+=(sqlite3)
-fi
+	;;
+esac
 if [ "${1:-}" = browser ]; then
 	command -v chromium >/dev/null && command -v chromedriver >/dev/null || need+=(chromium chromium-driver fonts-dejavu-core)
 	command -v npm >/dev/null || need+=(npm)
@@ -52,13 +56,14 @@ fi
 
 command -v apt-get >/dev/null || fail \
 	"The tests need, and this system has no apt-get to install it with: ${need[*]}" \
-	"make test needs the programs of PostgreSQL and MariaDB. The other tests also need a C compiler, Python 3, Node 18," \
-	"curl, nginx, PgBouncer, and ZooKeeper 3.8 with Java (zookeeper.jar in /usr/share/java). Install them, then run this again."
+	"make test needs the programs of PostgreSQL and MariaDB. make demo-cluster also needs ZooKeeper 3.8 with Java" \
+	"(zookeeper.jar in /usr/share/java). The other tests also need a C compiler, Python 3, Node 18, curl, nginx and PgBouncer." \
+	"Install them, then run this again."
 
 as_root=()
 if [ "$(id -u)" -ne 0 ]; then
 	sudo -n true 2>/dev/null || fail \
-		"The tests need packages that are not installed. Run this, then make test again:" \
+		"The tests need packages that are not installed. Run this, then try again:" \
 		"  sudo apt-get update && sudo apt-get install --no-install-recommends ${need[*]}"
 	as_root=(sudo -n)
 fi

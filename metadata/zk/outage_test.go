@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/lab/process/zookeeper"
 	"github.com/waltz-log/waltz/internal/lab/torture/tcplink"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/metadata/zk"
 )
@@ -214,6 +215,7 @@ func TestAReadLeavesAServerThatFallsSilent(t *testing.T) {
 // The leader of an ensemble dies. The store goes on with the other two members. When the next
 // leader dies, too, the error says why it does not.
 func TestEnsembleLosesItsLeader(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	ensemble := dbtest.ZooKeepers(t)
 	var hosts []string
@@ -296,6 +298,7 @@ func TestUnreachable(t *testing.T) {
 // ZooKeeper is restored from a backup. Then it knows less than its clients have seen, and all the
 // same they go on with it.
 func TestZooKeeperIsRestored(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	server := dbtest.ZooKeeper(t)
 	s := open(t, server.NewDatabase(t))

@@ -21,6 +21,7 @@ import (
 // after SIGKILL, and for the memory of a subscriber that reads everything. It checks the
 // figures only in a soak run, where the log has its full length.
 func TestBigLog(t *testing.T) {
+	testrun.Long(t)
 	count, name := sized(20_000, 200_000, 10_000_000, "transactions")
 	t.Run(name, func(t *testing.T) { bigLog(t, count) })
 }

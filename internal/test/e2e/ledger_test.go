@@ -367,6 +367,7 @@ func TestLedgerWithoutItsDatabase(t *testing.T) {
 // `ledger load` makes as many transfers as it says, on all instances. It leaves the
 // database of its comparison in plain SQL unchanged.
 func TestLedgerLoad(t *testing.T) {
+	testrun.Long(t)
 	log := newServer(t, 2)
 	db := servers.PostgreSQL(t).NewDatabase(t)
 	defer http.DefaultClient.CloseIdleConnections()

@@ -10,11 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // A cluster without ZooKeeper keeps its log when each process is restarted with another program.
 func TestLocalClusterRestartsWithAnotherProgram(t *testing.T) {
+	testrun.Long(t)
 	for name, layout := range map[string]localcluster.Layout{"one_server": localcluster.OneServer, "dev": localcluster.Dev} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), patience())

@@ -196,6 +196,7 @@ func (s *severalServers) requireAllOf(load *load) {
 // sees an error, and each append is in the log once. The tests in cluster/ownership_test.go check
 // how long appends pause when a server stops.
 func TestRollingRestart(t *testing.T) {
+	testrun.Long(t)
 	s := startServers(t, 3)
 	load := s.load(1, 1)
 	for _, p := range slices.Concat(s.Servers, s.Storages) {

@@ -26,12 +26,10 @@ func small(t *testing.T, server *dbtest.Server) *session {
 }
 
 func onEachDatabase(t *testing.T, test func(*testing.T, *session)) {
+	testrun.Long(t)
 	t.Parallel()
 	for name, server := range map[string]func(testing.TB) *dbtest.Server{"postgres": servers.PostgreSQL, "mariadb": servers.MariaDB} {
 		t.Run(name, func(t *testing.T) {
-			if name == "mariadb" {
-				testrun.Long(t)
-			}
 			t.Parallel()
 			test(t, small(t, server(t)))
 		})
@@ -42,10 +40,7 @@ func onEachDatabase(t *testing.T, test func(*testing.T, *session)) {
 func TestAllImplementationsAreExact(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, s *session) {
 		s.Cases = []string{"crowded"}
-		s.States = map[State][]int{Restarted: {2}}
-		if !testrun.SkipsLong() {
-			s.States[Warm] = []int{1}
-		}
+		s.States = map[State][]int{Restarted: {2}, Warm: {1}}
 		s.Ways = []Way{Tables, Changes, Updates}
 		r, err := Run(t.Context(), s.Options)
 		require.NoError(t, err)
@@ -101,6 +96,7 @@ func TestNewKeysLieAmongTheOldOnes(t *testing.T) {
 }
 
 func TestKeysOfEarlierRunsAreRemoved(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s := small(t, servers.PostgreSQL(t))
 	require.NoError(t, s.withLog(t.Context(), func(log string, schemes ...waltz.Scheme) error {
@@ -117,6 +113,7 @@ func TestKeysOfEarlierRunsAreRemoved(t *testing.T) {
 }
 
 func TestWrongTablesFailTheRun(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s := small(t, servers.PostgreSQL(t))
 	for statement, want := range map[string]string{

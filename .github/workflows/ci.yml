@@ -28,7 +28,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [docs, test, mysql, compat, race, lint]
+        part: [docs, demo, test, mysql, compat, race, lint]
     steps:
       - &checkout
         uses: actions/checkout@v4

@@ -29,7 +29,7 @@ or discarded each dead letter.
 A service is a view. The commands also find its later versions, in the schemas, databases
 or files whose names end in _v2, _v3 and so on.`,
 		Example: "  waltz dead list --db postgres://app@localhost/app",
-	}, newDeadList(), newDeadShow(), newDeadRetry(), newDeadDiscard())
+	}, newDeadList(), newDeadShow(), newDeadRetry(), newDeadDiscard(), newDeadCopy())
 }
 
 // openLetters opens the dead letters of the database that --db names, and of its services' later versions.
@@ -101,7 +101,7 @@ func (flags *deadFlags) selected(ctx context.Context, cmd *invocation, db *servi
 }
 
 // onLetter calls do with the letter that --id names.
-func (flags *deadFlags) onLetter(ctx context.Context, cmd *invocation, do func(db driver.Letters, r driver.Row, id waltz.ID) error) error {
+func (flags *deadFlags) onLetter(ctx context.Context, cmd *invocation, do func(db *servicedb.Letters, r driver.Row, id waltz.ID) error) error {
 	if err := checkID(cmd, flags.id); err != nil {
 		return err
 	}

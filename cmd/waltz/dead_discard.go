@@ -9,6 +9,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/viewedit"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -24,12 +26,16 @@ func newDeadDiscard() *command {
 		Short: "Discard a dead letter permanently, and record why",
 		Long: `Discard a dead letter: the view will never have the effects of this transaction.
 The dead letter stays in the table as a record, with the reason. It no longer makes the
-view incomplete, and the transactions that were held behind it are applied.`,
+view incomplete, and the transactions that were held behind it are applied.
+
+With --log, the command also discards the transaction before which a view has stopped or waits.
+That is recorded in the same way. Then start a stopped view again.`,
 		Example: `  waltz dead discard --db sqlite:///var/tmp/view.db --view ledger --partition 0 --id 4711 --reason booked_by_hand`,
 		Args:    cobra.NoArgs,
 	})
 	flags.addDeadFlags(cmd)
 	flags.addIDFlag(cmd)
+	optionalLogFlags(cmd)
 	cmd.Flags().StringVar(&flags.reason, "reason", "", "why the dead letter is discarded; this is kept with the dead letter")
 	need(cmd, "id", "reason")
 	return cmd
@@ -43,7 +49,10 @@ type discardResult struct {
 
 func (flags *deadDiscardFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
 	reason := strings.ToValidUTF8(flags.reason, "\uFFFD")
-	return flags.onLetter(ctx, cmd, func(db driver.Letters, r driver.Row, id waltz.ID) error {
+	return flags.onLetter(ctx, cmd, func(db *servicedb.Letters, r driver.Row, id waltz.ID) error {
+		if viewedit.StandsBefore(r, id) {
+			return discardNext(ctx, cmd, db, r, reason)
+		}
 		found, err := db.Discard(ctx, r.Ref, id, reason, whoami())
 		if err != nil {
 			return fmt.Errorf("view %s: discard letter %d of partition %d: %w", r.Name, id, r.Partition, err)
@@ -53,4 +62,28 @@ func (flags *deadDiscardFlags) run(ctx context.Context, cmd *invocation, _ []str
 		}
 		return printObject(cmd, discardResult{id, true, reason})
 	})
+}
+
+// discardNext discards the transaction before which a view stands.
+func discardNext(ctx context.Context, cmd *invocation, db *servicedb.Letters, r driver.Row, reason string) error {
+	id := r.HighWaterMark + 1
+	if cmd.log == "" {
+		return usagef("view %s stands before transaction %d, which is no dead letter yet: to discard it, add --log", r.Name, id)
+	}
+
+	address := db.Address(r.Ref)
+	r.Version, _ = db.Stored(r.Ref)
+	err := onLog(ctx, cmd, func(c *waltz.Client) error {
+		ctx, cancel := cmd.withTimeout(ctx)
+		defer cancel()
+		return viewedit.DiscardNext(ctx, c, address, r, reason, whoami())
+	})
+	if err != nil {
+		return err
+	}
+
+	if !viewstate.IsAwaited(r.Code) {
+		warnf(cmd, "the view has stopped: start its process again")
+	}
+	return printObject(cmd, discardResult{id, true, reason})
 }

@@ -28,7 +28,7 @@ func newDeadShow() *command {
 }
 
 func (flags *deadFlags) runDeadShow(ctx context.Context, cmd *invocation, _ []string) error {
-	return flags.onLetter(ctx, cmd, func(db driver.Letters, r driver.Row, id waltz.ID) error {
+	return flags.onLetter(ctx, cmd, func(db *servicedb.Letters, r driver.Row, id waltz.ID) error {
 		l, found, err := servicedb.ReadLetter(ctx, db, r.Ref, id, true)
 		if err != nil {
 			return err

@@ -23,6 +23,7 @@ type migrateFlags struct {
 	sinks      bool
 	services   bool
 	heartbeats bool
+	kinds      bool
 }
 
 func (flags *migrateFlags) addMigrateFlags(cmd *command) {
@@ -30,6 +31,7 @@ func (flags *migrateFlags) addMigrateFlags(cmd *command) {
 	cmd.Flags().BoolVar(&flags.sinks, "sinks", false, "take the migrations of waltz_sinks, the registry of sinks, which have versions of their own")
 	cmd.Flags().BoolVar(&flags.services, "services", false, "take the migrations of the tables of services, which have versions of their own")
 	cmd.Flags().BoolVar(&flags.heartbeats, "heartbeats", false, "take the migrations of waltz_heartbeats, which have versions of their own")
+	cmd.Flags().BoolVar(&flags.kinds, "kinds", false, "take the migrations of waltz_view_kinds, which have versions of their own")
 }
 
 // migrationsResult lists the migrations that up has applied, or all that status has

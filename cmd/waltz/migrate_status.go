@@ -53,6 +53,8 @@ func (flags *migrateFlags) selection() string {
 		return " --services"
 	case flags.heartbeats:
 		return " --heartbeats"
+	case flags.kinds:
+		return " --kinds"
 	}
 	return ""
 }

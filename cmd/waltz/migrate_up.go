@@ -24,7 +24,8 @@ user, which needs only what waltz migrate grants prints.
 
 Every database needs the migrations without a flag. A service also needs those of
 --services, and a sink those of --sinks. Both flags also run those of --heartbeats, with
-which waltz status sees the processes.`,
+which waltz status sees the processes. A program with its own handlers should also have
+those of --kinds, with which a view remembers the kinds that it handles and skips.`,
 		Example: `  waltz migrate up --db postgres://ddl@localhost/app
   waltz migrate up --db postgres://ddl@localhost/app --services
   waltz migrate up --db 'postgres://ddl@localhost/app?search_path=ledger'
@@ -62,5 +63,10 @@ func (flags *migrateFlags) newMigrator(cmd *invocation, db *sql.DB, dialect migr
 	if flags.heartbeats && (flags.sinks || flags.services) {
 		return nil, usagef("--heartbeats selects other migrations than --sinks and --services: run the command once for each")
 	}
-	return migrations.New(db, dialect, migrations.Options{Logger: cmd.logger, Sinks: flags.sinks, Services: flags.services, Heartbeats: flags.heartbeats})
+	if flags.kinds && (flags.sinks || flags.services || flags.heartbeats) {
+		return nil, usagef("--kinds selects other migrations than --sinks, --services and --heartbeats: run the command once for each")
+	}
+	return migrations.New(db, dialect, migrations.Options{
+		Logger: cmd.logger, Sinks: flags.sinks, Services: flags.services, Heartbeats: flags.heartbeats, Kinds: flags.kinds,
+	})
 }

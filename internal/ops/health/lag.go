@@ -161,7 +161,7 @@ func (in *inspector) judgeProgress(ctx context.Context, v *View, longestWait fun
 	now := in.o.now()
 	h := in.history.of(v)
 	moving, others := h.observe(v, now)
-	if *v.Behind == 0 || v.Stopped || v.Paused {
+	if *v.Behind == 0 || v.Stopped || v.Paused || v.waits {
 		return
 	}
 	var still time.Duration

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -72,6 +73,7 @@ type View struct {
 	notices []Finding      // the notes and risks that the verdict shows, too
 
 	captured   bool
+	waits      bool // for a release that knows its next transaction
 	selfJudged bool // its source has a finding that says why it does not follow the log
 	watching   bool // it is too early to tell whether it moves
 }
@@ -169,12 +171,13 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 	own := v.Findings
 	v.Findings = nil
 	in.forgetOutdatedStops(v)
-	v.judgeErrors(ctx)
+	in.judgeErrors(ctx, v)
 	if v.Role == Retired {
 		in.judgeLag(ctx, v)
 	} else if err := viewdb.With(v.place.Address, func(db viewdb.DB) error { return in.judgeEvidence(ctx, v, db) }); err != nil {
 		v.addWith(runbook.Database, Unknown, fmt.Sprintf("It can't be checked fully: %v.", err), "")
 	}
+	in.addDropAdvice(v)
 	v.Findings = append(v.Findings, own...)
 	v.Lagging = v.Lagging[:min(len(v.Lagging), partitionsShown)]
 	for i := range v.Findings {
@@ -210,7 +213,7 @@ func (in *inspector) forgetOutdatedStops(v *View) {
 
 // judgeEvidence looks for evidence that a view does its job.
 func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) error {
-	err := in.judgeProcesses(ctx, v, db)
+	err := errors.Join(in.judgeKinds(ctx, v, db), in.judgeProcesses(ctx, v, db))
 	in.judgeRows(v)
 	in.judgeLag(ctx, v)
 	return cmp.Or(err, v.judgeUpkeep(ctx, db), in.judgeServer(ctx, v, db), in.judgeReadable(ctx, v, db), v.judgeLocks(ctx, db), v.addTableRisks(ctx, db))
@@ -285,14 +288,10 @@ func (in *inspector) judgeServer(ctx context.Context, v *View, db viewdb.DB) err
 	return err
 }
 
-func (v *View) judgeErrors(ctx context.Context) {
+func (in *inspector) judgeErrors(ctx context.Context, v *View) {
 	for _, r := range v.rows {
 		if code, is := v.codes[r.Partition]; is && !r.Damaged && len(v.fit.Holes) == 0 && len(v.Findings) < partitionsShown {
-			text := fmt.Sprintf("It has stopped before transaction %d (%s). The log output of its process has the whole error. Remove the cause, and start it again.", r.HighWaterMark+1, code)
-			if v.repair != "" {
-				text += " This tries again, and says what helps if it fails:"
-			}
-			v.Findings = append(v.Findings, Finding{Level: Bad, About: fmt.Sprint("partition ", r.Partition), Text: text, Command: v.repair})
+			v.Findings = append(v.Findings, in.stopFinding(v, r, code))
 		}
 	}
 	// The rows themselves show these two, whichever log was given.

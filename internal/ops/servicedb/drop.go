@@ -42,9 +42,6 @@ type Dropped struct {
 	Last      bool     // the place has no other view
 }
 
-// keysPage is the number of idempotency keys that are deleted in one transaction.
-const keysPage = 10_000
-
 // Drop removes a version that [Find] has returned for an address: its fixed names, tables, keys, dead
 // letters, marks and deploy metadata.
 //
@@ -252,7 +249,7 @@ func (d *dropping) deleteRows(ctx context.Context) error {
 		return err
 	}
 	for _, m := range marks {
-		if err := d.State().DeleteKeys(ctx, m.Number, keysPage); err != nil {
+		if err := d.State().DeleteKeys(ctx, m.Number, viewstate.KeysPage); err != nil {
 			return err
 		}
 	}

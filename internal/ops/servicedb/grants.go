@@ -48,10 +48,11 @@ var stepTable = regexp.MustCompile(`^waltz_[0-9a-f]{10}(_|$)`)
 // privilegesOn returns what a user needs on a table of Waltz, or "". known is false for other tables.
 func privilegesOn(table string, o GrantOptions) (privileges string, known bool) {
 	switch table {
-	case viewstate.MarksTable, viewstate.KeysTable, viewstate.LettersTable, viewstate.FailuresTable, viewstate.EntriesTable, viewstate.CopiesTable, heartbeat.Table, "waltz_personal_keys":
+	case viewstate.MarksTable, viewstate.KeysTable, viewstate.LettersTable, viewstate.FailuresTable, viewstate.EntriesTable, viewstate.CopiesTable, heartbeat.Table,
+		viewstate.ViewKindsTable, "waltz_personal_keys":
 		return write, true
 	case migrations.VersionTable, migrations.ServicesVersionTable, migrations.SinksVersionTable, migrations.HeartbeatsVersionTable,
-		viewstate.StatementsTable, viewstate.KindsTable:
+		migrations.KindsVersionTable, viewstate.StatementsTable, viewstate.KindsTable:
 		return read, true
 	case viewstate.MetadataTable, viewstate.SinksTable:
 		return change, true

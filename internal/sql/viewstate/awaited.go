@@ -37,6 +37,9 @@ func (a Awaited) Code() string {
 	return strings.ToValidUTF8(code[:min(len(code), awaitedCodeMax)], "")
 }
 
+// IsAwaited reports whether an error code is the note of a wait, which may be outdated.
+func IsAwaited(code string) bool { return strings.HasPrefix(code, "waits ") }
+
 // AwaitedAfter returns the transaction before which an instance waits, from a mark and its error code.
 func AwaitedAfter(mark txn.ID, code string) (a Awaited, waits bool) {
 	words := strings.SplitN(code, " ", 4)

@@ -38,6 +38,9 @@ func ofView(d sqldialect.Dialect, v View) string {
 	return fmt.Sprintf(" WHERE name = %s AND version = %d", d.QuoteText(v.Name), v.Version)
 }
 
+// KeysPage is the usual number of idempotency keys that are deleted in one transaction.
+const KeysPage = 10_000
+
 // DeleteKeys deletes the keys of a partition, a page in each statement. So on a pool, it keeps no other
 // view of the database waiting for long.
 func (s Store) DeleteKeys(ctx context.Context, n Number, page int) error {

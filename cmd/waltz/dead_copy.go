@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/ops/viewedit"
+)
+
+type deadCopyFlags struct{ view, to string }
+
+func newDeadCopy() *command {
+	var flags deadCopyFlags
+	cmd := newCommand(flags.run, &cobra.Command{
+		Use:   "copy",
+		Short: "Make a rebuild of a view skip the transactions that were discarded",
+		Long: `Copy the discards of a view to the schema or database in which it is being rebuilt. Run this
+after the migrations and before the first start there, and again before you switch.
+
+The exit code is 1 if the new view has applied a discarded transaction already.`,
+		Example: `  waltz dead copy --view stock --db postgres://app@localhost/stock --to-db postgres://app@localhost/stock_new`,
+		Args:    cobra.NoArgs,
+	})
+	dbFlags(cmd)
+	cmd.Flags().StringVar(&flags.view, "view", "", "name of the view")
+	cmd.Flags().StringVar(&flags.to, "to-db", "", "database of the new view, in the form of --db")
+	need(cmd, "view", "to-db")
+	return cmd
+}
+
+func (flags *deadCopyFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	for _, address := range []string{cmd.db, flags.to} {
+		if err := connectDB(ctx, cmd.stderr, address); err != nil {
+			return err
+		}
+	}
+
+	copied, err := viewedit.CopyDiscards(ctx, flags.view, cmd.db, flags.to)
+	if err != nil {
+		return blameSchema(ctx, flags.to, err)
+	}
+	if err := printObject(cmd, copied); err != nil {
+		return err
+	}
+	if len(copied.TooLate) > 0 {
+		return fmt.Errorf("the new view has passed the discarded transactions %s: discard those that are its dead letters; if it has applied one, empty its database and begin again",
+			strings.Join(copied.TooLate, ", "))
+	}
+	return nil
+}

@@ -1,0 +1,119 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/concern"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/internal/text/shell"
+	"github.com/waltz-log/waltz/internal/viewfit"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// This file has the findings that only views with handlers have, and not services or sinks.
+
+// stored returns the view as its database names it.
+func (v *View) stored() viewstate.View {
+	return viewstate.View{Name: v.Name, Version: v.rows[0].Version}
+}
+
+// viewCommand returns a command of the group waltz view for this version.
+func (in *inspector) viewCommand(v *View, verb string) string {
+	return fmt.Sprintf("waltz view %s %s --version %d %s", verb, shell.Quote(v.Name), v.stored().Version, dbFlag(v.place, in.source.environ...))
+}
+
+// discardCommand returns the command that discards the transaction after a mark.
+func (in *inspector) discardCommand(v *View, r driver.Row) string {
+	return fmt.Sprintf(`waltz dead discard %s --partition %d --id %d %s --reason "${WHY:?}"`,
+		v.flags, r.Partition, r.HighWaterMark+1, cmp.Or(in.o.LogFlags, `--log "$LOG"`))
+}
+
+// stopFinding returns the finding for a partition that an error has stopped.
+func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
+	f := Finding{Level: Bad, About: fmt.Sprint("partition ", r.Partition), Command: v.repair}
+	if code == viewstate.CodeDiscarded {
+		f.Text = fmt.Sprintf("It has stopped before transaction %d, which was discarded since. Start it again.", r.HighWaterMark+1)
+		f.Command = cmp.Or(v.start, "PROGRAM")
+		return f
+	}
+
+	f.Text = fmt.Sprintf("It has stopped before transaction %d (%s). The log output of its process has the whole error. Remove the cause, and start it again.", r.HighWaterMark+1, code)
+	switch {
+	case v.repair != "":
+		f.Text += " This tries again, and says what helps if it fails:"
+	case v.kind == "view" && r.Code != "" && v.fit.Verdict == viewfit.Fits:
+		f.Text += " If the transaction itself is wrong, and must never change the tables, discard it first:"
+		f.Command = in.discardCommand(v, r)
+		f.Runbook = runbook.DeadLetters
+	}
+	return f
+}
+
+// judgeKinds adds the transactions that a view waits before, and the kinds that it has missed.
+func (in *inspector) judgeKinds(ctx context.Context, v *View, db viewdb.DB) error {
+	if v.kind != "view" {
+		return nil
+	}
+	facts, err := db.State().OptionalKindFacts(ctx, v.stored())
+
+	for _, r := range v.rows {
+		awaited, waits := viewstate.AwaitedAfter(r.HighWaterMark, r.Code)
+		if waits && len(v.Findings) < partitionsShown {
+			in.addWait(ctx, v, r, awaited, facts)
+		}
+	}
+
+	for _, h := range facts.Missed() {
+		text := fmt.Sprintf("It has skipped transactions of the kind %s, such as %s, although one of its releases handles that kind. So its tables and decisions may be wrong. "+
+			"Rebuild it in a new schema or database, with that release. Only if the tables don't need those transactions, end this alarm:",
+			facts.Describe(h), facts[viewstate.KindFact{Header: h, Fact: viewstate.Skipped}])
+		v.addWith(runbook.ViewMisfit, Bad, text, in.forgetCommand(v, facts, h))
+	}
+	return err
+}
+
+func (in *inspector) forgetCommand(v *View, facts viewstate.KindFacts, h waltz.Header) string {
+	return in.viewCommand(v, "forget") + " --kind " + shell.Quote(facts.Word(h))
+}
+
+func (in *inspector) addWait(ctx context.Context, v *View, r driver.Row, awaited viewstate.Awaited, facts viewstate.KindFacts) {
+	kind := facts[viewstate.KindFact{Header: awaited.Header, Fact: viewstate.Handled}]
+	handled := facts.Has(awaited.Header, viewstate.Handled)
+	if kind == "" && in.o.Client != nil {
+		kind = concern.KindName(ctx, in.o.Client, awaited.Header)
+	}
+	kind = cmp.Or(kind, fmt.Sprint(awaited.Header))
+
+	f := Finding{Level: Bad, About: fmt.Sprint("partition ", r.Partition), Runbook: runbook.DeadLetters}
+	f.Text = fmt.Sprintf("It waits before transaction %d, %s.", awaited.ID, viewstate.ExplainWait(awaited.What, kind, handled))
+	if handled && awaited.What == viewstate.AwaitsKind {
+		f.Text += " Only if no release shall handle the kind any more, let the view forget that handler:"
+		f.Command = in.forgetCommand(v, facts, awaited.Header)
+	} else {
+		f.Text += " Only if this transaction must never change the tables, discard it:"
+		f.Command = in.discardCommand(v, r)
+	}
+	v.Findings = append(v.Findings, f)
+	v.waits = true
+	v.stale = "it waits for another release"
+}
+
+// addDropAdvice says how to remove a version that no longer runs beside another one of its schema.
+func (in *inspector) addDropAdvice(v *View) {
+	beside := func(o *View) bool { return o != v && o.Place == v.Place }
+	if v.kind != "view" || !slices.ContainsFunc(in.named(v.Name), beside) {
+		return
+	}
+
+	if v.Role == Retired {
+		v.add(Note, "A later version has passed it. When no instance of this one is left, remove it:", in.viewCommand(v, "drop"))
+	} else if v.Still || v.stale == notRunning {
+		v.add(Warn, "If this version was rolled back or abandoned, remove it:", in.viewCommand(v, "drop"))
+	}
+}

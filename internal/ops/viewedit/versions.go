@@ -1,0 +1,131 @@
+package viewedit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/concern"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+// DropOptions say how a version is dropped.
+type DropOptions struct {
+	Force bool          // also drop the only version, or one that runs
+	Idle  time.Duration // how long nobody must have written it
+}
+
+// Drop removes the marks, keys, letters, kinds and heartbeats of a version. The view's own tables stay. It
+// returns false if there is no such version. After a crash, the same call finishes the work.
+func Drop(ctx context.Context, db viewdb.DB, v viewstate.View, o DropOptions) (found bool, _ error) {
+	if err := refuseHosted(ctx, db, v.Name); err != nil {
+		return false, err
+	}
+	all, err := db.State().MarksOfVersions(ctx, v.Name)
+	if err != nil {
+		return false, err
+	}
+	own := slices.DeleteFunc(slices.Clone(all), func(m viewstate.Mark) bool { return m.View != v })
+	if len(own) == 0 {
+		return false, nil
+	}
+
+	subject := heartbeat.Subject{Kind: heartbeat.View, Name: v.Name, Version: v.Version}
+	if !o.Force {
+		if len(own) == len(all) {
+			return true, errors.New("it is the only version, and its next start would apply the whole log to its tables again: drop its schema or database instead, or use --force")
+		}
+		if err := refuseRunning(ctx, db, subject, o.Idle); err != nil {
+			return true, err
+		}
+	}
+
+	// From here on, no instance continues with the version.
+	conn := sqltable.Standard(db.Pool)
+	if err := conn.Exec(ctx, viewstate.Invalidate(db.Dialect, v)); err != nil {
+		return true, err
+	}
+	for _, m := range own {
+		if err := db.State().DeleteKeys(ctx, m.Number, viewstate.KeysPage); err != nil {
+			return true, err
+		}
+	}
+	_ = heartbeat.Forget(ctx, conn, db.Dialect, subject) // a drop needs no privilege for this
+
+	return true, sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
+		state := viewstate.On(tx, db.Dialect)
+		hasKinds, err := state.HasViewKinds(ctx)
+		if err == nil && hasKinds {
+			err = state.DeleteKindFacts(ctx, v)
+		}
+		if err != nil {
+			return err
+		}
+		return sqltable.ExecAll(ctx, tx, viewstate.Forget(db.Dialect, v)...)
+	})
+}
+
+// refuseHosted returns an error for a service or a sink, which has more state than a view.
+func refuseHosted(ctx context.Context, db viewdb.DB, name string) error {
+	services, err := db.ServiceVersions(ctx)
+	if err != nil {
+		return err
+	}
+	if _, is := services[name]; is {
+		return errors.New("it is a service: use waltz service drop")
+	}
+
+	hasSinks, err := db.Catalog().Exists(ctx, viewstate.SinksTable)
+	if err != nil || !hasSinks {
+		return err
+	}
+	isSink := false
+	if err := db.State().EachSinkVersion(ctx, name, func(viewstate.SinkVersion) { isSink = true }); err != nil {
+		return err
+	}
+	if isSink {
+		return errors.New("it is a sink: use waltz sink drop")
+	}
+	return nil
+}
+
+func refuseRunning(ctx context.Context, db viewdb.DB, s heartbeat.Subject, idle time.Duration) error {
+	written, err := db.State().WrittenWithin(ctx, viewstate.View{Name: s.Name, Version: s.Version}, idle)
+	if err != nil {
+		return err
+	}
+	beats, err := heartbeat.Read(ctx, sqltable.Standard(db.Pool), db.Dialect, s)
+	if err != nil {
+		return err
+	}
+	if written || slices.ContainsFunc(beats, heartbeat.Beat.Alive) {
+		return fmt.Errorf("an instance may still run it: stop its instances and wait for --idle %s, or use --force", idle)
+	}
+	return nil
+}
+
+// ForgetKind makes a view forget that it has handled and skipped a kind, which has a name or a header as in
+// applier.Options.Ignore. Running instances with a handler store that again. It returns false if the view
+// remembers neither.
+func ForgetKind(ctx context.Context, db viewdb.DB, v viewstate.View, kind string) (found bool, _ error) {
+	hasKinds, err := db.State().HasViewKinds(ctx)
+	if err != nil || !hasKinds {
+		return false, err
+	}
+
+	header := concern.HeaderOf(kind)
+	err = sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
+		return viewstate.On(tx, db.Dialect).EditKindFacts(ctx, v, func(facts viewstate.KindFacts, _ []viewstate.Mark) {
+			for _, fact := range []viewstate.Fact{viewstate.Handled, viewstate.Skipped} {
+				found = found || facts.Has(header, fact)
+				delete(facts, viewstate.KindFact{Header: header, Fact: fact})
+			}
+		})
+	})
+	return found, err
+}

@@ -12,7 +12,9 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -73,6 +75,10 @@ func withoutParameters(address string, unwanted func(name string) bool) string {
 func (p *program) verify(ctx context.Context) error {
 	o := p.options
 	o.Log = withoutStoredSettings(o.Log)
+	if p.line.scratch != "" {
+		return p.verifySQL(ctx, o)
+	}
+
 	verify := service.Verify
 	if p.line.record {
 		verify = service.VerifyAndRecord
@@ -85,6 +91,23 @@ func (p *program) verify(ctx context.Context) error {
 		return err
 	}
 	return errors.New("the tables differ from a replay of the log")
+}
+
+// verifySQL checks the tables of the service's own SQL.
+func (p *program) verifySQL(ctx context.Context, o service.Options) error {
+	if p.line.record {
+		return usage.Errorf("--record is only for declared tables: leave out --record or --scratch")
+	}
+	scratch, err := databaseAt(p.line.scratch)
+	if err != nil {
+		return usage.Errorf("--scratch: %w", err)
+	}
+
+	result, err := service.VerifySQL(ctx, o, scratch, verify.Options{}, p.events...)
+	if err != nil {
+		return err
+	}
+	return errors.Join(p.print(result), result.Err())
 }
 
 func (p *program) commit(ctx context.Context) error {

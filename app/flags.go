@@ -92,6 +92,7 @@ type commandLine struct {
 	holdReactions bool
 	version       bool
 	record        bool
+	scratch       string
 	strict        bool
 	since, at     moment
 }
@@ -115,6 +116,7 @@ func newCommandLine(own *flag.FlagSet, commands []Command) (*commandLine, error)
 	set.BoolVar(&c.holdReactions, "hold-reactions", false, "run no reactions in this instance; or set WALTZ_HOLD_REACTIONS=true")
 	set.BoolVar(&c.version, "version", false, "print the versions of the service and of Waltz")
 	set.BoolVar(&c.record, "record", false, "for verify: store the result for waltz status")
+	set.StringVar(&c.scratch, "scratch", "", "for verify: check the tables of your own SQL instead, with a replay in the empty database at this `address`")
 	set.BoolVar(&c.strict, "strict", false, "for status: also print the risks for production, and fail if there is one")
 	set.Bool("dry-run", false, "for commit: only show the rows")
 
@@ -190,7 +192,7 @@ func (c *commandLine) parse(args []string, getenv func(string) string) error {
 	}
 
 	// Otherwise "migrate --dry-run" would migrate.
-	for name, command := range map[string]string{"record": commandVerify, "strict": commandStatus, "dry-run": commandCommit} {
+	for name, command := range map[string]string{"record": commandVerify, "scratch": commandVerify, "strict": commandStatus, "dry-run": commandCommit} {
 		ours := c.set.Lookup(name).Value == c.builtIn.Lookup(name).Value
 		if ours && c.given(name) && (!builtIn || c.command != command) {
 			return usage.Errorf("--%s is only for the built-in command %s: see --help", name, command)

@@ -2,8 +2,8 @@
 // Most programs start with package [applier/service] or [sinks], which run these migrations when
 // they open.
 //
-// It has nothing to do with the application's own migrations. It has its own version table
-// (waltz_schema_version) and its own lock (waltz_schema_lock).
+// They are separate from the application's own migrations, with their own version table
+// (waltz_schema_version) and their own lock (waltz_schema_lock). A [Program] runs both in order.
 //
 // There are three ways to run the migrations. Choose one for each database, and run
 // it before the application's own migrations.

@@ -163,9 +163,13 @@ func New(db *sql.DB, dialect Dialect, o Options) (*Migrator, error) {
 func (m *Migrator) Known() int64 { return m.known[len(m.known)-1].Version }
 
 func (m *Migrator) provider() (*goose.Provider, error) {
-	dialect := map[Dialect]database.Dialect{SQLite: goose.DialectSQLite3, Postgres: goose.DialectPostgres, MySQL: goose.DialectMySQL}[m.dialect]
-	p, err := goose.NewProvider(dialect, m.db, m.files,
-		goose.WithTableName(m.table), goose.WithDisableGlobalRegistry(true), goose.WithLogger(goose.NopLogger()))
+	return newProvider(m.db, m.dialect, m.files, m.table)
+}
+
+func newProvider(db *sql.DB, d Dialect, files fs.FS, table string) (*goose.Provider, error) {
+	dialect := map[Dialect]database.Dialect{SQLite: goose.DialectSQLite3, Postgres: goose.DialectPostgres, MySQL: goose.DialectMySQL}[d]
+	p, err := goose.NewProvider(dialect, db, files,
+		goose.WithTableName(table), goose.WithDisableGlobalRegistry(true), goose.WithLogger(goose.NopLogger()))
 	if err != nil {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}

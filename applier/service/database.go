@@ -26,6 +26,7 @@ type Database interface {
 	existing(ctx context.Context, alone bool) (map[int]*sql.DB, error)
 	beside(ctx context.Context, suffix string) (Database, string, error)
 	open(ctx context.Context, log *waltz.Client, o applier.Options, h handler) (*store.Store, error)
+	openEach(ctx context.Context, log applier.Log, o applier.Options, apply func(context.Context, model.View, waltz.Committed) error) (store.Applier, error)
 }
 
 // Driver makes a [Database] of the functions of its package. W and R are the types with which
@@ -145,4 +146,19 @@ func (b database[W, R]) open(ctx context.Context, log *waltz.Client, o applier.O
 		return nil, err
 	}
 	return store.New(o.Name, log, a, store.Handles[W, R]{Dialect: dialect, Write: b.d.Write, Read: b.d.Read}, h.hooks), nil
+}
+
+// openEach opens a bare view, which passes each transaction to apply.
+func (b database[W, R]) openEach(ctx context.Context, log applier.Log, o applier.Options, apply func(context.Context, model.View, waltz.Committed) error) (store.Applier, error) {
+	keep := func(c waltz.Committed) (waltz.Committed, error) { return c, nil }
+	each := func(ctx context.Context, tx W, batch []waltz.Committed) error {
+		view := model.View{SQL: b.d.Write(tx), Dialect: b.dialect()}
+		for _, c := range batch {
+			if err := apply(ctx, view, c); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return b.d.OpenView(ctx, log, b.d.Address, o, applier.OnHeaders(nil, keep, each, nil))
 }

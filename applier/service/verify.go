@@ -32,7 +32,7 @@ func Verify(ctx context.Context, o Options, all ...Event) (*Verification, error)
 		return nil, err
 	}
 
-	v, err := verify(ctx, c)
+	v, err := verifyTables(ctx, c)
 	if err != nil {
 		err = fmt.Errorf("verify service %s, version %d: %w", o.Name, c.options.Version, err)
 	}
@@ -66,7 +66,7 @@ func VerifyAndRecord(ctx context.Context, o Options, all ...Event) (*Verificatio
 	})
 }
 
-func verify(ctx context.Context, c candidate) (*Verification, error) {
+func verifyTables(ctx context.Context, c candidate) (*Verification, error) {
 	result, record, err := preflight.Replay(ctx, c.forChecks())
 	if err != nil {
 		return nil, err

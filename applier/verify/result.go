@@ -1,0 +1,87 @@
+package verify
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/text/plural"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// ErrDiffers means that a view's tables are not what its handlers make of the log.
+var ErrDiffers = errors.New("the view differs from the log")
+
+// DifferencesMax is how many rows of a table a result describes. It counts all of them.
+const DifferencesMax = 20
+
+// Result is what a verification has found. It may have values of rows.
+type Result struct {
+	View    string  `json:"view"`
+	Marks   []Mark  `json:"marks"`    // of the state that was compared
+	LeftOut int     `json:"left_out"` // dead letters, open or discarded, which the replay has skipped
+	Tables  []Table `json:"tables"`
+}
+
+// Mark is the high-water mark of one partition.
+type Mark struct {
+	Partition waltz.Partition `json:"partition"`
+	ID        waltz.ID        `json:"id"`
+}
+
+// Table compares one live table with the replay. A table without a primary key has only missing and surplus rows.
+type Table struct {
+	Name        string   `json:"name"`
+	Rows        int64    `json:"rows"`                // in the live table
+	Missing     int64    `json:"missing"`             // only the replay has them
+	Surplus     int64    `json:"surplus"`             // only the live table has them
+	Different   int64    `json:"different"`           // both have their keys
+	Differences []string `json:"differences"`         // the first ones, for people; none if the tables are equal
+	Unchecked   []string `json:"unchecked,omitempty"` // columns that are omitted, or that the migrations don't create
+}
+
+// Err returns an [ErrDiffers] that names the tables, or nil if all are equal.
+func (r *Result) Err() error {
+	var names []string
+	for _, t := range r.Tables {
+		if len(t.Differences) > 0 {
+			names = append(names, t.Name)
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	return fmt.Errorf("%w, in %s: rebuild it in a new schema or database", ErrDiffers, strings.Join(names, ", "))
+}
+
+// String returns the result for people, with a line for each table and each difference.
+func (r *Result) String() string {
+	var transactions int64
+	for _, m := range r.Marks {
+		transactions += int64(m.ID) + 1
+	}
+
+	var b strings.Builder
+	fmt.Fprintf(&b, "view %s: replayed %s", r.View, plural.Count(transactions, "transaction"))
+	if r.LeftOut > 0 {
+		fmt.Fprintf(&b, ", without %s", plural.Count(r.LeftOut, "dead letter"))
+	}
+	for _, t := range r.Tables {
+		t.write(&b)
+	}
+	return b.String()
+}
+
+func (t Table) write(b *strings.Builder) {
+	if len(t.Differences) == 0 {
+		fmt.Fprintf(b, "\n  ok     %s: %s", t.Name, plural.Count(t.Rows, "row"))
+	} else {
+		fmt.Fprintf(b, "\n  WRONG  %s: %d missing, %d surplus, %d different", t.Name, t.Missing, t.Surplus, t.Different)
+	}
+	if len(t.Unchecked) > 0 {
+		fmt.Fprintf(b, "; not compared: %s", strings.Join(t.Unchecked, ", "))
+	}
+	for _, difference := range t.Differences {
+		fmt.Fprintf(b, "\n         %s", difference)
+	}
+}

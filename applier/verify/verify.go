@@ -1,0 +1,161 @@
+// Package verify checks that the tables of a view are what its handlers make of the log. Call the function Verify
+// of your database's package, such as applier/postgres, or VerifySQL of package [applier/service].
+//
+// A verification runs the program's migrations in an empty scratch database, and applies the log there, up to the
+// live view's high-water marks. Then it compares every table that the migrations have created. It only reads the
+// live database, and instances may keep writing it. The last transactions are applied, and the rows are read, within
+// one snapshot of the live database. Rows that don't fit into memory are sorted in temporary files.
+//
+// The replay leaves out what the view lacks on purpose or openly: discarded transactions, open dead letters,
+// and what came before a handler that is declared with FromNowOn.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+package verify
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/migrations"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Options of a verification. Scratch and Migrate are required.
+type Options struct {
+	// Scratch is the address of an empty database or schema, of the same kind as the live one. Its user must
+	// be unable to write the live tables, because a handler or a migration may name their schema. The scratch
+	// tables stay for you to look at, so empty it before the next verification.
+	Scratch string
+	// Migrate creates the program's tables in the scratch database, as [migrations.Program.Up] does.
+	Migrate func(ctx context.Context, scratch *sql.DB) error
+	// Omit lists the tables and columns that don't follow from the log, as "sessions" or "orders.inserted_at".
+	// Waltz's own tables and goose's version table are always omitted.
+	Omit []string
+}
+
+// ErrUnsafeScratch means that nothing was done, because the scratch address could write to tables that exist.
+var ErrUnsafeScratch = errors.New("the scratch address is not safe")
+
+// Driver says how a verification reaches both databases. The packages of the databases fill it in.
+type Driver struct {
+	Dialect migrations.Dialect
+	// OpenLive and OpenScratch return new pools.
+	OpenLive, OpenScratch func() (*sql.DB, error)
+	// OpenView opens a view with the program's handlers in the scratch database.
+	OpenView func(ctx context.Context, log applier.Log, o applier.Options) (View, error)
+}
+
+// View is the part of an *applier.Applier that a verification needs.
+type View interface {
+	Run(ctx context.Context) error
+	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
+	Status() []applier.PartitionStatus
+	Close() error
+}
+
+// Verify verifies the view that has the given options. Differences are part of the result: see [Result.Err]. An
+// error means that the view could not be checked.
+func (d Driver) Verify(ctx context.Context, log applier.Log, view applier.Options, o Options) (*Result, error) {
+	if o.Migrate == nil {
+		return nil, errors.New("verify: Options.Migrate is nil: want the function that creates the program's tables")
+	}
+	view.Version = cmp.Or(view.Version, 1)
+	view.Logger = cmp.Or(view.Logger, slog.New(slog.DiscardHandler))
+
+	live, err := d.OpenLive()
+	if err != nil {
+		return nil, err
+	}
+	defer live.Close()
+	scratch, err := d.OpenScratch()
+	if err != nil {
+		return nil, fmt.Errorf("verify: the scratch address: %w", err)
+	}
+	defer scratch.Close()
+
+	v := &verification{driver: d, dialect: sqldialect.Of(d.Dialect), log: log, view: view, o: o, live: live, scratch: scratch}
+	result, err := v.run(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("verify view %s: %w", view.Name, err)
+	}
+	return result, nil
+}
+
+// verification is one call of [Driver.Verify].
+type verification struct {
+	driver        Driver
+	dialect       sqldialect.Dialect
+	log           applier.Log
+	view          applier.Options
+	o             Options
+	live, scratch *sql.DB
+}
+
+func (v *verification) catalog(h sqltable.Handle) sqlcatalog.Catalog {
+	return sqlcatalog.On(sqltable.Standard(h), v.dialect)
+}
+
+func (v *verification) state(h sqltable.Handle) viewstate.Store {
+	return viewstate.On(sqltable.Standard(h), v.dialect)
+}
+
+func (v *verification) id() viewstate.View {
+	return viewstate.View{Name: v.view.Name, Version: v.view.Version}
+}
+
+func (v *verification) run(ctx context.Context) (_ *Result, err error) {
+	early, err := v.readTarget(ctx, v.live)
+	if err != nil {
+		return nil, err
+	}
+	tables, err := v.prepareScratch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, err := v.openReplay(ctx, early)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, r.view.Close()) }()
+
+	// Most of the log is applied before the snapshot begins, because a long snapshot burdens the live database.
+	if err := r.reach(ctx, early); err != nil {
+		return nil, err
+	}
+
+	snapshot, err := sqltable.BeginSnapshot(ctx, v.live, v.dialect)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = snapshot.Rollback() }() // it has only read
+	final, err := v.readTarget(ctx, snapshot)
+	if err != nil {
+		return nil, err
+	}
+	if !final.continues(early) {
+		return nil, errors.New("its dead letters have changed during the replay, or its database has gone back: empty the scratch database, and try again")
+	}
+	if err := r.reach(ctx, final); err != nil {
+		return nil, err
+	}
+
+	result := &Result{View: v.view.Name, Marks: final.marks(), LeftOut: len(final.letters), Tables: []Table{}}
+	for _, t := range tables {
+		v.view.Logger.Info("comparing a table", "view", v.view.Name, "table", t.title)
+		compared, err := v.compare(ctx, snapshot, t)
+		if err != nil {
+			return nil, fmt.Errorf("compare the table %s: %w", t.title, err)
+		}
+		result.Tables = append(result.Tables, compared)
+	}
+	return result, nil
+}

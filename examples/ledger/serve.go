@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/applier/serve"
 	"github.com/waltz-log/waltz/examples/ledger/api"
 	"github.com/waltz-log/waltz/examples/ledger/command"
 	"github.com/waltz-log/waltz/examples/ledger/service"
@@ -52,7 +52,7 @@ log, up to --request-max. The others are refused at once.`,
 			if err := f.check(c); err != nil {
 				return err
 			}
-			return serve(c, f)
+			return runServe(c, f)
 		},
 	}
 	c.Flags().StringVar(&f.log, "log", "", "the log: postgres://user@host/db, waltz://host:port,... or file:///abs/dir, which only one process can have (required)")
@@ -98,12 +98,15 @@ func (f *serveFlags) options(c *cobra.Command) (o service.Options, err error) {
 	if o.Policy, err = command.Policy(f.onPoison); err != nil {
 		return o, err
 	}
+	if o.Edition, o.Ignore, err = command.Edition(c); err != nil {
+		return o, err
+	}
 	o.Database, err = command.Database(f.db)
 	return o, err
 }
 
-// serve opens the service and answers requests until the command's context ends.
-func serve(c *cobra.Command, f serveFlags) (err error) {
+// runServe opens the service and answers requests until the command's context ends.
+func runServe(c *cobra.Command, f serveFlags) (err error) {
 	o, err := f.options(c)
 	if err != nil {
 		return err
@@ -128,14 +131,12 @@ func serve(c *cobra.Command, f serveFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	// The signal that ends the command must not end the service: it still has requests to
-	// answer.
-	running := context.WithoutCancel(c.Context())
-	return s.While(running, true, func(ctx context.Context) error {
-		if err := printServed(c, served{"http://" + listener.Addr().String(), s.Partitions()}); err != nil {
-			return err
-		}
-		return newServer(f, a.Handler(), &s.Draining).serve(c.Context(), ctx, listener)
+	if err := printServed(c, served{"http://" + listener.Addr().String(), s.Partitions()}); err != nil {
+		return err
+	}
+	return serve.Run(c.Context(), serve.Options{
+		Listener: listener, Handler: a.Handler(), Background: s.Background(true),
+		Draining: func() { s.Draining.Store(true) }, RequestMax: f.requestMax, DrainMax: f.drain,
 	})
 }
 

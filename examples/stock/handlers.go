@@ -12,6 +12,8 @@ func handlers() []Handler {
 	return []Handler{
 		applier.On(received, applyReceived),
 		applier.On(ordered, applyOrdered),
+		applier.On(receivedByNumber, applyReceived),
+		applier.On(orderedByNumber, applyOrdered),
 	}
 }
 
@@ -20,18 +22,20 @@ func batchHandlers() []Handler {
 	return []Handler{
 		applier.On(received, applyReceived),
 		applier.OnBatch(ordered, applyOrders),
+		applier.On(receivedByNumber, applyReceived),
+		applier.OnBatch(orderedByNumber, applyOrders),
 	}
 }
 
 // quarantineHandlers returns handlers that also name the items that a transaction
 // changes. The policy QuarantineKey needs the names.
 func quarantineHandlers() []Handler {
+	delivered := func(r waltz.Record[Delivery]) []string { return []string{strconv.FormatInt(r.Value.Item, 10)} }
+	sold := func(r waltz.Record[Order]) []string { return []string{strconv.FormatInt(r.Value.Item, 10)} }
 	return []Handler{
-		applier.Keyed(applier.On(received, applyReceived), func(r waltz.Record[Delivery]) []string {
-			return []string{strconv.FormatInt(r.Value.Item, 10)}
-		}),
-		applier.Keyed(applier.OnBatch(ordered, applyOrders), func(r waltz.Record[Order]) []string {
-			return []string{strconv.FormatInt(r.Value.Item, 10)}
-		}),
+		applier.Keyed(applier.On(received, applyReceived), delivered),
+		applier.Keyed(applier.OnBatch(ordered, applyOrders), sold),
+		applier.Keyed(applier.On(receivedByNumber, applyReceived), delivered),
+		applier.Keyed(applier.OnBatch(orderedByNumber, applyOrders), sold),
 	}
 }

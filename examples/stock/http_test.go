@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -14,6 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/serve"
+	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
@@ -29,8 +30,7 @@ func send(t *testing.T, h http.Handler, method, path, key, body string) (status 
 
 func TestHTTP(t *testing.T) {
 	s := start(t, waltztest.New(t, 1), newDatabase(t), applier.Options{}, handlers()...)
-	a := &api{s.Stock, s.view, s.client, slog.New(slog.DiscardHandler)}
-	h := a.routes()
+	h := routes(s.Stock, s.view)
 
 	status, answer := send(t, h, "POST", "/deliveries", "d-1", `{"item":17,"quantity":10}`)
 	require.Equal(t, http.StatusOK, status, answer)
@@ -46,11 +46,6 @@ func TestHTTP(t *testing.T) {
 	status, answer = send(t, h, "POST", "/orders", "o-2", `{"item":17,"quantity":8,"customer":"c18"}`)
 	require.Equal(t, http.StatusConflict, status)
 	require.Equal(t, map[string]any{"error": "not enough in stock"}, answer)
-	require.Eventually(t, func() bool {
-		w := httptest.NewRecorder()
-		h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/readyz", nil))
-		return w.Code == http.StatusOK
-	}, 10*time.Second, 10*time.Millisecond)
 }
 
 // A declined order does not use up its key. If the same request arrives again when there
@@ -58,9 +53,8 @@ func TestHTTP(t *testing.T) {
 func TestDeclinedOrderArrivesAgain(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	a := &api{s.Stock, s.view, s.client, slog.New(slog.DiscardHandler)}
 	order := func() (int, map[string]any) {
-		return send(t, a.routes(), "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"c17"}`)
+		return send(t, routes(s.Stock, s.view), "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"c17"}`)
 	}
 	status, _ := order()
 	require.Equal(t, http.StatusConflict, status)
@@ -83,11 +77,11 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	log := waltztest.New(t, 1)
 	log.SuspendFeed()
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	a := &api{s.Stock, s.view, s.client, slog.New(slog.DiscardHandler)}
+	a := &serve.Readiness{Log: s.client, View: s.view, BehindMax: behindMax}
 	var text string
 	ready := func() bool {
 		w := httptest.NewRecorder()
-		a.routes().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/readyz", nil))
+		a.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/readyz", nil))
 		text = w.Body.String()
 		return w.Code == http.StatusOK
 	}
@@ -102,7 +96,7 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	}
 	require.NoError(t, sent.Wait())
 	require.False(t, ready())
-	require.Contains(t, text, "being rebuilt")
+	require.Contains(t, text, "behind the log")
 	log.ResumeFeed()
 	require.Eventually(t, ready, 10*time.Second, 10*time.Millisecond)
 
@@ -112,9 +106,42 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	require.NoError(t, err)
 	log.SuspendFeed()
 	s = start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	a = &api{s.Stock, s.view, s.client, slog.New(slog.DiscardHandler)}
+	a = &serve.Readiness{Log: s.client, View: s.view, BehindMax: behindMax}
 	require.Eventually(t, func() bool { return s.view.Status()[0].State == applier.StateApplying }, 10*time.Second, time.Millisecond)
 	require.False(t, ready())
 	log.ResumeFeed()
 	require.Eventually(t, ready, 10*time.Second, 10*time.Millisecond)
+}
+
+func TestARequestThatTheTablesWouldRefuseIsNotCommitted(t *testing.T) {
+	log := waltztest.New(t, 1)
+	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
+	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
+	require.NoError(t, err)
+
+	for _, bad := range []struct{ path, key, body string }{
+		{"/orders", "", `{"item":17,"quantity":1,"customer":"a\u0000b"}`},
+		{"/orders", "", `{"item":17,"quantity":1,"customer":"` + strings.Repeat("é", customerMax+1) + `"}`},
+		{"/orders", "\xff", `{"item":17,"quantity":1,"customer":"c17"}`},
+		{"/deliveries", "", `{"item":17,"quantity":9223372036854775807}`},
+	} {
+		r := httptest.NewRequestWithContext(t.Context(), "POST", bad.path, strings.NewReader(bad.body))
+		r.Header.Set("Idempotency-Key", bad.key)
+		w := httptest.NewRecorder()
+		routes(s.Stock, s.view).ServeHTTP(w, r)
+		require.Equal(t, http.StatusBadRequest, w.Code, bad.body)
+	}
+	require.Len(t, log.All(0), 1)
+}
+
+func TestTransactionsWithTheOldHeadersAreStillApplied(t *testing.T) {
+	log := waltztest.New(t, 1)
+	log.Append(0, waltz.Transaction{Header: 1, Data: []byte(`{"item":17,"quantity":10}`)})
+	log.Append(0, waltz.Transaction{Header: 2, Data: []byte(`{"item":17,"quantity":3,"customer":"c17"}`)})
+	s := start(t, log, newDatabase(t), applier.Options{Edition: 2}, handlers()...)
+
+	status, answer := send(t, routes(s.Stock, s.view), "GET", "/items/17?at_least=1", "", "")
+
+	require.Equal(t, http.StatusOK, status)
+	require.EqualValues(t, 7, answer["quantity"])
 }

@@ -1,106 +1,96 @@
-// Command stock keeps the stock of a warehouse. It is the program that
-// docs/low-level/tutorial.md explains. Its view is in SQLite. With the build
-// tag postgres or mysql, the view is in PostgreSQL, or in MariaDB or MySQL.
+// Command stock keeps the stock of a warehouse, with transaction contexts and the applier. It is the program that
+// docs/low-level/tutorial.md explains. Its view is in SQLite. With the build tag postgres or mysql, the view is in
+// PostgreSQL, or in MariaDB or MySQL.
 package main
 
 import (
 	"context"
-	"errors"
+	"database/sql"
 	"flag"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"os/signal"
 	"syscall"
-	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/metrics"
+	"github.com/waltz-log/waltz/applier/serve"
+	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/metadata/zk"
 	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 func main() {
-	log := flag.String("log", "", "the log: postgres://user@host/db, file:///absolute/folder or waltz://host:port")
+	log := flag.String("log", "", "the log: postgres://user@host/db, file:///absolute/folder, waltz://host:port or zk://host:port/path")
 	db := flag.String("db", "", "the database of the view")
 	listen := flag.String("listen", "127.0.0.1:8080", "address for HTTP requests")
 	onlyMigrate := flag.Bool("migrate", false, "create or update the tables, and exit")
+	scratch := flag.String("verify", "", "replay the log in this empty database, compare the tables, and exit")
 	flag.Parse()
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	var err error
-	if *onlyMigrate {
-		err = migrate(ctx, *db)
-	} else {
-		err = serve(ctx, *log, *db, *listen)
-	}
-	if err != nil {
+	if err := run(ctx, *log, *db, *listen, *scratch, *onlyMigrate); err != nil {
 		fmt.Fprintln(os.Stderr, "stock:", err)
 		os.Exit(1)
 	}
 }
 
-// serve opens the log, the view and the runner, and serves HTTP until ctx ends. Then it
-// closes them in the reverse order.
-func serve(ctx context.Context, log, db, listen string) (err error) {
-	logger := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	registry := prometheus.NewRegistry()
-	if err = checkTables(ctx, db); err != nil {
-		return err
-	}
-	client, err := waltz.Dial(ctx, log, waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme, pglog.Scheme}, Logger: logger})
+func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool) error {
+	pool, err := openDB(db)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, client.Close()) }()
-	view, err := openView(ctx, client, db, applier.Options{
-		Name: "stock", Migrate: applier.MigrateCheck, Logger: logger,
-	}, handlers()...)
-	if err != nil {
+	defer pool.Close()
+	if onlyMigrate {
+		return schema.Up(ctx, pool)
+	}
+	if err := schema.Check(ctx, pool); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, view.Close()) }()
-	runner, err := txcontext.NewRunner(client, view, txcontext.Options{Logger: logger, Hooks: newRuns(registry).hooks()})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, runner.Close()) }()
-	registry.MustRegister(metrics.New(view))
 
-	a := &api{&Stock{runner, client.PartitionFor}, view, client, logger}
-	mux := a.routes()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-	return run(ctx, view, runner, &http.Server{Handler: mux, ReadHeaderTimeout: requestMax}, listen)
+	schemes := []waltz.Scheme{embedded.Scheme, pglog.Scheme, zk.Scheme, zk.TLSScheme(log)}
+	client, err := waltz.Dial(ctx, log, waltz.Options{Schemes: schemes, Logger: slog.Default()})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	options := applier.Options{Name: "stock", Edition: 2, Migrate: applier.MigrateCheck, Logger: slog.Default()}
+	options.Heartbeat = &applier.Heartbeat{Dialect: schema.Dialect, OpenDB: func() (*sql.DB, error) { return openDB(db) }}
+	if scratch != "" {
+		result, err := verifyView(ctx, client, db, options, verify.Options{Scratch: scratch, Migrate: schema.Up}, handlers()...)
+		if err != nil {
+			return err
+		}
+		fmt.Println(result)
+		return result.Err()
+	}
+
+	view, err := openView(ctx, client, db, options, handlers()...)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	metrics := newMetrics(view)
+	runner, err := txcontext.NewRunner(client, view, txcontext.Options{Hooks: metrics.hooks()})
+	if err != nil {
+		return err
+	}
+	defer runner.Close()
+
+	ready := &serve.Readiness{Log: client, View: view, BehindMax: behindMax}
+	mux := routes(&Stock{runner, client.PartitionFor}, view)
+	mux.Handle("GET /readyz", ready)
+	mux.Handle("GET /metrics", metrics)
+	return serve.Run(ctx, serve.Options{
+		Address: listen, Handler: mux, Background: []func(context.Context) error{view.Run},
+		Shutdown: runner.Shutdown, Draining: ready.Drain,
+	})
 }
 
-// run applies the log and serves HTTP until ctx ends. Then it answers the requests that
-// it has already accepted.
-func run(ctx context.Context, view *View, runner *txcontext.Runner[Snapshot], server *http.Server, listen string) error {
-	listener, err := net.Listen("tcp", listen)
-	if err != nil {
-		return err
-	}
-	applying, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
-	applied, served := make(chan error, 1), make(chan error, 1)
-	go func() { applied <- view.Run(applying) }()
-	go func() { served <- server.Serve(listener) }()
-	select {
-	case err = <-applied: // the view has stopped: see applier.Policy
-		applied <- nil
-	case err = <-served:
-	case <-ctx.Done():
-	}
-	drain, cancel := context.WithTimeout(applying, 10*time.Second)
-	defer cancel()
-	err = errors.Join(err, server.Shutdown(drain), runner.Shutdown(drain))
-	stop()
-	return errors.Join(err, <-applied)
-}
+// behindMax is how many transactions the view of a ready instance may be behind the log.
+const behindMax = 1000

@@ -2,22 +2,28 @@ package main
 
 import (
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/waltz-log/waltz/applier/metrics"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// runs has the metrics of transaction contexts.
+// runs has the metrics of transaction contexts, and serves them with those of the view.
 type runs struct {
+	http.Handler
 	ended   *prometheus.HistogramVec
 	retried prometheus.Counter
 }
 
-func newRuns(registry prometheus.Registerer) *runs {
+func newMetrics(view *View) *runs {
+	registry := prometheus.NewRegistry()
 	r := &runs{
+		Handler: promhttp.HandlerFor(registry, promhttp.HandlerOpts{}),
 		ended: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "stock_run_seconds", Help: "How long transaction contexts took, by outcome.",
 		}, []string{"outcome"}),
@@ -25,7 +31,7 @@ func newRuns(registry prometheus.Registerer) *runs {
 			Name: "stock_retried_total", Help: "Executions that were repeated, because a lock was lost or the view was too old.",
 		}),
 	}
-	registry.MustRegister(r.ended, r.retried)
+	registry.MustRegister(r.ended, r.retried, metrics.New(view))
 	return r
 }
 

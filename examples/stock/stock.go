@@ -22,11 +22,17 @@ type Order struct {
 	Customer string `json:"customer"` // an ID and not a name, because the log keeps it forever
 }
 
-// The kinds of transactions that this service writes. The log keeps transactions for
-// ever, so a header must never get another meaning.
+// The kinds of transactions that this service writes. The log keeps transactions forever, so a name must never
+// get another meaning.
 var (
-	received = waltz.Kind[Delivery]{Header: 1, Name: "stock.received", Codec: waltz.JSON[Delivery]()}
-	ordered  = waltz.Kind[Order]{Header: 2, Name: "stock.ordered", Codec: waltz.JSON[Order]()}
+	received = waltz.NewKind[Delivery]("stock.received")
+	ordered  = waltz.NewKind[Order]("stock.ordered")
+)
+
+// Earlier releases wrote the same data with numbers as headers. Their transactions are still in the log.
+var (
+	receivedByNumber = waltz.Kind[Delivery]{Header: 1, Name: "stock.received"}
+	orderedByNumber  = waltz.Kind[Order]{Header: 2, Name: "stock.ordered"}
 )
 
 // itemLock guards the quantity of one item.

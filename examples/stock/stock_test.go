@@ -27,7 +27,10 @@ type instance struct {
 // start runs an instance on a log and a database until the test ends.
 func start(t *testing.T, log *waltztest.Log, address string, o applier.Options, handlers ...Handler) *instance {
 	t.Helper()
-	require.NoError(t, migrate(t.Context(), address))
+	db, err := openDB(address)
+	require.NoError(t, err)
+	require.NoError(t, schema.Up(t.Context(), db))
+	require.NoError(t, db.Close())
 	o.Name, o.Migrate = "stock", applier.MigrateCheck
 	client := log.Client()
 	view, err := openView(t.Context(), client, address, o, handlers...)

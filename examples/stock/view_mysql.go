@@ -8,9 +8,6 @@ import (
 	"embed"
 	"errors"
 
-	"github.com/pressly/goose/v3"
-
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
@@ -26,17 +23,15 @@ type (
 	Handler  = mysql.Handler
 )
 
-const (
-	tablesFolder = "migrations/mysql"
-	gooseDialect = goose.DialectMySQL
-	waltzDialect = migrations.MySQL
+// schema has Waltz's migrations and those of this program.
+var schema = migrations.Program{Dialect: migrations.MySQL, Files: tables, Folder: "migrations/mysql", VersionTable: "stock_schema_version"}
+
+// The functions of the database's package.
+var (
+	openDB     = mysql.OpenDB
+	openView   = mysql.Open
+	verifyView = mysql.Verify
 )
-
-func openDB(address string) (*sql.DB, error) { return mysql.OpenDB(address) }
-
-func openView(ctx context.Context, client *waltz.Client, address string, o applier.Options, handlers ...Handler) (*View, error) {
-	return mysql.Open(ctx, client, address, o, handlers...)
-}
 
 // quantityOf returns the quantity of an item in the view.
 func quantityOf(ctx context.Context, view Snapshot, item int64) (quantity int64, err error) {

@@ -4,14 +4,11 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"embed"
 	"errors"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/pressly/goose/v3"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
@@ -27,17 +24,15 @@ type (
 	Handler  = postgres.Handler
 )
 
-const (
-	tablesFolder = "migrations/postgres"
-	gooseDialect = goose.DialectPostgres
-	waltzDialect = migrations.Postgres
+// schema has Waltz's migrations and those of this program.
+var schema = migrations.Program{Dialect: migrations.Postgres, Files: tables, Folder: "migrations/postgres", VersionTable: "stock_schema_version"}
+
+// The functions of the database's package.
+var (
+	openDB     = postgres.OpenDB
+	openView   = postgres.Open
+	verifyView = postgres.Verify
 )
-
-func openDB(address string) (*sql.DB, error) { return postgres.OpenDB(address) }
-
-func openView(ctx context.Context, client *waltz.Client, address string, o applier.Options, handlers ...Handler) (*View, error) {
-	return postgres.Open(ctx, client, address, o, handlers...)
-}
 
 // quantityOf returns the quantity of an item in the view.
 func quantityOf(ctx context.Context, view Snapshot, item int64) (quantity int64, err error) {

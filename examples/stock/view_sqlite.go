@@ -8,9 +8,6 @@ import (
 	"embed"
 	"errors"
 
-	"github.com/pressly/goose/v3"
-
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
@@ -26,17 +23,15 @@ type (
 	Handler  = sqlite.Handler
 )
 
-const (
-	tablesFolder = "migrations/sqlite"
-	gooseDialect = goose.DialectSQLite3
-	waltzDialect = migrations.SQLite
+// schema has Waltz's migrations and those of this program.
+var schema = migrations.Program{Dialect: migrations.SQLite, Files: tables, Folder: "migrations/sqlite", VersionTable: "stock_schema_version"}
+
+// The functions of the database's package.
+var (
+	openDB     = sqlite.OpenDB
+	openView   = sqlite.Open
+	verifyView = sqlite.Verify
 )
-
-func openDB(address string) (*sql.DB, error) { return sqlite.OpenDB(address) }
-
-func openView(ctx context.Context, client *waltz.Client, address string, o applier.Options, handlers ...Handler) (*View, error) {
-	return sqlite.Open(ctx, client, address, o, handlers...)
-}
 
 // quantityOf returns the quantity of an item in the view.
 func quantityOf(ctx context.Context, view Snapshot, item int64) (quantity int64, err error) {

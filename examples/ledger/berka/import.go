@@ -95,6 +95,9 @@ func importFile(c *cobra.Command, f importFlags, file string) error {
 	if o.Policy, err = command.Policy(f.onPoison); err != nil {
 		return err
 	}
+	if o.Edition, o.Ignore, err = command.Edition(c); err != nil {
+		return err
+	}
 	rows, skipped, err := readRows(c, f, file)
 	if err != nil {
 		return err

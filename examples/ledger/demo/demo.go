@@ -128,6 +128,9 @@ func demo(c *cobra.Command, dir, log, db string, seed uint64, transfers int) err
 	if o.Logger, err = command.Logger(c); err != nil {
 		return err
 	}
+	if o.Edition, o.Ignore, err = command.Edition(c); err != nil {
+		return err
+	}
 	f, err := newFolder(dir, log, db)
 	if err != nil {
 		return err

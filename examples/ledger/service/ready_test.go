@@ -65,22 +65,3 @@ func testReadyBlamesWhatHangs(t *testing.T) {
 	require.NoError(t, checks["database"])
 	require.NoError(t, checks["migrations"])
 }
-
-// A view is being rebuilt if it lacks transactions that the log had when the service started,
-// or that the view has already shown.
-func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
-	t.Parallel()
-	var r readiness
-	at := func(marks ...waltz.ID) (all []applier.PartitionStatus) {
-		for p, mark := range marks {
-			all = append(all, applier.PartitionStatus{Partition: waltz.Partition(p), HighWaterMark: mark})
-		}
-		return all
-	}
-	require.NoError(t, r.check(at(waltz.None, waltz.None), nil), "the log has not answered yet")
-	require.EqualError(t, r.check(at(3, waltz.None), []waltz.ID{9, waltz.None}), "partition 0 of the view is being rebuilt: it shows 4 of 10 transactions")
-	require.NoError(t, r.check(at(9, waltz.None), []waltz.ID{500, 500}), "others write on")
-	require.NoError(t, r.check(at(100, 7), []waltz.ID{500, 500}))
-	require.Error(t, r.check(at(99, 7), nil), "the database stepped back")
-	require.NoError(t, r.check(at(100, 7), nil))
-}

@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/metrics"
+	"github.com/waltz-log/waltz/applier/serve"
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/examples/ledger/view"
 	"github.com/waltz-log/waltz/txcontext"
@@ -32,6 +33,8 @@ type Options struct {
 	Database view.Database
 	Runner   txcontext.Options     // limits and hooks of the transaction contexts
 	Policy   applier.Policy        // for transactions that can't be applied
+	Edition  int                   // of the applier; with 2, the view waits before a kind that it does not know
+	Ignore   []string              // the kinds of other services, which the view may skip
 	Metrics  prometheus.Registerer // gets the metrics of client, runner and applier; nil: no metrics
 
 	Heartbeat *applier.Heartbeat // for a process that should always run; nil: none
@@ -55,7 +58,7 @@ type Service struct {
 	trouble   trouble // of the database
 	circuit   circuit
 	accounts  *accountQueue
-	readiness readiness
+	readiness serve.Readiness
 }
 
 // New connects to the log, creates or updates the tables, and opens the view. Nothing is
@@ -77,9 +80,10 @@ func (s *Service) open(ctx context.Context, o Options) (err error) {
 	if s.Client, err = Dial(ctx, o.LogOptions); err != nil {
 		return err
 	}
-	if s.View, err = o.Database.Open(ctx, applier.FromClient(s.Client), applier.Options{Logger: o.Logger, Policy: o.Policy, Heartbeat: o.Heartbeat}); err != nil {
+	if s.View, err = o.Database.Open(ctx, applier.FromClient(s.Client), applier.Options{Edition: o.Edition, Ignore: o.Ignore, Logger: o.Logger, Policy: o.Policy, Heartbeat: o.Heartbeat}); err != nil {
 		return err
 	}
+	s.readiness.View = s.View
 	if o.Metrics != nil {
 		o.Metrics.MustRegister(metrics.New(s.View))
 	}
@@ -106,6 +110,11 @@ func (s *Service) open(ctx context.Context, o Options) (err error) {
 // While runs work, and applies the log to the view until work returns. If relay is true, it
 // also finishes transfers to other partitions. The first error ends everything.
 func (s *Service) While(ctx context.Context, relay bool, work func(context.Context) error) error {
+	return serve.While(ctx, work, s.Background(relay)...)
+}
+
+// Background returns the functions that [Service.While] runs beside its work.
+func (s *Service) Background(relay bool) []func(context.Context) error {
 	background := []func(context.Context) error{func(ctx context.Context) error {
 		return wrap("apply the log to the view", s.View.Run(ctx))
 	}, func(ctx context.Context) error {
@@ -116,7 +125,7 @@ func (s *Service) While(ctx context.Context, relay bool, work func(context.Conte
 			return wrap("relay transfers", s.Relay.Run(ctx, s.Client.Partitions()))
 		})
 	}
-	return While(ctx, work, background...)
+	return background
 }
 
 func wrap(what string, err error) error {
@@ -129,28 +138,7 @@ func wrap(what string, err error) error {
 // While runs work, and runs the functions of background until work returns. The first error
 // ends everything.
 func While(ctx context.Context, work func(context.Context) error, background ...func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	ended := make(chan error, len(background))
-	for _, run := range background {
-		go func() {
-			err := run(ctx)
-			if err != nil {
-				cancel(err)
-			}
-			ended <- err
-		}()
-	}
-	err := work(ctx)
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		err = cause // the error that ended the work
-	}
-	cancel(nil)
-	for range background {
-		if failed := <-ended; err == nil {
-			err = failed
-		}
-	}
-	return err
+	return serve.While(ctx, work, background...)
 }
 
 // CatchUp waits until the view shows everything that is in the log now.

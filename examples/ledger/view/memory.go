@@ -16,7 +16,9 @@ var accounts = memory.NewEntity("account", func(ctx context.Context, s Snapshot,
 
 // Remember returns a view of the accounts in memory. v is the ledger's view in SQL.
 func Remember(log applier.Log, v View, o memory.Options) (*memory.View[Snapshot], error) {
-	o.Changes, o.Kinds = changes, map[waltz.Header]string{}
+	codec := ledger.CodecOf(v.Status()[0].Edition)
+	o.Changes = func(c waltz.Committed) ([]memory.Change, error) { return changes(codec, c) }
+	o.Kinds = map[waltz.Header]string{}
 	for _, k := range ledger.Kinds() {
 		o.Headers = append(o.Headers, k.Header)
 		o.Kinds[k.Header] = k.Name
@@ -26,12 +28,12 @@ func Remember(log applier.Log, v View, o memory.Options) (*memory.View[Snapshot]
 }
 
 // changes says what an entry does to accounts. It must do the same as fold.
-func changes(c waltz.Committed) (all []memory.Change, err error) {
+func changes(codec waltz.Codec[ledger.Entry], c waltz.Committed) (all []memory.Change, err error) {
 	if !ledger.IsHeader(c.Header) {
 		return nil, nil
 	}
 	var e ledger.Entry
-	if err := (ledger.Codec{}).Decode(c.Data, &e); err != nil {
+	if err := codec.Decode(c.Data, &e); err != nil {
 		return nil, err
 	}
 	for _, p := range e.Postings {

@@ -61,7 +61,7 @@ func (d *demo) close() (err error) {
 
 // ledgerCommand returns a command of the ledger. Flags for all of its commands belong here.
 func (d *demo) ledgerCommand(args ...string) *exec.Cmd {
-	return exec.Command(filepath.Join(d.bin, "ledger"), args...)
+	return exec.Command(filepath.Join(d.bin, "ledger"), append(args, "--edition", "2")...)
 }
 
 // waltzCommand returns a command of waltz, with the variables that the sink files read.

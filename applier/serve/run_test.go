@@ -1,4 +1,4 @@
-package main
+package serve_test
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/serve"
 )
 
 // A drain may begin at any moment of a request. The server still answers every request that
@@ -29,10 +31,10 @@ func TestDrainAnswersWhatItTook(t *testing.T) {
 			work := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(w, r.Body)
 			})
-			s := newServer(serveFlags{requestMax: time.Second, drain: 5 * time.Second}, work, &draining)
+			o := serve.Options{Listener: l, Handler: work, RequestMax: time.Second, DrainMax: 5 * time.Second, Draining: func() { draining.Store(true) }}
 			asked, ask := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
-			go func() { ended <- s.serve(asked, context.WithoutCancel(asked), l) }()
+			go func() { ended <- serve.Run(asked, o) }()
 
 			var answered atomic.Int64
 			var clients sync.WaitGroup

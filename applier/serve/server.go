@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"context"
@@ -33,15 +33,14 @@ const (
 // which have been idle for a while.
 type server struct {
 	http.Server
-	drain    time.Duration
-	draining *atomic.Bool
+	draining atomic.Bool
 	open     atomic.Int64 // number of open connections
 }
 
-func newServer(f serveFlags, h http.Handler, draining *atomic.Bool) *server {
-	s := &server{drain: f.drain, draining: draining}
+func newServer(o Options) *server {
+	s := &server{}
 	s.Server = http.Server{
-		Handler: s.leaving(h), ReadHeaderTimeout: headerMax, ReadTimeout: headerMax + f.requestMax, WriteTimeout: headerMax + 2*f.requestMax,
+		Handler: s.leaving(o.Handler, o.RequestMax), ReadHeaderTimeout: headerMax, ReadTimeout: headerMax + o.RequestMax, WriteTimeout: headerMax + 2*o.RequestMax,
 		IdleTimeout: idleMax, MaxHeaderBytes: headerBytesMax, ConnState: s.count,
 	}
 	return s
@@ -57,10 +56,13 @@ func (s *server) count(_ net.Conn, state http.ConnState) {
 	}
 }
 
-// leaving adds "Connection: close" to all answers that are sent during a drain.
-func (s *server) leaving(h http.Handler) http.Handler {
+// leaving adds "Connection: close" to all answers that are sent during a drain. It also gives each
+// request its deadline.
+func (s *server) leaving(h http.Handler, requestMax time.Duration) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h.ServeHTTP(&leavingWriter{ResponseWriter: w, draining: s.draining}, r)
+		ctx, cancel := context.WithTimeout(r.Context(), requestMax)
+		defer cancel()
+		h.ServeHTTP(&leavingWriter{ResponseWriter: w, draining: &s.draining}, r.WithContext(ctx))
 	})
 }
 
@@ -88,32 +90,29 @@ func (w *leavingWriter) Write(p []byte) (int, error) {
 // Unwrap lets http.ResponseController find the writer below.
 func (w *leavingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// serve answers requests until the context asked ends, and then drains. If the context
-// running ends, the ledger has failed, and serve returns at once.
-func (s *server) serve(asked, running context.Context, l net.Listener) error {
-	failed := make(chan error, 1)
-	go func() { failed <- s.Serve(l) }()
-	select {
-	case err := <-failed:
-		return fmt.Errorf("serve HTTP: %w", err)
-	case <-running.Done():
-		return errors.Join(context.Cause(running), s.Close())
-	case <-asked.Done():
+// drain ends the server, and then the decisions. If running has ended, the background has failed, and
+// clients get no time to leave.
+func (s *server) drain(running context.Context, o Options) error {
+	s.draining.Store(true)
+	if o.Draining != nil {
+		o.Draining()
 	}
-	ctx, cancel := context.WithTimeout(running, s.drain)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(running), o.DrainMax)
 	defer cancel()
-	s.letLeave(ctx)
+
+	s.letLeave(running, min(leaveMax, o.DrainMax/2))
 	if err := s.Shutdown(ctx); err != nil {
-		return errors.Join(fmt.Errorf("drain: requests were still under way after %s: %w", s.drain, err), s.Close())
+		return errors.Join(fmt.Errorf("drain: requests were still under way after %s: %w", o.DrainMax, err), s.Close())
 	}
-	return nil
+	if o.Shutdown == nil {
+		return nil
+	}
+	return o.Shutdown(ctx)
 }
 
-// letLeave waits until all clients have closed their connections, but not longer than
-// leaveMax.
-func (s *server) letLeave(ctx context.Context) {
-	s.draining.Store(true)
-	ctx, cancel := context.WithTimeout(ctx, min(leaveMax, s.drain/2))
+// letLeave waits until all clients have closed their connections, for a limited time.
+func (s *server) letLeave(ctx context.Context, most time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	look := time.NewTicker(leaveLook)
 	defer look.Stop()

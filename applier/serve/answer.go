@@ -1,0 +1,94 @@
+package serve
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Answers turns the results of runs and reads into HTTP answers. The zero value works.
+type Answers struct {
+	// Fault recognizes the errors of the database, so that those which pass get status 503. Pass the method
+	// Fault of the view's Database. Default: they get 500.
+	Fault func(error) (applier.Fault, bool)
+	// Logger gets the errors that are answered with 500, because callers don't see them. Default: no logging.
+	Logger *slog.Logger
+}
+
+// Write answers with a value as JSON. If err is not nil, it answers with {"error": …} as [Answers.Status] says.
+func (a Answers) Write(w http.ResponseWriter, value any, err error) {
+	if err == nil {
+		writeJSON(w, http.StatusOK, value)
+		return
+	}
+
+	status, text := a.Status(err)
+	if status == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", "1")
+	}
+	if status == http.StatusInternalServerError && a.Logger != nil {
+		a.Logger.Error("request failed", "error", err)
+	}
+	writeJSON(w, status, map[string]string{"error": text})
+}
+
+// Status returns the HTTP status for the error of a run, a snapshot or a wait, and a text that any caller may see.
+func (a Answers) Status(err error) (status int, text string) {
+	const unavailable = http.StatusServiceUnavailable
+	if declined, is := errors.AsType[*txcontext.DeclinedError](err); is {
+		return http.StatusConflict, declined.Reason.Error()
+	}
+
+	// The first two cases come first, because the transaction is or may be committed, whatever else the error wraps.
+	switch {
+	case has[*txcontext.NotAppliedError](err):
+		return http.StatusAccepted, "this was done, but reads do not show it yet"
+	case has[*waltz.UnknownError](err):
+		return unavailable, "it is not known whether this was done: send it again with the same Idempotency-Key"
+	case has[*txcontext.IncompleteError](err):
+		return unavailable, "this attempt did nothing: some transactions could not be applied, and an operator must repair this"
+	case errors.Is(err, applier.ErrOutdated):
+		return unavailable, "this attempt did nothing: this instance waits for a newer release; try again"
+	case errors.Is(err, txcontext.ErrClosed):
+		return unavailable, "this attempt did nothing: this instance is shutting down; try again"
+	case has[*txcontext.ExpiredError](err):
+		return unavailable, "this attempt did nothing: the time ran out; try again"
+	case has[*applier.WaitError](err):
+		return unavailable, "this instance does not have the transaction yet; try again"
+	case errors.Is(err, waltz.ErrSealed), errors.Is(err, waltz.ErrUnavailable), errors.Is(err, waltz.ErrStorageFull):
+		return unavailable, "this attempt did nothing: the log takes no transactions at the moment; try again"
+	case errors.Is(err, waltz.ErrTooLarge):
+		return http.StatusRequestEntityTooLarge, "the transaction is too large for the log"
+	case a.passes(err):
+		return unavailable, "the database can't be used at the moment; try again"
+	}
+	return http.StatusInternalServerError, "internal error"
+}
+
+func (a Answers) passes(err error) bool {
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+		return true
+	}
+	if a.Fault == nil {
+		return false
+	}
+	fault, is := a.Fault(err)
+	return is && fault.Class.Transient()
+}
+
+func has[E error](err error) bool {
+	_, is := errors.AsType[E](err)
+	return is
+}
+
+func writeJSON(w http.ResponseWriter, status int, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(v) // it fails only if the caller is gone
+}

@@ -1,0 +1,95 @@
+// Package serve has what every HTTP program with transaction contexts needs around them: the order of its shutdown,
+// its readiness, and the status for the error of a run. Each part works alone, and the program keeps its own main.
+// Package [applier/service] has its own ones.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+package serve
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"time"
+)
+
+// Options say what [Run] runs. Handler and either Address or Listener are required.
+type Options struct {
+	// Address is the host:port to listen on, unless Listener is set.
+	Address  string
+	Listener net.Listener
+	Handler  http.Handler
+	// Background has the functions that requests depend on, such as the method Run of a view. Each must run until
+	// its context ends, and then return nil.
+	Background []func(context.Context) error
+	// Shutdown finishes the decisions that are still running after the last request. Pass the method Shutdown of
+	// a txcontext.Runner. Default: none.
+	Shutdown func(context.Context) error
+	// Draining is called when the shutdown begins. Pass [Readiness.Drain]. Default: none.
+	Draining func()
+	// RequestMax is the deadline of each request's context. Default 5s.
+	RequestMax time.Duration
+	// DrainMax limits the shutdown. Default 10s.
+	DrainMax time.Duration
+}
+
+// Run serves HTTP until ctx ends, or until a function of the background fails. Then it answers the requests that it
+// has accepted, and finishes their decisions. It ends the background last, because decisions may be waiting for
+// the view.
+func Run(ctx context.Context, o Options) error {
+	o.RequestMax = cmp.Or(o.RequestMax, 5*time.Second)
+	o.DrainMax = cmp.Or(o.DrainMax, 10*time.Second)
+	if o.Listener == nil {
+		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", o.Address)
+		if err != nil {
+			return err
+		}
+		o.Listener = listener
+	}
+
+	return While(context.WithoutCancel(ctx), func(running context.Context) error {
+		s := newServer(o)
+		failed := make(chan error, 1)
+		go func() { failed <- s.Serve(o.Listener) }()
+
+		select {
+		case err := <-failed:
+			return fmt.Errorf("serve HTTP: %w", err)
+		case <-running.Done():
+		case <-ctx.Done():
+		}
+
+		err := s.drain(running, o)
+		<-failed
+		return err
+	}, o.Background...)
+}
+
+// While calls work, and runs the functions of background until work returns. The first error ends everything.
+func While(ctx context.Context, work func(context.Context) error, background ...func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	ended := make(chan error, len(background))
+	for _, run := range background {
+		go func() {
+			err := run(ctx)
+			if err != nil {
+				cancel(err)
+			}
+			ended <- err
+		}()
+	}
+
+	err := work(ctx)
+	if cause := context.Cause(ctx); err != nil && cause != nil {
+		err = cause // the error that has ended the work
+	}
+
+	cancel(nil)
+	for range background {
+		if failed := <-ended; err == nil {
+			err = failed
+		}
+	}
+	return err
+}

@@ -26,7 +26,13 @@ var (
 	releases sync.Map // by commit, the functions that unpack them once
 )
 
-func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
+func TestMain(m *testing.M) {
+	// The programs inherit the environment, and no test may act on a developer's own log or database.
+	_ = os.Unsetenv("WALTZ_LOG")
+	_ = os.Unsetenv("WALTZ_DB")
+
+	os.Exit(servers.Run(m))
+}
 
 // release is a version of the source: a baseline, or the checkout.
 type release struct {

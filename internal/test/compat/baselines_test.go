@@ -19,9 +19,10 @@ const (
 	fourthRelease = "8086dafd"
 	fifthRelease  = "c210a45d"
 	sixthRelease  = "3b76fe7d"
+	seventhRelease = "d35a0b6a"
 
 	// newest runs every check.
-	newest = sixthRelease
+	newest = seventhRelease
 )
 
 // older lists the checks that each earlier release still runs.
@@ -74,6 +75,12 @@ var older = map[string][]check{
 		// It stores only the full hash of a request, and its reports have other SQL views on MySQL.
 		checkAppData, checkServiceFeatures,
 	},
+	sixthRelease: {
+		// Its published declarations lack keys, reactions and the details of kinds.
+		checkDeclarations,
+		// Its table of keys has no owners, and its instances can't say which master secrets they have.
+		checkSealedValues,
+	},
 }
 
 // check names a test that can run against several releases. A test of something that only one
@@ -113,6 +120,9 @@ const (
 	checkDeclarations
 	checkIdentity
 	checkSealedValues
+	checkKeysInABackup
+	checkKeyOwners
+	checkSubscriptions
 
 	// Processes of two releases together.
 	checkOldClient
@@ -125,6 +135,8 @@ const (
 	checkTwoServices
 	checkPostgreSQLLog
 	checkDirectConnections
+	checkSites
+	checkDigests
 )
 
 // eachBaseline runs a test for each release that has the check. The tests share what was built.

@@ -65,57 +65,57 @@ func TestPublishedDeclarations(t *testing.T) {
 	})
 }
 
-// An instance of a release shares a site's database, and drops what it does not know whenever it writes.
+// The last release without sites shares a site's database, and drops what it does not know whenever it writes.
 func TestSitesBesideARelease(t *testing.T) {
-	eachBaseline(t, checkDeclarations, func(t *testing.T, old, now *release) {
-		_, log := startLog(t, old, t.TempDir())
-		a := newWallet(t, log, newSQLite(t)).with("WALTZ_SITE=a")
-		b := newWallet(t, log, newSQLite(t)).with("WALTZ_SITE=b", "WALLET_REFUNDS=true")
-		upgraded := a.serve(now)
-		standby := b.serve(now)
-		released := a.serve(old)
-		for _, i := range []*instance{released, upgraded, standby} {
-			i.post(http.StatusOK, "/deposits", "", oneCent)
-		}
+	t.Parallel()
+	old, now := find(t, sixthRelease), find(t, checkout)
+	_, log := startLog(t, old, t.TempDir())
+	a := newWallet(t, log, newSQLite(t)).with("WALTZ_SITE=a")
+	b := newWallet(t, log, newSQLite(t)).with("WALTZ_SITE=b", "WALLET_REFUNDS=true")
+	upgraded := a.serve(now)
+	standby := b.serve(now)
+	released := a.serve(old)
+	for _, i := range []*instance{released, upgraded, standby} {
+		i.post(http.StatusOK, "/deposits", "", oneCent)
+	}
 
-		require.Regexp(t, `site .*a.* lacks the kind`, standby.post(http.StatusServiceUnavailable, "/refunds", "", oneCent))
-		require.JSONEq(t, "3", released.get("/accounts/a1"))
+	require.Regexp(t, `site .*a.* lacks the kind`, standby.post(http.StatusServiceUnavailable, "/refunds", "", oneCent))
+	require.JSONEq(t, "3", released.get("/accounts/a1"))
 
-		released.interrupt()
-		upgraded.interrupt()
-		rolledBack := a.with("WALLET_REFUNDS=true").serve(old)
-		_, err := standby.postUntilDone("/refunds", "refund", oneCent)
-		require.NoError(t, err)
-		require.JSONEq(t, "2", rolledBack.get("/accounts/a1"))
-	})
+	released.interrupt()
+	upgraded.interrupt()
+	rolledBack := a.with("WALLET_REFUNDS=true").serve(old)
+	_, err := standby.postUntilDone("/refunds", "refund", oneCent)
+	require.NoError(t, err)
+	require.JSONEq(t, "2", rolledBack.get("/accounts/a1"))
 }
 
-// A release publishes no digests, and drops the recorded differences whenever it writes.
+// The last release without digests publishes none, and drops the recorded differences whenever it writes.
 func TestCopiesBesideARelease(t *testing.T) {
-	eachBaseline(t, checkDeclarations, func(t *testing.T, old, now *release) {
-		_, log := startLog(t, old, t.TempDir())
-		ours, theirs := newSQLite(t), newSQLite(t)
-		cards := newWallet(t, log, theirs).with("WALLET_SERVICE=cards").serve(old)
-		wallet := newWallet(t, log, ours).serve(now)
-		wallet.post(http.StatusOK, "/deposits", "", oneCent)
-		for _, db := range []string{ours, theirs} {
-			awaitRows(t, cards.daemon, db, "SELECT balance FROM accounts", "1")
-		}
-		wallet.interrupt()
-		require.Empty(t, listServices(t, now, log).Findings)
+	t.Parallel()
+	old, now := find(t, sixthRelease), find(t, checkout)
+	_, log := startLog(t, old, t.TempDir())
+	ours, theirs := newSQLite(t), newSQLite(t)
+	cards := newWallet(t, log, theirs).with("WALLET_SERVICE=cards").serve(old)
+	wallet := newWallet(t, log, ours).serve(now)
+	wallet.post(http.StatusOK, "/deposits", "", oneCent)
+	for _, db := range []string{ours, theirs} {
+		awaitRows(t, cards.daemon, db, "SELECT balance FROM accounts", "1")
+	}
+	wallet.interrupt()
+	require.Empty(t, listServices(t, now, log).Findings)
 
-		require.NoError(t, sqldb.Exec(t.Context(), theirs, "UPDATE accounts SET balance = 2"))
-		cards.interrupt()
-		out, err := exec.CommandContext(t.Context(), now.waltz(t), "service", "compare", "--record", "--log", log, "--db", ours, "--db", theirs).CombinedOutput()
-		require.Error(t, err)
-		require.Contains(t, string(out), "is recorded")
+	require.NoError(t, sqldb.Exec(t.Context(), theirs, "UPDATE accounts SET balance = 2"))
+	cards.interrupt()
+	out, err := exec.CommandContext(t.Context(), now.waltz(t), "service", "compare", "--record", "--log", log, "--db", ours, "--db", theirs).CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "is recorded")
 
-		wallet = newWallet(t, log, ours).serve(now)
-		cards = newWallet(t, log, theirs).with("WALLET_SERVICE=cards").serve(old)
-		cards.interrupt()
-		wallet.interrupt()
-		require.Regexp(t, "disagree on the values of accounts.balance", listServices(t, now, log).Findings)
-	})
+	wallet = newWallet(t, log, ours).serve(now)
+	cards = newWallet(t, log, theirs).with("WALLET_SERVICE=cards").serve(old)
+	cards.interrupt()
+	wallet.interrupt()
+	require.Regexp(t, "disagree on the values of accounts.balance", listServices(t, now, log).Findings)
 }
 
 // The checkout moves a log with the declarations that are in a release's backup.

@@ -12,6 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// destroyed is the query for the number of keys that erasures have destroyed.
+const destroyed = "SELECT count(*) FROM waltz_personal_keys WHERE content = 'erased'"
+
 // newUsers returns a deployment of the wallet's users, on a new log.
 func newUsers(t *testing.T, db, keysDB string) deployment {
 	return newWallet(t, embeddedLog(t), db).with("WALLET_USERS=true", "WALTZ_KEYS_DB="+keysDB, masterSecrets("1"))
@@ -30,7 +33,6 @@ func masterSecrets(digits ...string) string {
 // comes after the checkout has wrapped all keys with another master secret.
 func TestSealedValuesAndErasures(t *testing.T) {
 	eachDatabase(t, checkSealedValues, func(t *testing.T, old, now *release, newDB func() string) {
-		const destroyed = "SELECT count(*) FROM waltz_personal_keys WHERE content = 'erased'"
 		keysDB := newDB()
 		wallet := newUsers(t, newDB(), keysDB)
 
@@ -58,7 +60,8 @@ func TestSealedValuesAndErasures(t *testing.T) {
 	})
 }
 
-// The release can't say which secrets it has, so the checkout's migrate leaves the old one in place.
+// The release's instance lacks the new secret, so the checkout's migrate leaves the old one in place. The
+// instance objects, or is too old to say which secrets it has.
 func TestBothReleasesSealAndEraseSideBySide(t *testing.T) {
 	eachBaseline(t, checkSealedValues, func(t *testing.T, old, now *release) {
 		db := servers.PostgreSQL(t).NewDatabase(t)
@@ -80,28 +83,29 @@ func TestBothReleasesSealAndEraseSideBySide(t *testing.T) {
 	})
 }
 
+// The last release without keys in backups continues, verifies and restores a backup that has them.
 func TestKeysInABackupSurviveARollback(t *testing.T) {
-	eachBaseline(t, checkSealedValues, func(t *testing.T, old, now *release) {
-		newDB := func() string { return "sqlite://" + filepath.Join(t.TempDir(), "test.db") }
-		log := embeddedLog(t)
-		keysDB := newDB()
-		backup := t.TempDir()
-		i := newUsers(t, newDB(), keysDB).with("WALTZ_LOG=" + log).serve(old)
-		i.register("ann", "bob")
-		run(t, now.waltz(t), "backup", "run", "--log", log, "--to", backup, "--keys-db", keysDB)
+	t.Parallel()
+	old, now := find(t, sixthRelease), find(t, checkout)
+	newDB := func() string { return "sqlite://" + filepath.Join(t.TempDir(), "test.db") }
+	log := embeddedLog(t)
+	keysDB := newDB()
+	backup := t.TempDir()
+	i := newUsers(t, newDB(), keysDB).with("WALTZ_LOG=" + log).serve(old)
+	i.register("ann", "bob")
+	run(t, now.waltz(t), "backup", "run", "--log", log, "--to", backup, "--keys-db", keysDB)
 
-		i.erase("bob")
-		run(t, old.waltz(t), "backup", "run", "--log", log, "--to", backup)
-		run(t, old.waltz(t), "backup", "verify", "--from", backup)
-		restored := filepath.Join(t.TempDir(), "log")
-		run(t, old.waltz(t), "restore", "--from", backup, "--dir", restored)
-		keysDB = newDB()
-		run(t, now.waltz(t), "restore", "--from", backup, "--keys-db", keysDB)
+	i.erase("bob")
+	run(t, old.waltz(t), "backup", "run", "--log", log, "--to", backup)
+	run(t, old.waltz(t), "backup", "verify", "--from", backup)
+	restored := filepath.Join(t.TempDir(), "log")
+	run(t, old.waltz(t), "restore", "--from", backup, "--dir", restored)
+	keysDB = newDB()
+	run(t, now.waltz(t), "restore", "--from", backup, "--keys-db", keysDB)
 
-		i = newUsers(t, newDB(), keysDB).with("WALTZ_LOG=file://" + restored).serve(old)
-		i.requireReadable("ann")
-		i.requireErased("bob")
-	})
+	i = newUsers(t, newDB(), keysDB).with("WALTZ_LOG=file://" + restored).serve(old)
+	i.requireReadable("ann")
+	i.requireErased("bob")
 }
 
 // register signs users up. The ID is also the idempotency key.

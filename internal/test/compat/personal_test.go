@@ -108,6 +108,105 @@ func TestKeysInABackupSurviveARollback(t *testing.T) {
 	i.requireErased("bob")
 }
 
+// One release backs up the keys. The other restores them and continues the backup, which the first then restores.
+func TestKeysInABackup(t *testing.T) {
+	eachDirection(t, checkKeysInABackup, func(t *testing.T, first, second *release) {
+		log := embeddedLog(t)
+		keysDB := newSQLite(t)
+		backup := t.TempDir()
+		production := newUsers(t, newSQLite(t), keysDB).with("WALTZ_LOG=" + log).serve(first)
+		backUp := func(r *release, erased string) {
+			t.Helper()
+			awaitRows(t, production.daemon, keysDB, destroyed, erased)
+			run(t, r.waltz(t), "backup", "run", "--log", log, "--to", backup, "--keys-db", keysDB)
+		}
+		restore := func(r *release, erased string) *instance {
+			t.Helper()
+			dir := filepath.Join(t.TempDir(), "log")
+			loaded := newSQLite(t)
+			run(t, r.waltz(t), "backup", "verify", "--from", backup)
+			run(t, r.waltz(t), "restore", "--from", backup, "--dir", dir, "--keys-db", loaded)
+
+			// An instance would repeat the log's erasures, and so hide a key that the backup has kept.
+			require.Equal(t, []string{erased}, selectRows(t, loaded, destroyed))
+			return newUsers(t, newSQLite(t), loaded).with("WALTZ_LOG=file://" + dir).serve(r)
+		}
+
+		production.register("ann", "bob", "cy")
+		production.erase("bob")
+		backUp(first, "1")
+
+		restored := restore(second, "1")
+		restored.requireReadable("ann", "cy")
+		restored.requireErased("bob")
+
+		production.register("dee")
+		production.erase("cy")
+		backUp(second, "2")
+
+		restored = restore(first, "2")
+		restored.requireReadable("ann", "dee")
+		restored.requireErased("bob", "cy")
+	})
+}
+
+// One release records which log owns a table of keys. The other destroys keys there for that log, and for no
+// other. Each kind of database has its own way to tell a table from its copies.
+func TestOwnersOfATableOfKeys(t *testing.T) {
+	eachDirection(t, checkKeyOwners, func(t *testing.T, first, second *release) {
+		onDatabases(t, func(t *testing.T, newDB func() string) {
+			const locations = "SELECT name FROM waltz_personal_keys WHERE name LIKE 'owner.%'"
+			keysDB := newDB()
+			production := newUsers(t, newSQLite(t), keysDB)
+			i := production.serve(first)
+			i.register("ann", "bob")
+			i.requireReadable("ann") // an instance claims the table before it opens a value
+			i.interrupt()
+			recorded := selectRows(t, keysDB, locations)
+			require.NotEmpty(t, recorded)
+
+			staging := newUsers(t, newSQLite(t), keysDB).serve(second)
+			staging.register("ann")
+			staging.erase("ann")
+			staging.requireErased("ann")
+			staging.interrupt()
+			require.Equal(t, []string{"0"}, selectRows(t, keysDB, destroyed), "another log has destroyed a key")
+
+			i = production.serve(second)
+			i.erase("bob")
+			awaitRows(t, i.daemon, keysDB, destroyed, "1")
+			i.requireReadable("ann")
+			require.Equal(t, recorded, selectRows(t, keysDB, locations), "both releases name the table's location alike")
+		})
+	})
+}
+
+// The commands for keys of personal data show the fields that they had in a release.
+func TestOutputForKeys(t *testing.T) {
+	eachBaseline(t, checkOutput, func(t *testing.T, old, now *release) {
+		show := func(r *release) []string {
+			log := embeddedLog(t)
+			keysDB := newSQLite(t)
+			backup := t.TempDir()
+			wallet := newUsers(t, newSQLite(t), keysDB).with("WALTZ_LOG=" + log)
+			i := wallet.serve(r)
+			i.register("ann")
+			i.interrupt()
+
+			s := &session{t: t, r: r}
+			s.show("backup run", "--log", log, "--to", backup, "--keys-db", keysDB)
+			s.show("backup verify", "--from", backup)
+			s.note("keys adopt prints ", decode[any](t, wallet.command(r, 0, "keys", "adopt")))
+
+			execute(t, keysDB, "DELETE FROM waltz_personal_keys WHERE name LIKE 'person.%'")
+			s.note("keys missing prints ", decode[any](t, wallet.command(r, 1, "keys", "missing")))
+			s.show("restore", "--from", backup, "--keys-db", keysDB)
+			return s.shown
+		}
+		requireNoBreaks(t, old, "keys", without(show(old), show(now)))
+	})
+}
+
 // register signs users up. The ID is also the idempotency key.
 func (i *instance) register(ids ...string) {
 	i.t.Helper()

@@ -6,8 +6,11 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,8 +25,12 @@ type catalog struct {
 	Builds []struct {
 		Service, ID string
 		Declares    map[string][]string
+		Databases   []struct{ ID, Site string }
 	}
-	Findings []struct{ Text string }
+	Findings    []struct{ Text string }
+	Differences []struct{ Column, At string }
+	Sinks       map[string][]string
+	Comparisons []struct{ Last string }
 }
 
 func listServices(t *testing.T, r *release, log string) catalog {
@@ -144,7 +151,7 @@ func TestOutputForSeveralServices(t *testing.T) {
 		show := func(r *release) []string {
 			_, log := startLog(t, r, t.TempDir())
 			dbs := map[string]string{"wallet": newSQLite(t), "cards": newSQLite(t)}
-			wallet := newWallet(t, log, dbs["wallet"]).serve(r)
+			wallet := newWallet(t, log, dbs["wallet"]).with("WALTZ_SITE=a").serve(r)
 			cards := newWallet(t, log, dbs["cards"]).with("WALLET_SERVICE=cards").serve(r)
 			wallet.post(http.StatusOK, "/deposits", "", oneCent)
 			for _, db := range dbs {
@@ -154,10 +161,41 @@ func TestOutputForSeveralServices(t *testing.T) {
 			s := &session{t: t, r: r}
 			s.show("service compare", "--log", log, "--db", dbs["wallet"], "--db", dbs["cards"])
 			s.show("service list", "--log", log)
+			s.note("plan prints ", decode[any](t, newWallet(t, log, newSQLite(t)).with("WALTZ_SITE=b").command(r, 0, "plan")))
 			cards.interrupt()
+
+			execute(t, dbs["cards"], "UPDATE accounts SET balance = 2")
+			compare := []string{"service", "compare", "--record", "--log", log, "--db", dbs["wallet"], "--db", dbs["cards"], "--output", "json"}
+			out, err := try(patient(t), r.waltz(t), compare...)
+			require.Error(t, err)
+			s.note("waltz service compare prints ", decode[any](t, out))
+			listSink(t, r, log)
+			s.show("service list", "--log", log)
+			s.show("service retire", "--sink", "deposits", "--log", log)
 			s.show("service retire", "cards", "--force", "--log", log)
-			return s.shown
+
+			// Only a slow run lasts until a window is compared. TestDigestsOfCopies reads this field.
+			return slices.DeleteFunc(s.shown, func(field string) bool { return strings.Contains(field, ".comparisons[].last ") })
 		}
 		requireNoBreaks(t, old, "several services", without(show(old), show(now)))
 	})
+}
+
+// listSink runs the sink "deposits" until it has published the fields that it reads.
+func listSink(t *testing.T, r *release, log string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "deposits.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(`sink: deposits
+source: { record: { Account: text } }
+views: [{ table: deposits, key: { account: d.Account }, count: times }]
+`), 0o600))
+
+	sink := start(t, r.waltz(t), "sink", "run", file, "--log", log, "--db", newSQLite(t))
+	sink.until(t, func(context.Context) error {
+		if len(listServices(t, r, log).Sinks) == 0 {
+			return errors.New("the list has no sink")
+		}
+		return nil
+	})
+	sink.stop(t)
 }

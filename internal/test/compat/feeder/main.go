@@ -1,9 +1,12 @@
 // Command feeder is a later release of the command mailer, with a subscription that prints each guest.
-// It needs Waltz 0.7.0. Its arguments are a log, an SQLite database and host:port.
+// It fails for a guest who has the name of its release of Waltz, which must be 0.7.0 or later. Its
+// arguments are a log, an SQLite database and host:port.
 package main
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -16,6 +19,9 @@ import (
 )
 
 type invited struct{ Guest string }
+
+// builtWith is the name of the release. The linker sets it.
+var builtWith string
 
 func main() {
 	if err := run(os.Args[1], os.Args[2], os.Args[3]); err != nil {
@@ -38,13 +44,22 @@ func run(log, db, address string) error {
 	}
 
 	routes := http.NewServeMux()
+	routes.Handle("POST /guests", service.Handle(s, func(d *service.Decision, i invited) error { return d.Put(i) }))
 	routes.HandleFunc("GET /readyz", s.Ready)
 	return s.Serve(ctx, address, routes)
 }
 
 func printGuests(_ context.Context, batch []service.Message) error {
 	for _, m := range batch {
-		fmt.Fprintln(os.Stderr, "delivered", m.Event)
+		message, err := json.Marshal(m)
+		if err != nil {
+			return err
+		}
+		if m.Event == (invited{builtWith}) {
+			fmt.Fprintln(os.Stderr, "refused", m.Event, string(message))
+			return errors.New("the guest is not welcome")
+		}
+		fmt.Fprintln(os.Stderr, "delivered", m.Event, string(message))
 	}
 	return nil
 }

@@ -83,6 +83,7 @@ func appOutput(t *testing.T, r *release, log string) []string {
 
 	note("commit", h.command(r, 0, "commit", "mailed", `{"Seat":"A1"}`))
 	awaitRows(t, serving.daemon, db, mails, "A1|2")
+	note("history", h.command(r, 0, "history", "seats", "A1"))
 	serving.awaitHeartbeats(r, log, db, 1)
 	serving.until(t, func(ctx context.Context) error {
 		status, err := try(ctx, "env", h.envArgs(r, "status", "--output", "json")...)
@@ -104,6 +105,7 @@ func appOutput(t *testing.T, r *release, log string) []string {
 	// A running instance might record the damage at any time.
 	serving.interrupt()
 	execute(t, db, "UPDATE seats SET customer = 18")
+	note("history of a wrong row", h.command(r, 1, "history", "seats", "A1"))
 	note("verify of a wrong row", h.command(r, 1, "verify", "--record"))
 	note("verify of known damage", h.command(r, 1, "verify"))
 

@@ -13,12 +13,12 @@ import (
 // The releases, by their commits. To add one, name it here and make it the newest. Then add its
 // predecessor to older, with the checks that the new release does not repeat.
 const (
-	firstRelease  = "0461767"
-	secondRelease = "ae7903f"
-	thirdRelease  = "2c3e5af"
-	fourthRelease = "8086dafd"
-	fifthRelease  = "c210a45d"
-	sixthRelease  = "3b76fe7d"
+	firstRelease   = "0461767"
+	secondRelease  = "ae7903f"
+	thirdRelease   = "2c3e5af"
+	fourthRelease  = "8086dafd"
+	fifthRelease   = "c210a45d"
+	sixthRelease   = "3b76fe7d"
 	seventhRelease = "d35a0b6a"
 
 	// newest runs every check.

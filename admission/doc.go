@@ -1,6 +1,6 @@
 // Package admission keeps a server useful under overload: it runs as many requests as can finish in
 // time, and refuses the surplus before any work is done. Most programs start with package
-// [applier/service], which has it built in. A low-level program calls [Gate.Enter], as examples/ledger does.
+// [applier/service], which has it built in. Any other program calls [Gate.Enter], as examples/ledger does.
 //
 // Requests of one kind, such as a route, share a lane. Each lane is in one of three states:
 //

@@ -261,6 +261,11 @@ func newReader(t *testing.T) *reader {
 
 // read follows the events of a page.
 func (r *reader) read(all []event) {
+	for _, address := range []string{"127.0.0.1:5432/stock_log", "127.0.0.1:5432/stock_check", "127.0.0.1:5432/stock_new"} { // they must match before /stock
+		if slices.ContainsFunc(all, func(e event) bool { return strings.Contains(e.text, address) }) {
+			r.replaced = append(r.replaced, address, place(servers.PostgreSQL(r.T).NewDatabase(r.T)))
+		}
+	}
 	if slices.ContainsFunc(all, func(e event) bool { return strings.Contains(e.text, "127.0.0.1:5432") }) {
 		r.startDatabases()
 	}

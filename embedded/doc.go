@@ -4,7 +4,7 @@
 // over memory, without a network. Most programs start with package [applier/service], and list
 // [Scheme] in its Options.Schemes.
 //
-// The low-level client takes the same scheme:
+// A plain client takes the same scheme:
 //
 //	waltz.Dial(ctx, "file:///var/lib/ledger", waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme}})
 //

@@ -2,7 +2,7 @@
 // durable as the database: only with a synchronous standby does a failover lose no acknowledged transaction.
 // Most programs start with package [applier/service], and list [Scheme] in its Options.Schemes.
 //
-// The low-level client takes the same scheme:
+// A plain client takes the same scheme:
 //
 //	waltz.Dial(ctx, "postgres://app@db/app", waltz.Options{Schemes: []waltz.Scheme{pglog.Scheme}})
 //

@@ -1,5 +1,5 @@
 // Package txcontext appends transactions that depend on the view, with optimistic concurrency
-// control. It is part of the low-level API. Most programs start with package [applier/service],
+// control. Most programs start with package [applier/service],
 // which is built on it and chooses the locks itself.
 //
 // You write a transaction context, which is a function that reads the view, decides, and builds a
@@ -26,7 +26,7 @@
 // until the transaction is committed, the function declines or fails, or no time or
 // attempts are left.
 //
-// The view comes from package applier. The [low-level tutorial] explains both step by step.
+// The view comes from package applier. The [tutorial] explains both step by step.
 //
 // # What one attempt does
 //
@@ -71,6 +71,6 @@
 // the append commits. A change in several partitions needs several transactions.
 // examples/ledger shows one way to do it.
 //
-// [low-level tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
+// [tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package txcontext

@@ -7,8 +7,8 @@
 // locks that it depends on. [Client.Subscribe] delivers committed transactions in
 // order.
 //
-// Use this package directly to append and read transactions without a database. With packages
-// applier and txcontext, it forms the [low-level API].
+// Use this package directly to append and read transactions without a database. Packages
+// applier and txcontext add tables and [transaction contexts].
 //
 // # What is guaranteed
 //
@@ -45,7 +45,7 @@
 // flush of the disks. So to append more per second, append from more goroutines. If the
 // appends change the same thing, [Client.Start] lets each rest on the one before it.
 //
-// [low-level API]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
+// [transaction contexts]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package waltz

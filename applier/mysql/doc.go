@@ -1,6 +1,6 @@
 // Package mysql applies a log to a MariaDB database (10.6 and up) or a MySQL database (8 and up).
 // It uses database/sql and github.com/go-sql-driver/mysql. Most programs start with package
-// [applier/service], and need only [At] from here. In the low-level API, [Open] opens a view:
+// [applier/service], and need only [At] from here. For handlers of your own, [Open] opens a view:
 // package applier shows how to do that, and how to write a handler.
 //
 // # Writing in a handler

@@ -1,6 +1,6 @@
 // Package postgres applies a log to a PostgreSQL database. It uses pgx, without database/sql. Most
-// programs start with package [applier/service], and need only [At] from here. In the low-level
-// API, [Open] opens a view: package applier shows how to do that, and how to write a handler.
+// programs start with package [applier/service], and need only [At] from here. For handlers of your
+// own, [Open] opens a view: package applier shows how to do that, and how to write a handler.
 //
 // # Writing in a handler
 //

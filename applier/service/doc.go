@@ -92,7 +92,7 @@
 //   - A [View] reads the tables as they are at one moment. In other packages, a View is a
 //     projection that follows the log, or a handle for one. Neither is an SQL view.
 //
-// # The low-level API
+// # Transaction contexts
 //
 // This package is built on packages [waltz], [applier] and [txcontext]. A service that needs more
 // control can use them directly, and both sorts of services can share a log. [Choosing] compares

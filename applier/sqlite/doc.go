@@ -1,6 +1,6 @@
 // Package sqlite applies a log to an SQLite file. It uses the driver modernc.org/sqlite, which
 // needs no cgo. Most programs start with package [applier/service], and need only [At] from here.
-// In the low-level API, [Open] opens a view: package applier shows how to do that, and how to write
+// For handlers of your own, [Open] opens a view: package applier shows how to do that, and how to write
 // a handler.
 //
 // The file is in WAL mode, so readers and the writer don't wait for each other. With

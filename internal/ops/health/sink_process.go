@@ -18,7 +18,7 @@ import (
 // notRunning is a result of [Freshness.Stale].
 const notRunning = "it is not running"
 
-// judgeProcesses judges the heartbeats of a sink, or of a view of the low-level API.
+// judgeProcesses judges the heartbeats of a sink, or of a view with handlers.
 func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) (err error) {
 	if v.kind == "service" { // the part for services has the findings
 		f := xslices.Find(in.fleets, func(f fleet) bool { return f.name == v.Name })

@@ -160,7 +160,7 @@ func nameLimits(ctx context.Context, f *inspection) error {
 		f.found.Add(findings.Unchecked, findings.Service, f.Name, "whether the database accepts a new SQLIndex, and has the extensions for it, which migrate shows")
 	}
 
-	const unpublished = "what sinks, low-level programs and services before Waltz 0.6.0 need"
+	const unpublished = "what sinks, programs with transaction contexts, and services before Waltz 0.6.0 need"
 	if f.serving == nil {
 		kinds, err := f.Log.Kinds(ctx)
 		if len(kinds) > 0 {

@@ -103,6 +103,9 @@ func (r *Readiness) checkMarkLocked(s applier.PartitionStatus, ends []waltz.ID) 
 	}
 
 	mark, least := s.HighWaterMark, r.least[s.Partition]
+	if ends != nil { // the log may have lost its tail
+		least = min(least, ends[s.Partition])
+	}
 	r.least[s.Partition] = max(mark, least)
 	if mark < least {
 		return fmt.Errorf("partition %d of the view is being rebuilt: it shows %d of %d transactions", s.Partition, mark+1, least+1)

@@ -36,3 +36,26 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	require.Error(t, check(marks{99, 7}), "the database stepped back")
 	require.NoError(t, check(marks{100, 7}))
 }
+
+// Nobody would append the missing transactions, because an instance that is not ready gets no requests.
+func TestReadyAgainAfterTheLogHasLostItsTail(t *testing.T) {
+	r := serve.Readiness{View: marks{3}}
+
+	require.Error(t, r.CheckView([]waltz.ID{9}))
+	require.NoError(t, r.CheckView([]waltz.ID{3}))
+}
+
+// waiting is a view that has caught up, and then met a kind that it does not know.
+type waiting struct{}
+
+func (waiting) Status() []applier.PartitionStatus {
+	return []applier.PartitionStatus{{State: applier.StateWaiting, Fault: applier.Fault{Text: "it waits for the kind fee"}}}
+}
+
+func TestNotReadyWhileTheViewWaitsOrTheInstanceDrains(t *testing.T) {
+	r := serve.Readiness{View: waiting{}}
+	require.EqualError(t, r.CheckView(nil), "it waits for the kind fee")
+
+	r.Drain()
+	require.EqualError(t, r.Check(t.Context()), "this instance is shutting down")
+}

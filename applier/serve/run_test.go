@@ -2,6 +2,7 @@ package serve_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -77,4 +78,49 @@ func untilTold(t *testing.T, url string, answered *atomic.Int64) {
 			return
 		}
 	}
+}
+
+func TestTheBackgroundOutlivesRequestsAndDecisions(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	ctx, signal := context.WithCancel(t.Context())
+	steps := make(chan string, 3)
+	draining := make(chan struct{})
+	ended := make(chan error, 1)
+	go func() {
+		ended <- serve.Run(ctx, serve.Options{
+			Listener: l, Draining: func() { close(draining) },
+			Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				signal()
+				<-draining
+				_, hasDeadline := r.Context().Deadline()
+				steps <- fmt.Sprint("request ", hasDeadline, r.Context().Err())
+			}),
+			Shutdown: func(context.Context) error { steps <- "decisions"; return nil },
+			Background: []func(context.Context) error{func(ctx context.Context) error {
+				<-ctx.Done()
+				steps <- "background"
+				return nil
+			}},
+		})
+	}()
+
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+l.Addr().String(), nil)
+	require.NoError(t, err)
+	request.Close = true
+	answer, err := http.DefaultClient.Do(request)
+	require.NoError(t, err)
+	require.NoError(t, answer.Body.Close())
+
+	require.NoError(t, <-ended)
+	require.Equal(t, []string{"request true <nil>", "decisions", "background"}, []string{<-steps, <-steps, <-steps})
+}
+
+func TestAFailureOfTheBackgroundEndsTheServer(t *testing.T) {
+	stopped := errors.New("the view has stopped")
+	fail := func(context.Context) error { return stopped }
+
+	err := serve.Run(t.Context(), serve.Options{Address: "127.0.0.1:0", Handler: http.NotFoundHandler(), Background: []func(context.Context) error{fail}})
+
+	require.ErrorIs(t, err, stopped)
 }

@@ -1,0 +1,54 @@
+package serve_test
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/serve"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func TestAnAnswerSaysWhatBecameOfTheRequest(t *testing.T) {
+	locked := errors.New("the database is locked")
+	outdated := &applier.WaitError{Err: &applier.OutdatedError{}}
+	var logged strings.Builder
+	answers := serve.Answers{
+		Fault: func(err error) (applier.Fault, bool) {
+			return applier.Fault{Class: applier.ClassBackOff}, errors.Is(err, locked)
+		},
+		Logger: slog.New(slog.NewTextHandler(&logged, nil)),
+	}
+
+	for _, c := range []struct {
+		err    error
+		status int
+		text   string
+	}{
+		{nil, http.StatusOK, `"value"`},
+		{&txcontext.DeclinedError{Reason: errors.New("sold out")}, http.StatusConflict, `{"error":"sold out"}`},
+		{&txcontext.NotAppliedError{Err: outdated}, http.StatusAccepted, "this was done"},
+		{&waltz.UnknownError{Err: waltz.ErrUnavailable}, http.StatusServiceUnavailable, "it is not known"},
+		{&txcontext.ExpiredError{Cause: outdated}, http.StatusServiceUnavailable, "waits for a newer release"},
+		{&txcontext.IncompleteError{}, http.StatusServiceUnavailable, "an operator must repair"},
+		{fmt.Errorf("run: %w", waltz.ErrSealed), http.StatusServiceUnavailable, "takes no transactions"},
+		{locked, http.StatusServiceUnavailable, "the database can't be used"},
+		{errors.New("a secret"), http.StatusInternalServerError, `{"error":"internal error"}`},
+	} {
+		w := httptest.NewRecorder()
+		answers.Write(w, "value", c.err)
+
+		require.Equal(t, c.status, w.Code, c.text)
+		require.Contains(t, w.Body.String(), c.text)
+		require.Equal(t, c.status == http.StatusServiceUnavailable, w.Header().Get("Retry-After") != "", c.text)
+	}
+	require.Contains(t, logged.String(), "a secret")
+}

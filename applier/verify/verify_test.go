@@ -1,0 +1,146 @@
+package verify_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"net/url"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/verify"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func TestVerifyNamesTheRowsThatDiffer(t *testing.T) {
+	onEachSystem(t, func(t *testing.T, b *bank) {
+		b.commit(b.start(), moved, move{1, 10}, move{2, 10}, move{3, 10}, move{1, 5})
+		b.exec(
+			"UPDATE accounts SET balance = 16, note = 'a\tb' WHERE id = 1", "DELETE FROM accounts WHERE id = 2",
+			"INSERT INTO accounts VALUES (9, 0, NULL)", "INSERT INTO moves VALUES (10, '')",
+		)
+
+		result := b.verify()
+
+		require.ErrorIs(t, result.Err(), verify.ErrDiffers)
+		require.Equal(t, `view bank: replayed 4 transactions
+  WRONG  accounts: 1 missing, 1 surplus, 1 different
+         row (id=1) has balance=16 instead of 15, note="a\tb" instead of NULL
+         row (id=2) is missing
+         row (id=9) does not follow from the log
+  WRONG  moves: 0 missing, 1 surplus, 0 different; not compared: run
+         row (amount=10) does not follow from the log`, result.String())
+	})
+}
+
+func TestVerifyFindsATableThatWasCreatedAgain(t *testing.T) {
+	b := newBank(t, "sqlite")
+	b.commit(b.start(), moved, move{1, 10})
+	b.exec("DROP TABLE accounts", tables[0], "DROP TABLE moves")
+
+	result := b.verify()
+
+	require.Equal(t, []string{"row (id=1) is missing"}, result.Tables[0].Differences)
+	require.Equal(t, []string{"the live database lacks this table"}, result.Tables[1].Differences)
+}
+
+func TestVerifyWorksBesideWriters(t *testing.T) {
+	onEachSystem(t, func(t *testing.T, b *bank) {
+		live := b.start()
+		b.commit(live, moved, move{0, 1}, move{1, 1})
+		writing, stop := context.WithCancel(t.Context())
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			for n := int64(0); writing.Err() == nil; n++ {
+				p, tx := transaction(t, moved, move{n % 7, 1})
+				_ = live.WaitFor(writing, p, b.log.Append(p, tx)) // it only sets the pace
+			}
+		})
+
+		// The live view moves between the first reading of its marks and the snapshot.
+		migrate := func(ctx context.Context, db *sql.DB) error {
+			b.commit(live, moved, move{0, 1})
+			return b.migrate(ctx, db)
+		}
+		result, err := b.tryVerify(verify.Options{Scratch: b.newScratch(), Migrate: migrate, Omit: []string{"moves.run"}})
+		stop()
+		writer.Wait()
+
+		require.NoError(t, err)
+		require.NoError(t, result.Err(), result)
+		require.EqualValues(t, result.Marks[0].ID+result.Marks[1].ID+2, result.Tables[1].Rows)
+	})
+}
+
+func TestVerifyLeavesOutWhatTheViewLacksOpenly(t *testing.T) {
+	b := newBank(t, "sqlite")
+	b.options.Policy = applier.PolicyDeadLetter
+	first := b.start()
+	b.commit(first, moved, move{1, 10}, move{1, 1_000_000}, move{1, 2_000_000})
+	b.commit(first, charged, move{1, -1})
+	discarded, err := first.Discard(t.Context(), 1, 1, "too much")
+	require.NoError(t, err)
+	require.True(t, discarded)
+	require.NoError(t, first.Close())
+	b.kinds = append(b.kinds, charged)
+	b.commit(b.start(), charged, move{1, -2})
+
+	result := b.verify()
+
+	require.NoError(t, result.Err(), result)
+	require.Equal(t, 2, result.LeftOut)
+	require.EqualValues(t, 2, result.Tables[1].Rows)
+
+	b.kinds = []waltz.Kind[move]{moved}
+	_, err = b.tryVerify(verify.Options{Scratch: b.newScratch()})
+	require.ErrorContains(t, err, `another release of it handles the kind "charged"`)
+}
+
+func TestVerifyRefusesAScratchAddressThatReachesTheLiveTables(t *testing.T) {
+	onEachSystem(t, func(t *testing.T, b *bank) {
+		b.commit(b.start(), moved, move{1, 10})
+		unsafe := []string{b.address}
+		switch b.system {
+		case "postgresql":
+			b.exec("CREATE SCHEMA scratch")
+			unsafe = append(unsafe, withParameter(t, b.address, "search_path", "scratch"))
+		case "mariadb":
+			unsafe = append(unsafe, b.newDatabase())
+		}
+
+		for _, scratch := range unsafe {
+			migrate := func(context.Context, *sql.DB) error { return errors.New("the migrations have run") }
+			_, err := b.tryVerify(verify.Options{Scratch: scratch, Migrate: migrate})
+			require.ErrorIs(t, err, verify.ErrUnsafeScratch)
+		}
+	})
+}
+
+func withParameter(t *testing.T, address, name, value string) string {
+	u, err := url.Parse(address)
+	require.NoError(t, err)
+	query := u.Query()
+	query.Set(name, value)
+	u.RawQuery = query.Encode()
+	return u.String()
+}
+
+func TestVerifyReportsWhatItCanNotCheck(t *testing.T) {
+	b := newBank(t, "sqlite")
+	_, err := b.tryVerify(verify.Options{Scratch: b.newScratch()})
+	require.ErrorContains(t, err, "the live database has no version 1")
+
+	b.commit(b.start(), moved, move{1, 10})
+	_, err = b.tryVerify(verify.Options{Scratch: b.newScratch(), Omit: []string{"moves.rnu"}})
+	require.ErrorContains(t, err, `Options.Omit has "moves.rnu"`)
+
+	stricter := func(ctx context.Context, db *sql.DB) error {
+		_, err := db.ExecContext(ctx, "CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint CHECK (balance < 5))")
+		return err
+	}
+	_, err = b.tryVerify(verify.Options{Scratch: b.newScratch(), Migrate: stricter})
+	require.ErrorAs(t, err, new(*applier.TransactionError))
+}

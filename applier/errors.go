@@ -152,22 +152,26 @@ func otherLogError(view string, p waltz.Partition, want, got string) error {
 		view, p, want, got), []error{ErrOtherLog}}
 }
 
+// rebuildRemedy suits every kind of view. A higher Version alone would apply the log a second time to tables that keep
+// their names, as those of handwritten SQL do.
+const rebuildRemedy = "rebuild the view in a new schema or database (a service or a sink needs only a higher version)"
+
 // aheadError returns an [ErrDiverged] for a log that ends before the view's mark.
 func aheadError(view string, p waltz.Partition, viewMark, logMark waltz.ID) error {
 	end := "is empty"
 	if logMark != waltz.None {
 		end = fmt.Sprintf("ends at transaction %d", logMark)
 	}
-	return &worded{fmt.Sprintf("view %s: partition %d is at transaction %d, beyond the log's end: nothing was written; the log %s, so it has lost transactions or was restored from a back-up; before anything is appended, rebuild the view: open it with a higher Version and with empty tables",
-		view, p, viewMark, end), []error{ErrDiverged}}
+	return &worded{fmt.Sprintf("view %s: partition %d is at transaction %d, beyond the log's end: nothing was written; the log %s, so it has lost transactions or was restored from a back-up; before anything is appended, %s",
+		view, p, viewMark, end, rebuildRemedy), []error{ErrDiverged}}
 }
 
 // divergedError returns an [ErrDiverged] for a log that has grown again since it has lost
 // transactions, so that it has another transaction at the view's mark. err is the error of
 // the log, [waltz.ErrDiverged].
 func divergedError(view string, p waltz.Partition, mark waltz.ID, err error) error {
-	return &worded{fmt.Sprintf("view %s: partition %d contains transactions that the log has lost: transaction %d of the log is another one now; rebuild the view: open it with a higher Version and with empty tables, so that it begins at the start of the log",
-		view, p, mark), []error{ErrDiverged, err}}
+	return &worded{fmt.Sprintf("view %s: partition %d contains transactions that the log has lost: transaction %d of the log is another one now; %s",
+		view, p, mark, rebuildRemedy), []error{ErrDiverged, err}}
 }
 
 // tooManyDeadError returns an [ErrTooManyDead]. err is the error of the transaction that

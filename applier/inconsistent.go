@@ -24,7 +24,7 @@ const (
 // inconsistencies explains each reason, and names the remedy.
 var inconsistencies = map[string]string{
 	codeGap: "the tables lack a transaction below their high-water mark, as an earlier release can leave them after a failover of the database: " +
-		"upgrade all instances, rebuild the view with a higher Version, and check the decisions since that failover",
+		"upgrade all instances, " + rebuildRemedy + ", and check the decisions since that failover",
 	codeDump: "a dump was loaded under running processes, so the tables may not match their high-water mark, and decisions during the load may be wrong: " +
 		viewstate.DumpRemedy + "; or rebuild the view",
 }

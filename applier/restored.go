@@ -93,6 +93,6 @@ func beyondCutError(view string, row driver.Row, from waltz.Ancestor) error {
 		restored = fmt.Sprintf("its transactions up to %d", cut)
 	}
 	return &worded{fmt.Sprintf("view %s is ahead of the restored log: partition %d is at transaction %d of log %q, but the restore at %s has kept %s: nothing was written; "+
-		"rebuild the view: open it with a higher Version and with empty tables (a service or a sink needs only the higher version), or restore its database from an earlier backup",
+		rebuildRemedy+", or restore its database from an earlier backup",
 		view, row.Partition, row.HighWaterMark, from.LogID, from.RestoredAt.UTC().Format(time.RFC3339), restored), []error{ErrDiverged}}
 }

@@ -265,7 +265,7 @@ func (s *suite[Tx, S]) refused() error {
 	return err
 }
 
-// rebuild does what the errors advise: it opens the view with a higher version and empty tables.
+// rebuild opens the view with a higher version and empty tables.
 func (s *suite[Tx, S]) rebuild() {
 	o := s.options()
 	o.Version = 2

@@ -147,6 +147,6 @@ func (s *suite[Tx, S]) reportedGap() {
 	}
 	_, err := applier.Open(s.Context(), s.log, s.connect(), s.options(), s.handlers()...)
 	require.ErrorIs(s, err, applier.ErrInconsistent)
-	require.ErrorContains(s, err, "rebuild the view with a higher Version")
+	require.ErrorContains(s, err, "rebuild the view in a new schema or database")
 	s.rebuild()
 }

@@ -41,7 +41,7 @@ func TestGapStopsAllInstancesUntilARebuild(t *testing.T) {
 	s.sql("DELETE FROM sales")
 	require.ErrorIs(t, one.ends(), applier.ErrInconsistent)
 	require.ErrorIs(t, other.ends(), applier.ErrInconsistent)
-	s.refuses("rebuild the view with a higher Version", onSale)
+	s.refuses("a service or a sink needs only a higher version", onSale)
 	require.ErrorContains(t, s.version(2).start(onSale).tryPut(sale{"A1", 2}), "exists already")
 }
 

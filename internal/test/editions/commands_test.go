@@ -3,6 +3,7 @@ package editions
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,7 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/poll"
 	"github.com/waltz-log/waltz/internal/test/statustest"
@@ -166,6 +170,39 @@ func TestOnlyTheTransactionAtWhichAViewStandsIsDiscarded(t *testing.T) {
 	require.Contains(t, s.fails(`waltz dead discard --db "$DB" --id 1 --reason "$WHY"`), "add --log")
 
 	require.Empty(t, column[int](s, `SELECT transaction_id FROM waltz_dead_letters`))
+}
+
+func TestAServiceWithItsOwnSQLIgnoresTheEditionAndHonoursADiscard(t *testing.T) {
+	t.Parallel()
+	s := newServedSite(t, newSQLite(t))
+	s.put(refunded, 1, account)
+	wrong := s.put(paid, -2)
+	s.put(paid, 3)
+	catchUp := func() error {
+		o := service.Options{Name: "books", Log: s.log, Database: sqlite.At(s.db), Logger: slog.New(slog.DiscardHandler)}
+		o.Tune = func(o *applier.Options) { o.Edition = 2 }
+		books, err := service.Open(patient(t), o, service.On("paid", func(ctx context.Context, tx service.Tx, e entry) error {
+			return tx.Exec(ctx, `INSERT INTO entries VALUES ($1)`, e.Amount)
+		}, service.ChangesNothing[entry]()))
+		if err != nil {
+			return err
+		}
+		defer books.Close()
+
+		ctx, cancel := context.WithCancel(patient(t))
+		defer parallel.Start(ctx, func(ctx context.Context) {
+			_ = books.Run(ctx) // CatchUp fails, too
+			cancel()
+		})()
+		return books.CatchUp(ctx)
+	}
+	require.Error(t, catchUp())
+
+	s.succeeds(discarding("books", wrong))
+
+	require.NoError(t, catchUp())
+	require.Equal(t, []int{3}, s.amounts())
+	require.Empty(t, s.tablesOfKinds())
 }
 
 func TestASinkIgnoresTheEditionAndHonoursADiscard(t *testing.T) {

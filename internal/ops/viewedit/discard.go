@@ -47,6 +47,9 @@ func DiscardNext(ctx context.Context, log *waltz.Client, address string, r drive
 		Committed: next, Kind: kind, Class: applier.ClassData.String(), Code: r.Code,
 		Text: "the view could not continue before this transaction", Reason: reason, ChangedBy: by,
 	}
+	if viewstate.IsAwaited(r.Code) {
+		letter.Code = applier.CodeOutdated
+	}
 	err = withLetters(ctx, address, func(db letters) error { return db.DiscardAhead(ctx, r.Name, r.Version, letter) })
 	if errors.Is(err, driver.ErrLost) {
 		return fmt.Errorf("view %s has meanwhile passed transaction %d: nothing was discarded", r.Name, next.ID)

@@ -153,6 +153,7 @@ func TestTheStatusPrintsTheDiscardForAWaitingView(t *testing.T) {
 
 		in.reaches(last)
 		require.Equal(t, []int{2}, s.amounts())
+		require.Equal(t, applier.CodeOutdated, in.discards()[0].Code)
 		s.status().TurnsGreen()
 	})
 }

@@ -3,7 +3,6 @@ package applier
 import (
 	"bytes"
 	"context"
-	"maps"
 	"slices"
 	"sync"
 
@@ -62,11 +61,14 @@ func (r *reading) maySkip(c *waltz.Committed) bool {
 
 // equal reports whether other rules give the same results above a mark.
 func (r *reading) equal(other *reading, mark waltz.ID) bool {
-	ahead := func(discards map[waltz.ID]waltz.Committed) []waltz.ID {
-		return slices.DeleteFunc(slices.Sorted(maps.Keys(discards)), func(id waltz.ID) bool { return id <= mark })
+	for _, discards := range []map[waltz.ID]waltz.Committed{r.discards, other.discards} {
+		for id, c := range discards {
+			if id > mark && r.discarded(&c) != other.discarded(&c) {
+				return false
+			}
+		}
 	}
-	sameKinds := slices.Equal(r.facts.With(viewstate.Handled), other.facts.With(viewstate.Handled))
-	return sameKinds && slices.Equal(ahead(r.discards), ahead(other.discards))
+	return slices.Equal(r.facts.With(viewstate.Handled), other.facts.With(viewstate.Handled))
 }
 
 // loadReading reads the rules again if the epoch has changed, as every change of them makes it. It ends a

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
@@ -214,4 +216,29 @@ func TestAKindWithoutLocksWaitsIfAnotherReleaseHandlesIt(t *testing.T) {
 		s.start(second(), on(paid), on(refunded)).reaches(refund)
 		require.Equal(t, []int{1, 2, 3}, s.amounts())
 	})
+}
+
+// discard discards a transaction above the mark of a view on SQLite.
+func (s *site) discard(in *instance, c waltz.Committed) {
+	db := in.view.(*sqlite.View).Database().(driver.Discarder)
+	require.NoError(s.t, db.DiscardAhead(s.t.Context(), "books", 1, driver.Letter{Committed: c}))
+}
+
+// A log that has lost its tail gives the ID of a discarded transaction to another one.
+func TestADiscardConcernsOnlyItsOwnTransaction(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, newSQLite(t))
+	in, err := s.open(second(), on(paid))
+	require.NoError(t, err)
+	for id, kind := range []waltz.Kind[entry]{paid, refunded} {
+		s.discard(in, waltz.Committed{ID: waltz.ID(id), Header: kind.Header, Data: []byte(`{"amount":9}`)})
+	}
+	s.put(paid, 1, account)
+	refund := s.put(refunded, 2, account)
+
+	in.run().waitsBefore(refund)
+	require.Equal(t, []int{1}, s.amounts())
+
+	s.discard(in, waltz.Committed{ID: refund, Header: refunded.Header, Data: []byte(`{"amount":2}`)})
+	in.reaches(refund)
 }

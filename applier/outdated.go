@@ -41,10 +41,10 @@ func (w *worker[Tx, S]) awaits(it *item) bool {
 }
 
 // errAwaited ends a wait. The rest of the batch is applied from the mark on.
-var errAwaited = errors.New("the mark or the epoch has changed")
+var errAwaited = errors.New("another instance has applied the transaction")
 
-// awaitOther waits until another instance has applied an item, which must follow the mark. A change of the
-// epoch also ends the wait, because an operator may have discarded the item.
+// awaitOther waits until another instance has applied an item, which must follow the mark. If an operator
+// discards the item, the rules change, and that ends the worker.
 func (w *worker[Tx, S]) awaitOther(ctx context.Context, b *batch[Tx], it *item) error {
 	reason := &OutdatedError{View: w.a.o.Name, Partition: it.c.Partition, ID: it.c.ID, Header: it.c.Header, Kind: b.kindOf(it.c.Header), Err: it.err}
 	w.awaited.Store(reason)
@@ -54,13 +54,13 @@ func (w *worker[Tx, S]) awaitOther(ctx context.Context, b *batch[Tx], it *item) 
 		return err
 	}
 
-	began, epoch := time.Now(), w.epoch
+	began := time.Now()
 	pauses := retry.Backoff{Min: pollMin, Max: max(pollMin, w.a.o.LettersEvery)}
 	for {
 		if err := w.refresh(ctx); err != nil {
 			return err
 		}
-		if w.row.HighWaterMark >= it.c.ID || w.epoch != epoch {
+		if w.row.HighWaterMark >= it.c.ID {
 			w.setState(StateApplying, Fault{}, nil)
 			return errAwaited
 		}
@@ -109,7 +109,7 @@ func (w *worker[Tx, S]) reportWait(ctx context.Context, reason OutdatedError) er
 	if w.row.Code == code {
 		return nil
 	}
-	return w.retry(ctx, func() error { return w.a.db.Note(ctx, w.ref, w.epoch, StateWaiting.String(), code) })
+	return w.retry(ctx, func() error { return w.a.db.Note(ctx, w.ref, w.row.Epoch, StateWaiting.String(), code) })
 }
 
 // passAwaited returns when the tables have the transaction before which this instance waits, if there is one.

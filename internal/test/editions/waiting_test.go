@@ -56,6 +56,29 @@ func TestAWaitingInstanceYieldsItsLease(t *testing.T) {
 	})
 }
 
+func TestOutdatedInstancesWaitTogetherWithALease(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, newSQLite(t))
+	o := second()
+	o.Mode = applier.ModeLease
+	o.LeaseDuration = time.Hour
+	refund := s.put(refunded, 1, account)
+	first := s.start(o, on(paid))
+	first.waitsBefore(refund)
+
+	other := s.start(o, on(paid))
+	other.waitsBefore(refund)
+
+	// An instance that began again would stand by, or take the lease back. Meanwhile it would give snapshots.
+	_, err := first.sum(brief(t))
+	require.ErrorIs(t, err, applier.ErrOutdated)
+	require.NotContains(t, first.output.String()+other.output.String(), "starting again")
+
+	other.stop()
+	s.discard(first, waltz.Committed{ID: refund, Header: refunded.Header, Data: []byte(`{"amount":1}`)})
+	first.reaches(refund)
+}
+
 // order has fields at two depths.
 type order struct {
 	Amount int `json:"amount"`

@@ -113,7 +113,7 @@ func (in *inspector) addDropAdvice(v *View) {
 
 	if v.Role == Retired {
 		v.add(Note, "A later version has passed it. When no instance of this one is left, remove it:", in.viewCommand(v, "drop"))
-	} else if v.Still || v.stale == notRunning {
+	} else if v.Still || v.Stopped || v.waits || v.stale == notRunning {
 		v.add(Warn, "If this version was rolled back or abandoned, remove it:", in.viewCommand(v, "drop"))
 	}
 }

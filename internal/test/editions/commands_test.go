@@ -269,6 +269,7 @@ func TestTheStatusIsGreenAfterAnAbandonedVersionIsDropped(t *testing.T) {
 		wrong := s.put(refunded, -1)
 		abandoned.stopsAt(wrong)
 		kept.reaches(s.put(paid, 2))
+		require.Contains(t, s.fails(`waltz status --log "$LOG" --db "$DB" --timeout 2m`), "waltz view drop books --version 2")
 		require.Contains(t, s.fails(`waltz view drop books --version 2 --idle 1h --db "$DB"`), "may still run it")
 
 		s.succeeds(`waltz view drop books --version 2 --idle 0s --db "$DB"`)

@@ -3,8 +3,12 @@
 package compat
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -51,6 +55,33 @@ target: `+db), 0o600))
 
 	run(t, old, "log", "append", "--log", log, "--partition", "0", "added")
 	require.Equal(t, 1, report(t, find(t, newest), "backup", "run", "--log", log, "--to", archive).Added, "it is still the archive's writer")
+}
+
+// 0.7.0 knows neither the table of kinds nor a discard above the mark, and must tolerate both.
+func TestKindsAndADiscardAheadAfterARollback(t *testing.T) {
+	t.Parallel()
+	old, now := find(t, seventhRelease), find(t, checkout)
+	onDatabases(t, func(t *testing.T, newDB func() string) {
+		b := newBank(t, now, embeddedLog(t), newDB())
+		unknown := decode[record](t, run(t, now.waltz(t), "log", "append", "--log", b.log, "--partition", "0", "--header", "77", "--key", "k", "--write", "a:1", "-o", "json", "{}"))
+		waiting := start(t, now.ledger(t), "serve", "--log", b.log, "--db", b.db, "--listen", "127.0.0.1:0", "--edition", "2")
+		waiting.until(t, func(context.Context) error {
+			if !slices.Contains(selectRows(t, b.db, "SELECT state FROM waltz_high_water_marks"), "waiting") {
+				return errors.New("the view does not wait")
+			}
+			return nil
+		})
+		waiting.stop(t)
+		run(t, now.waltz(t), "dead", "discard", "--db", b.db, "--log", b.log, "--partition", "0", "--id", fmt.Sprint(unknown.ID), "--reason", "test")
+		kinds := selectRows(t, b.db, "SELECT * FROM waltz_view_kinds")
+		require.NotEmpty(t, kinds)
+
+		b.goesOn(old, records(t, now, b.log))
+
+		require.Equal(t, kinds, selectRows(t, b.db, "SELECT * FROM waltz_view_kinds"))
+		require.Equal(t, []string{"discarded"}, selectRows(t, b.db, "SELECT state FROM waltz_dead_letters"))
+		require.Zero(t, b.imports(now, b.all))
+	})
 }
 
 func TestPreferenceAfterARollback(t *testing.T) {

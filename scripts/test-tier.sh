@@ -13,7 +13,7 @@ cd "$(dirname "$0")/.."
 only_in_all=(
 	./internal/capture/{capturer,pgsource} ./sinks/internal/{captured,crosscheck,sourcetypes,translate}
 	./pglog ./internal/pglog/... ./metadata/zk ./internal/sql/pgdial ./internal/sqldb
-	./internal/test/{dbtest,deploys,e2e/...,failover,fairness,forwarding,hosted,losttail,nginxtest,publishing}
+	./internal/test/{contexts/...,dbtest,deploys,e2e/...,failover,fairness,forwarding,hosted,losttail,nginxtest,publishing}
 	./cmd/waltz/... ./internal/gateway/... ./internal/ops/... ./internal/servicestate/fixednames ./sinks/internal/binding
 	./bench ./internal/lab/... ./scripts/... ./applier/internal/sim ./internal/test/sim/...
 	./examples/{cinema,ledger,legacy,payments,privacy,stock,tpcc}/...

@@ -1,0 +1,12 @@
+// Package contexts is a drill for programs with transaction contexts and handlers of their own. Two services, one on
+// PostgreSQL and one on MariaDB or MySQL, spend the money of the same wallets. Each has two instances of the program
+// in the folder wallet. Under load, they go through deploys, rollbacks, rebuilds, bad events and kills.
+//
+// After each step, waltz status must be green, and the tables and decisions must agree with a model. The model knows
+// only the answers that callers got, and what the operator did. If a step turns the status bad, the operator does
+// what the status prints.
+//
+// A seed repeats the steps, but not the timing of the requests:
+//
+//	scripts/test.sh -v ./internal/test/contexts -seed 7 -steps 100
+package contexts

@@ -1,0 +1,133 @@
+package contexts
+
+import (
+	"context"
+	"flag"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/lab/process"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+)
+
+var (
+	seedFlag  = flag.Uint64("seed", 1, "seed of the steps; with an odd one, the service on MariaDB or MySQL decides in memory, and otherwise the other one")
+	stepsFlag = flag.Int("steps", testrun.Size(0, 100, 300), "least number of steps; each story is played at least once")
+	onlyFlag  = flag.String("only", "", "play only the stories whose names match this regular expression")
+
+	programs testrun.Programs
+)
+
+const (
+	patience = 2 * time.Minute
+	tick     = 10 * time.Millisecond
+)
+
+func TestMain(m *testing.M) {
+	defer programs.Remove()
+	m.Run()
+}
+
+type drill struct {
+	t             *testing.T
+	random        *rand.Rand
+	waltz, wallet string // the programs
+	dir, log      string
+	sites         [2]*site // where the two services run
+	callers       *callers
+	steps         int // how often everything was checked
+	names         int // how many kinds, schemas and users were named
+}
+
+func TestTablesAgreeWithTheModelThroughDeploys(t *testing.T) {
+	testrun.Long(t)
+	testrun.Also(testrun.OnMySQL)
+	d := newDrill(t, *seedFlag)
+
+	// Every story has its turn before any is repeated. The services swap their roles from one round to the next.
+	all := slices.DeleteFunc(stories(), func(s story) bool { return !regexp.MustCompile(*onlyFlag).MatchString(s.name) })
+	require.NotEmpty(t, all, "no story matches -only")
+	first := d.random.Perm(len(all))
+	var order []int
+	for n := 0; d.steps < *stepsFlag || n < len(all); n++ {
+		if n%len(all) == 0 {
+			order = d.random.Perm(len(all))
+		}
+		i := order[n%len(all)]
+		own := (first[i] + n/len(all)) % 2
+
+		t.Logf("seed %d, step %d, after %d events, on %s: %s", *seedFlag, d.steps+1, len(d.callers.history), d.sites[own].name, all[i].name)
+		all[i].play(d, d.sites[own], d.sites[1-own])
+		d.check()
+	}
+}
+
+func newDrill(t *testing.T, seed uint64) *drill {
+	d := &drill{t: t, random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir()}
+	services := []*service{
+		{name: "PostgreSQL", server: dbtest.PostgreSQL(t), memory: seed%2 == 0},
+		{name: "MySQL", server: dbtest.MariaDB(t), memory: seed%2 == 1},
+	}
+	var err error
+	d.waltz, err = programs.Path("./cmd/waltz", testrun.ProgramFlags()...)
+	require.NoError(t, err)
+	d.wallet, err = programs.Path("./internal/test/contexts/wallet") // it starts too often for the race detector
+	require.NoError(t, err)
+
+	address := dbtest.FreeAddress(t)
+	d.log = "waltz://" + address
+	d.spawn(filepath.Join(d.dir, "log.txt"), d.waltz, "dev", "--dir", filepath.Join(d.dir, "log"), "--listen", address, "--partitions", "2")
+
+	d.callers = newCallers(t, seed)
+	for i, s := range services {
+		d.sites[i] = d.newSite(s, s.server.NewDatabase(t))
+		d.install(d.sites[i], d.callers.used)
+		d.start(d.sites[i])
+	}
+	d.callers.traffic()
+	d.check()
+	return d
+}
+
+// spawn starts a process that ends with the test. If it is still running after a failure, its output is shown.
+func (d *drill) spawn(output, program string, args ...string) *process.Child {
+	child, err := process.Start(exec.Command(program, args...), process.Options{Log: output, Orphan: syscall.SIGKILL})
+	require.NoError(d.t, err)
+	d.t.Cleanup(func() {
+		if child.Kill() && d.t.Failed() {
+			d.t.Logf("%s:\n%s", filepath.Base(output), process.Tail(output, 10))
+		}
+	})
+	return child
+}
+
+// run runs a program to its end, and returns its output. It finds waltz in PATH, and the site's database in DB.
+func (d *drill) run(s *site, program string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(d.t.Context(), patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(d.waltz)+string(filepath.ListSeparator)+os.Getenv("PATH"), "DB="+s.db, "WHY=drill")
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func (d *drill) mustRun(s *site, program string, args ...string) string {
+	d.t.Helper()
+	out, err := d.run(s, program, args...)
+	require.NoError(d.t, err, "%s %q\n%s", program, args, out)
+	return out
+}
+
+func (d *drill) coin() bool { return d.random.IntN(2) == 0 }
+
+func pick[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }

@@ -1,0 +1,103 @@
+package contexts
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+)
+
+// awaitProblem waits until the status is bad, and its first problem has some texts, in this order.
+func (d *drill) awaitProblem(s *site, texts ...string) health.Finding {
+	d.t.Helper()
+	for i := range texts {
+		texts[i] = regexp.QuoteMeta(texts[i])
+	}
+	f := s.status.Turns(runbook.DeadLetters, strings.Join(texts, ".*"))
+	require.Equal(d.t, health.Bad, f.Level)
+	return f
+}
+
+// discard runs the command that the status has printed, and tells the model which event it has named.
+func (d *drill) discard(s *site, f health.Finding) {
+	var at position
+	_, flags, _ := strings.Cut(f.Command, "--partition")
+	_, err := fmt.Sscanf(flags, "%d --id %d", &at.Partition, &at.ID)
+	require.NoError(d.t, err, f.Command)
+	d.mustRun(s, "sh", "-uc", f.Command)
+	s.model.discards[at] = true
+}
+
+// expectRefusal starts a release whose handler comes too late.
+func (d *drill) expectRefusal(s *site, r release, kind string) {
+	out, err := d.run(s, d.wallet, d.flags(s, r, "-listen", "127.0.0.1:0")...)
+	require.Error(d.t, err)
+	require.Regexp(d.t, "comes too late.*"+kind+".*rebuild the view.*FromNowOn", out)
+}
+
+// rebuild builds the view of a release beside the running one, and switches to it. It returns the new site.
+func (d *drill) rebuild(old *site, r release) *site {
+	next := d.newSite(old.service, d.newPlace(old))
+	d.callers.start()
+	d.install(next, r)
+	d.move(old, next)
+	return next
+}
+
+// newPlace returns the address of an empty database, or on PostgreSQL sometimes of a schema beside a site.
+func (d *drill) newPlace(beside *site) string {
+	if !postgres.IsURL(beside.db) || d.coin() {
+		return beside.server.NewDatabase(d.t)
+	}
+	schema := d.name("rebuild")
+	d.execute(beside, "CREATE SCHEMA "+schema)
+	u, err := url.Parse(beside.db)
+	require.NoError(d.t, err)
+	query := u.Query()
+	query.Set("search_path", schema)
+	u.RawQuery = query.Encode()
+	return u.String()
+}
+
+// move switches a service to another site, or back. The discards are copied before the start, and before the switch.
+func (d *drill) move(from, to *site) {
+	copyDiscards := []string{"dead", "copy", "--view", "wallet", "--db", from.db, "--to-db", to.db}
+	d.mustRun(from, d.waltz, copyDiscards...)
+	maps.Copy(to.model.discards, from.model.discards)
+	d.start(to)
+	d.callers.traffic()
+
+	d.mustRun(from, d.waltz, copyDiscards...)
+	d.retire(from.instances[:]...)
+	for i := range d.sites {
+		if d.sites[i] == from {
+			d.sites[i] = to
+		}
+	}
+}
+
+// verify runs the program's verification under load. On MySQL, that needs a user who can't write the live tables.
+func (d *drill) verify(s *site) (string, error) {
+	scratch, err := url.Parse(s.server.NewDatabase(d.t))
+	require.NoError(d.t, err)
+	if !postgres.IsURL(s.db) {
+		user := d.name("scratch")
+		d.execute(s, fmt.Sprintf("CREATE USER %s IDENTIFIED BY 'secret'", user))
+		d.execute(s, fmt.Sprintf("GRANT ALL ON %s.* TO %s", scratch.Path[1:], user))
+		scratch.User = url.UserPassword(user, "secret")
+	}
+	d.callers.traffic()
+	return d.run(s, d.wallet, d.flags(s, s.release, "-verify", scratch.String())...)
+}
+
+func (d *drill) execute(s *site, statement string) {
+	_, err := s.pool.ExecContext(d.t.Context(), statement)
+	require.NoError(d.t, err, statement)
+}

@@ -95,7 +95,7 @@ func (in *instance) discards() []applier.Letter {
 }
 
 func TestAMissedKindIsBadUntilItIsForgotten(t *testing.T) {
-	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
+	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newServedSite(t, newDatabase(t, system))
 		old := s.start(applier.Options{}, on(paid)).reaches(s.put(waltz.NewKind[entry]("of another team"), 1, account))
 		s.start(applier.Options{}, on(paid), on(refunded)).stop()
@@ -111,6 +111,7 @@ func TestAMissedKindIsBadUntilItIsForgotten(t *testing.T) {
 }
 
 func TestForgettingAHandlerEndsTheWaitForIt(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
 	s.start(second(), on(paid), on(refunded)).stop()
@@ -124,7 +125,7 @@ func TestForgettingAHandlerEndsTheWaitForIt(t *testing.T) {
 }
 
 func TestTheStatusPrintsTheDiscardForAStoppedView(t *testing.T) {
-	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
+	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newServedSite(t, newDatabase(t, system))
 		s.put(paid, 1)
 		wrong := s.append(waltz.Transaction{Header: paid.Header, Key: "a key", Data: []byte(`{"amount":-2}`)})
@@ -159,6 +160,7 @@ func TestTheStatusPrintsTheDiscardForAWaitingView(t *testing.T) {
 }
 
 func TestOnlyTheTransactionAtWhichAViewStandsIsDiscarded(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
 	s.start(applier.Options{}, on(paid)).reaches(s.put(paid, 1)).stop()
@@ -207,6 +209,7 @@ func TestAServiceWithItsOwnSQLIgnoresTheEditionAndHonoursADiscard(t *testing.T) 
 }
 
 func TestASinkIgnoresTheEditionAndHonoursADiscard(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
 	s.put(refunded, 1, account)
@@ -259,6 +262,7 @@ func TestASecondVersionNeedsItsOwnTables(t *testing.T) {
 }
 
 func TestTheStatusIsGreenAfterAnAbandonedVersionIsDropped(t *testing.T) {
+	testrun.Long(t)
 	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
 		s := newServedSite(t, newDatabase(t, system))
 		s.append(waltz.Transaction{Header: 7, Key: "a key"})
@@ -304,7 +308,8 @@ func withDiscard(t *testing.T) (_ *site, last waltz.ID) {
 }
 
 func TestARebuildSkipsCopiedDiscards(t *testing.T) {
-	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
+	testrun.Long(t)
+	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
 		s, last := withDiscard(t)
 		rebuild := s.beside(newDatabase(t, system))
 		rebuild.succeeds(`waltz migrate up --db "$DB" && waltz migrate up --kinds --db "$DB"`)
@@ -323,6 +328,7 @@ func TestARebuildSkipsCopiedDiscards(t *testing.T) {
 }
 
 func TestACopyOfAnAppliedDiscardIsTooLate(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s, last := withDiscard(t)
 	rebuild := s.beside(newSQLite(t))
@@ -335,6 +341,7 @@ func TestACopyOfAnAppliedDiscardIsTooLate(t *testing.T) {
 }
 
 func TestASecondVersionInheritsDiscards(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s, last := withDiscard(t)
 	s.exec(`DELETE FROM entries`)

@@ -96,7 +96,7 @@ func TestARunningReleaseStoresItsLostHandlersAgain(t *testing.T) {
 }
 
 func TestWithoutTheTableAViewOnlyWarns(t *testing.T) {
-	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
+	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newSite(t, newDatabase(t, system))
 		s.start(applier.Options{NoKinds: true}, on(paid)).stop()
 		o := second()

@@ -40,16 +40,20 @@ func TestAnUnknownKindWaitsForANewerInstance(t *testing.T) {
 }
 
 func TestAWaitingInstanceYieldsItsLease(t *testing.T) {
-	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
+	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newSite(t, newDatabase(t, system))
 		o := second()
 		o.Mode = applier.ModeLease
 		o.LeaseDuration = time.Hour
+
+		// A new handler makes a running instance begin again, and renew its lease for a moment. So it comes first.
+		newer, err := s.open(o, on(paid), on(refunded))
+		require.NoError(t, err)
 		old := s.start(o, on(paid))
 		refund := s.put(refunded, 1, account)
 		old.waitsBefore(refund)
 
-		s.start(o, on(paid), on(refunded)).reaches(refund)
+		newer.run().reaches(refund)
 
 		old.becomes(applier.StateStandingBy)
 		require.Equal(t, []int{1}, s.amounts())

@@ -126,6 +126,7 @@ func TestMistakesEndTheProgramBeforeItCreatesAnything(t *testing.T) {
 		{environment{"WALTZ_LOG": "waltz://" + taken.Addr().String(), "WALTZ_DB": db}, "--timeout 10ms migrate", 1, "check WALTZ_LOG"},
 		{environment{"WALTZ_LOG": "waltz://" + taken.Addr().String(), "WALTZ_DB": db, "WALTZ_TLS_CA": "ca.pem"}, "plan", 2, "tls-cert"},
 		{environment{"WALTZ_LOG": log, "WALTZ_DB": db}, "verify", 1, "there is no log"},
+		{environment{"WALTZ_LOG": log, "WALTZ_DB": db}, "verify --scratch=", 2, "--scratch is empty"},
 		{environment{"WALTZ_LOG": log + "?archive=" + dir + "/archive", "WALTZ_DB": db}, "plan", 0, "the folder has no log"},
 	} {
 		_, stderr := exits(t, c.code, notes(c.env, strings.Clone), strings.Fields(c.args)...)

@@ -75,7 +75,7 @@ func withoutParameters(address string, unwanted func(name string) bool) string {
 func (p *program) verify(ctx context.Context) error {
 	o := p.options
 	o.Log = withoutStoredSettings(o.Log)
-	if p.line.scratch != "" {
+	if p.line.givenBuiltIn("scratch") {
 		return p.verifySQL(ctx, o)
 	}
 
@@ -97,6 +97,9 @@ func (p *program) verify(ctx context.Context) error {
 func (p *program) verifySQL(ctx context.Context, o service.Options) error {
 	if p.line.record {
 		return usage.Errorf("--record is only for declared tables: leave out --record or --scratch")
+	}
+	if p.line.scratch == "" {
+		return usage.Errorf("--scratch is empty: want the address of an empty database")
 	}
 	scratch, err := databaseAt(p.line.scratch)
 	if err != nil {

@@ -193,12 +193,16 @@ func (c *commandLine) parse(args []string, getenv func(string) string) error {
 
 	// Otherwise "migrate --dry-run" would migrate.
 	for name, command := range map[string]string{"record": commandVerify, "scratch": commandVerify, "strict": commandStatus, "dry-run": commandCommit} {
-		ours := c.set.Lookup(name).Value == c.builtIn.Lookup(name).Value
-		if ours && c.given(name) && (!builtIn || c.command != command) {
+		if c.givenBuiltIn(name) && (!builtIn || c.command != command) {
 			return usage.Errorf("--%s is only for the built-in command %s: see --help", name, command)
 		}
 	}
 	return nil
+}
+
+// givenBuiltIn reports whether a flag was given, and the program has not taken its name.
+func (c *commandLine) givenBuiltIn(name string) bool {
+	return c.given(name) && c.set.Lookup(name).Value == c.builtIn.Lookup(name).Value
 }
 
 // parseFlags returns the arguments that are no flags. After the command, "--" ends the flags.

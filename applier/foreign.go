@@ -164,5 +164,8 @@ func (p *partition[Tx, S]) timeOf(ctx context.Context, id waltz.ID) time.Time {
 		if len(in.Transactions) > 0 {
 			return in.Transactions[0].Time
 		}
+		if in.Omitted > 0 && in.HighWaterMark >= in.Committed { // the feed of a verification leaves out discards
+			return time.Time{}
+		}
 	}
 }

@@ -7,8 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"regexp"
 
 	"github.com/pressly/goose/v3"
+
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Program has all migrations of a program with its own handlers: those of Waltz, and its own files for goose.
@@ -40,6 +45,12 @@ func (p Program) Up(ctx context.Context, db *sql.DB) error {
 	}
 
 	return m.While(ctx, func(ctx context.Context) error {
+		if p.Dialect == MySQL {
+			versions := Migrator{db: db, dialect: p.Dialect, table: p.versionTable()}
+			if err := versions.createVersionTable(ctx); err != nil {
+				return err
+			}
+		}
 		if _, err := own.Up(ctx); err != nil {
 			return fmt.Errorf("migrate the program's tables: %w", err)
 		}
@@ -50,12 +61,25 @@ func (p Program) Up(ctx context.Context, db *sql.DB) error {
 // ErrPending means that a program has migrations that the database lacks.
 var ErrPending = errors.New("the program's tables are not up to date: run its migrations first")
 
+var plainName = regexp.MustCompile(`^[a-z0-9_]+$`)
+
 // Check returns [ErrPending] if one of the program's own migrations has not run. The database may have later ones,
 // as after a rollback. An applier checks Waltz's tables itself.
 func (p Program) Check(ctx context.Context, db *sql.DB) error {
 	own, err := p.provider(db)
 	if err != nil {
 		return err
+	}
+
+	// goose would create its version table, and a check must not write. Only goose can resolve a name with a schema.
+	if table := p.versionTable(); plainName.MatchString(table) {
+		exists, err := sqlcatalog.On(sqltable.Standard(db), sqldialect.Of(p.Dialect)).Exists(ctx, table)
+		if err != nil {
+			return fmt.Errorf("check the program's migrations: %w", err)
+		}
+		if !exists {
+			return ErrPending
+		}
 	}
 
 	pending, err := own.HasPending(ctx)
@@ -76,5 +100,7 @@ func (p Program) provider(db *sql.DB) (*goose.Provider, error) {
 	if err != nil {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}
-	return newProvider(db, p.Dialect, files, cmp.Or(p.VersionTable, goose.DefaultTablename))
+	return newProvider(db, p.Dialect, files, p.versionTable())
 }
+
+func (p Program) versionTable() string { return cmp.Or(p.VersionTable, goose.DefaultTablename) }

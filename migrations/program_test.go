@@ -28,6 +28,10 @@ func TestAProgramStartsAfterItsMigrationsAndAfterARollback(t *testing.T) {
 	defer db.Close()
 	first, second := programWith(migrations.SQLite, "items"), programWith(migrations.SQLite, "items", "orders")
 
+	require.ErrorIs(t, first.Check(t.Context(), db), migrations.ErrPending)
+	_, err = db.ExecContext(t.Context(), "SELECT * FROM goose_db_version")
+	require.ErrorContains(t, err, "no such table", "a check writes nothing")
+
 	require.NoError(t, first.Up(t.Context(), db))
 	require.ErrorIs(t, second.Check(t.Context(), db), migrations.ErrPending)
 	require.NoError(t, second.Up(t.Context(), db))

@@ -77,7 +77,12 @@ func (s *Snapshot) PrepareContext(ctx context.Context, query string) (*sql.Stmt,
 }
 
 // handle returns the handle for a handler or reader.
-func (c *conn) handle(told func()) *guard.Handle {
-	verb := func(query string) error { return guard.Verb(sqldialect.MySQL, query) }
+func (d *database) handle(c *conn, told func()) *guard.Handle {
+	verb := func(query string) error {
+		if err := d.CheckWrite(query); err != nil {
+			return err
+		}
+		return guard.Verb(sqldialect.MySQL, query)
+	}
 	return guard.NewHandle(c.ctx, c.Conn, &guard.Guard{Text: verb, Told: told, One: true, Watched: true})
 }

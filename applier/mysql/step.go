@@ -58,7 +58,7 @@ func (d *database) perform(ctx context.Context, c *conn, step *driver.Step[*Tx])
 		return err
 	}
 	reached(step, driver.StageMarked)
-	tx := &Tx{c.handle(func() { reached(step, driver.StageStatement) }), c, c.facts}
+	tx := &Tx{d.handle(c, func() { reached(step, driver.StageStatement) }), c, c.facts}
 	if err := tx.h.End(step.Work(ctx, tx)); err != nil {
 		return err
 	}

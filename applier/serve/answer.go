@@ -50,7 +50,8 @@ func (a Answers) Status(err error) (status int, text string) {
 	case has[*txcontext.NotAppliedError](err):
 		return http.StatusAccepted, "this was done, but reads do not show it yet"
 	case has[*waltz.UnknownError](err):
-		return unavailable, "it is not known whether this was done: send it again with the same Idempotency-Key"
+		// Proxies and HTTP clients repeat a request after a 503, and without a key it might then commit twice.
+		return http.StatusInternalServerError, "it is not known whether this was done: send it again only if it has an Idempotency-Key"
 	case has[*txcontext.IncompleteError](err):
 		return unavailable, "this attempt did nothing: some transactions could not be applied, and an operator must repair this"
 	case errors.Is(err, applier.ErrOutdated):

@@ -36,7 +36,7 @@ func TestAnAnswerSaysWhatBecameOfTheRequest(t *testing.T) {
 		{nil, http.StatusOK, `"value"`},
 		{&txcontext.DeclinedError{Reason: errors.New("sold out")}, http.StatusConflict, `{"error":"sold out"}`},
 		{&txcontext.NotAppliedError{Err: outdated}, http.StatusAccepted, "this was done"},
-		{&waltz.UnknownError{Err: waltz.ErrUnavailable}, http.StatusServiceUnavailable, "it is not known"},
+		{&waltz.UnknownError{Err: waltz.ErrUnavailable}, http.StatusInternalServerError, "it is not known"},
 		{&txcontext.ExpiredError{Cause: outdated}, http.StatusServiceUnavailable, "waits for a newer release"},
 		{&txcontext.IncompleteError{}, http.StatusServiceUnavailable, "an operator must repair"},
 		{fmt.Errorf("run: %w", waltz.ErrSealed), http.StatusServiceUnavailable, "takes no transactions"},

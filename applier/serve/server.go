@@ -90,9 +90,13 @@ func (w *leavingWriter) Write(p []byte) (int, error) {
 // Unwrap lets http.ResponseController find the writer below.
 func (w *leavingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// drain ends the server, and then the decisions. If running has ended, the background has failed, and
-// clients get no time to leave.
+// drain ends the server, and then the decisions. If running has ended, the background has failed. Requests
+// would then wait for a view that stands still, so they end at once.
 func (s *server) drain(running context.Context, o Options) error {
+	if running.Err() != nil {
+		return s.Close()
+	}
+
 	s.draining.Store(true)
 	if o.Draining != nil {
 		o.Draining()

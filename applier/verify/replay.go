@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -83,7 +85,7 @@ func (t *target) continues(earlier *target) bool {
 			return false
 		}
 	}
-	return true
+	return maps.EqualFunc(t.excused, earlier.excused, maps.Equal)
 }
 
 func (t *target) marks() (all []Mark) {
@@ -99,17 +101,17 @@ type replay struct {
 	applier.Log
 	view   View
 	target *target // changes only while the view does not run
-	report func(applied, all int64)
+	logger *slog.Logger
 }
 
 func (v *verification) openReplay(ctx context.Context, t *target) (*replay, error) {
-	r := &replay{Log: v.log, target: t}
-	r.report = func(applied, all int64) {
-		v.view.Logger.Info("applying the log to the scratch database", "view", v.view.Name, "applied", applied, "of", all)
-	}
+	r := &replay{Log: v.log, target: t, logger: v.view.Logger.With("view", v.view.Name)}
 
-	// The replay skips every kind without a handler, and stops at every error that the live view has not had.
-	o := applier.Options{Name: v.view.Name, Version: v.view.Version, NoKeys: true, BatchTransactionsMax: v.view.BatchTransactionsMax, BatchBytesMax: v.view.BatchBytesMax}
+	// The replay ends at every error that the live view has not had, and where this release would wait for another.
+	o := applier.Options{
+		Name: v.view.Name, Version: v.view.Version, Edition: v.view.Edition, Ignore: v.view.Ignore, NoKeys: true,
+		BatchTransactionsMax: v.view.BatchTransactionsMax, BatchBytesMax: v.view.BatchBytesMax,
+	}
 	for _, m := range t.marks() {
 		o.Partitions = append(o.Partitions, m.Partition)
 	}
@@ -142,8 +144,11 @@ func (v *verification) checkHandlers(ctx context.Context, t *target) error {
 	return nil
 }
 
-// progressEvery is the time between two log lines during a replay.
-const progressEvery = 5 * time.Second
+// lookEvery is the time between two looks at a running replay, and progressEvery that between two log lines.
+const (
+	lookEvery     = 100 * time.Millisecond
+	progressEvery = 5 * time.Second
+)
 
 // reach applies the log up to a target.
 func (r *replay) reach(ctx context.Context, t *target) error {
@@ -151,9 +156,12 @@ func (r *replay) reach(ctx context.Context, t *target) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 
-	var failed error
-	wait := parallel.Start(running, r.showProgress, func(ctx context.Context) {
+	var failed, stuck error
+	wait := parallel.Start(running, func(ctx context.Context) {
 		failed = r.view.Run(ctx)
+		stop()
+	}, func(ctx context.Context) {
+		stuck = r.watch(ctx)
 		stop()
 	})
 
@@ -165,22 +173,42 @@ func (r *replay) reach(ctx context.Context, t *target) error {
 	}
 	wait()
 
-	if err = cmp.Or(failed, err); err != nil {
+	if err = cmp.Or(failed, stuck, err); err != nil {
 		return fmt.Errorf("apply the log to the scratch database: %w", err)
 	}
 	return nil
 }
 
-func (r *replay) showProgress(ctx context.Context) {
-	for retry.Sleep(ctx, progressEvery) == nil {
+// watch logs the progress until ctx ends. It returns an error if the replay would wait for an operator or for another
+// release, because none comes to a scratch database.
+func (r *replay) watch(ctx context.Context) error {
+	logged := time.Now()
+	for retry.Sleep(ctx, lookEvery) == nil {
 		var applied, all int64
+		var trouble error
 		for _, s := range r.view.Status() {
+			if s.NeedsSomebody() && s.State != applier.StateStopped { // Run returns the error of a stop
+				return fmt.Errorf("partition %d can't continue: %w", s.Partition, s.Err)
+			}
 			applied += int64(s.HighWaterMark) + 1
 			all += int64(r.target.ends[s.Partition]) + 1
+			trouble = cmp.Or(trouble, s.Err)
 		}
-		r.report(applied, all)
+		if time.Since(logged) < progressEvery {
+			continue
+		}
+
+		logged = time.Now()
+		r.logger.Info("applying the log to the scratch database", "applied", applied, "of", all)
+		if trouble != nil {
+			r.logger.Warn("the replay tries again after an error", "error", trouble)
+		}
 	}
+	return nil
 }
+
+// LogID implements [applier.Log]. The scratch tables lack keys and discards, so they must not fit the real log.
+func (r *replay) LogID() string { return "scratch-of-a-verification" }
 
 // HighWaterMark implements [applier.Log].
 func (r *replay) HighWaterMark(_ context.Context, p waltz.Partition) (waltz.ID, error) {

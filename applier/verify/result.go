@@ -51,7 +51,7 @@ func (r *Result) Err() error {
 	if names == nil {
 		return nil
 	}
-	return fmt.Errorf("%w, in %s: rebuild it in a new schema or database", ErrDiffers, strings.Join(names, ", "))
+	return fmt.Errorf("%w, in %s: rebuild it in a new schema or database, or a service with a higher version", ErrDiffers, strings.Join(names, ", "))
 }
 
 // String returns the result for people, with a line for each table and each difference.

@@ -30,8 +30,10 @@ func (v *verification) prepareScratch(ctx context.Context) ([]table, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the scratch database: %w", err)
 	}
-	before, err := v.checkScratch(ctx, schema)
-	if err != nil {
+	if err := v.checkScratch(ctx, schema); err != nil {
+		return nil, err
+	}
+	if err := v.checkTimeZones(ctx); err != nil {
 		return nil, err
 	}
 
@@ -46,10 +48,10 @@ func (v *verification) prepareScratch(ctx context.Context) ([]table, error) {
 	var all []table
 	unused := slices.Clone(v.o.Omit)
 	for _, created := range after {
-		if contains(before, created.TableName) || strings.HasPrefix(created.Name, "waltz_") {
+		if strings.HasPrefix(created.Name, "waltz_") {
 			continue
 		}
-		t := table{title: created.Schema + "." + created.Name, live: created.TableName, scratch: created.TableName}
+		t := table{title: created.Schema + "." + created.Name, live: created, scratch: created}
 		if created.Schema == schema {
 			t.title = created.Name
 			t.live.Schema = liveSchema
@@ -73,35 +75,18 @@ func (v *verification) prepareScratch(ctx context.Context) ([]table, error) {
 	return all, nil
 }
 
-// checkScratch returns the tables that the scratch user finds, unless it could write to a live one. It compares
-// names and not addresses, because many addresses can lead to one server, or to its replica.
-func (v *verification) checkScratch(ctx context.Context, schema string) ([]sqlcatalog.ReachableTable, error) {
+// checkScratch refuses an address that leads to any table. Addresses can't be compared, because many lead to one
+// server. Nor do the privileges on a table prove anything, because views, functions and roles pass on others.
+func (v *verification) checkScratch(ctx context.Context, schema string) error {
 	if schema == "" {
-		return nil, errors.New("the scratch address names no schema or database that exists: create it first")
+		return errors.New("the scratch address names no schema or database that exists: create it first")
 	}
 	found, err := v.catalog(v.scratch).ReachableTables(ctx)
-	if err != nil {
-		return nil, err
+	if err != nil || len(found) == 0 {
+		return err
 	}
-	if i := slices.IndexFunc(found, func(t sqlcatalog.ReachableTable) bool { return t.Schema == schema }); i >= 0 {
-		return nil, fmt.Errorf("%w: it has the table %s already: use an empty database", ErrUnsafeScratch, found[i].Name)
-	}
-
-	live, err := v.catalog(v.live).ReachableTables(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range found {
-		if t.Writable && contains(live, t.TableName) {
-			return nil, fmt.Errorf("%w: a handler or a migration could write to %s.%s through it: "+
-				"use another server, a user with no privileges on the live tables, or on PostgreSQL another database", ErrUnsafeScratch, t.Schema, t.Name)
-		}
-	}
-	return found, nil
-}
-
-func contains(all []sqlcatalog.ReachableTable, name sqlcatalog.TableName) bool {
-	return slices.ContainsFunc(all, func(t sqlcatalog.ReachableTable) bool { return t.TableName == name })
+	return fmt.Errorf("%w: a handler or a migration could write to the table %s.%s through it: "+
+		"use a new, empty database, and on MySQL or MariaDB a user who has privileges on no other one", ErrUnsafeScratch, found[0].Schema, found[0].Name)
 }
 
 // gooseColumns are those of goose's version table, whose rows tell when the migrations ran.

@@ -31,9 +31,9 @@ import (
 
 // Options of a verification. Scratch and Migrate are required.
 type Options struct {
-	// Scratch is the address of an empty database or schema, of the same kind as the live one. Its user must
-	// be unable to write the live tables, because a handler or a migration may name their schema. The scratch
-	// tables stay for you to look at, so empty it before the next verification.
+	// Scratch is the address of an empty database, of the same kind as the live one. It must lead to no table at
+	// all, because a handler or a migration may name a schema. The scratch tables stay for you to look at, but no
+	// view can continue in them. Empty the database before the next verification.
 	Scratch string
 	// Migrate creates the program's tables in the scratch database, as [migrations.Program.Up] does.
 	Migrate func(ctx context.Context, scratch *sql.DB) error
@@ -137,12 +137,19 @@ func (v *verification) run(ctx context.Context) (_ *Result, err error) {
 		return nil, err
 	}
 	defer func() { _ = snapshot.Rollback() }() // it has only read
+	if err := sqltable.ExecAll(ctx, sqltable.Standard(snapshot), noTimeouts[v.dialect]...); err != nil {
+		return nil, err
+	}
+
 	final, err := v.readTarget(ctx, snapshot)
 	if err != nil {
 		return nil, err
 	}
+	if err := v.checkHandlers(ctx, final); err != nil {
+		return nil, err
+	}
 	if !final.continues(early) {
-		return nil, errors.New("its dead letters have changed during the replay, or its database has gone back: empty the scratch database, and try again")
+		return nil, errors.New("its dead letters or handlers have changed during the replay, or its database has gone back: empty the scratch database, and try again")
 	}
 	if err := r.reach(ctx, final); err != nil {
 		return nil, err

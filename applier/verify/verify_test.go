@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -143,4 +144,88 @@ func TestVerifyReportsWhatItCanNotCheck(t *testing.T) {
 	}
 	_, err = b.tryVerify(verify.Options{Scratch: b.newScratch(), Migrate: stricter})
 	require.ErrorAs(t, err, new(*applier.TransactionError))
+}
+
+func TestVerifyNamesTheGapOfAHandlerThatCameBack(t *testing.T) {
+	b := newBank(t, "sqlite")
+	release := func(amount int64, ignore []string, kinds ...waltz.Kind[move]) {
+		b.kinds, b.options.Ignore = kinds, ignore
+		live := b.start()
+		b.commit(live, charged, move{1, amount})
+		require.NoError(t, live.Close())
+	}
+	release(1, nil, moved, charged)
+	release(2, []string{"charged"}, moved)
+	release(4, nil, moved, charged)
+
+	require.Equal(t, []string{"row (amount=2) is missing"}, b.verify().Tables[1].Differences)
+}
+
+func TestVerifyRefusesAReleaseThatLacksAField(t *testing.T) {
+	b := newBank(t, "sqlite")
+	b.options.Edition = 1
+	later := waltz.Transaction{Header: moved.Header, Data: []byte(`{"Account":0,"Amount":1,"Fee":2}`)}
+	require.NoError(t, b.start().WaitFor(t.Context(), 0, b.log.Append(0, later)))
+	b.options.Edition = 2
+
+	_, err := b.tryVerify(verify.Options{Scratch: b.newScratch()})
+
+	require.ErrorIs(t, err, applier.ErrOutdated)
+}
+
+func TestVerifyNoticesAHandlerThatIsDeployedMeanwhile(t *testing.T) {
+	b := newBank(t, "sqlite")
+	b.commit(b.start(), moved, move{1, 10})
+	deploy := func(ctx context.Context, db *sql.DB) error {
+		b.kinds = append(b.kinds, charged)
+		b.commit(b.start(), charged, move{1, -1})
+		return b.migrate(ctx, db)
+	}
+
+	_, err := b.tryVerify(verify.Options{Scratch: b.newScratch(), Migrate: deploy})
+
+	require.ErrorContains(t, err, "verify with that release")
+}
+
+func TestNoViewContinuesInAScratchDatabase(t *testing.T) {
+	b := newBank(t, "sqlite")
+	b.commit(b.start(), moved, move{1, 10})
+	scratch := b.newScratch()
+	_, err := b.tryVerify(verify.Options{Scratch: scratch})
+	require.NoError(t, err)
+
+	_, err = sqlite.Open(t.Context(), b.log.Client(), scratch, b.options, handlers(b, onSQLite)...)
+
+	require.ErrorIs(t, err, applier.ErrOtherLog)
+}
+
+func TestVerifyComparesAFullTextTableAndNotItsParts(t *testing.T) {
+	b := newBank(t, "sqlite")
+	b.commit(b.start(), moved, move{1, 10})
+	const create = "CREATE VIRTUAL TABLE notes USING fts5(text)"
+	b.exec(create, "INSERT INTO notes VALUES ('a')", "INSERT INTO notes VALUES ('b')")
+	migrate := func(ctx context.Context, db *sql.DB) error {
+		_, err := db.ExecContext(ctx, create+"; INSERT INTO notes VALUES ('a'), ('b')")
+		return errors.Join(err, b.migrate(ctx, db))
+	}
+
+	result, err := b.tryVerify(verify.Options{Scratch: b.newScratch(), Migrate: migrate, Omit: []string{"moves.run"}})
+
+	require.NoError(t, err)
+	require.NoError(t, result.Err(), result)
+	require.Len(t, result.Tables, 3)
+}
+
+func TestVerifyOnPostgreSQLWithOtherSettings(t *testing.T) {
+	b := newBank(t, "postgresql")
+	b.commit(b.start(), moved, move{1, 10})
+
+	_, err := b.tryVerify(verify.Options{Scratch: withParameter(t, b.newScratch(), "timezone", "Asia/Tokyo")})
+	require.ErrorContains(t, err, "and the scratch database Asia/Tokyo")
+
+	withLog := *b
+	withLog.address = b.newScratch()
+	withLog.exec("CREATE SCHEMA waltz_log", "CREATE TABLE waltz_log.frames ()")
+	_, err = b.tryVerify(verify.Options{Scratch: withLog.address})
+	require.ErrorIs(t, err, verify.ErrUnsafeScratch)
 }

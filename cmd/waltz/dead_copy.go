@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -10,7 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewedit"
 )
 
-type deadCopyFlags struct{ view, to string }
+type deadCopyFlags struct{ view, to, toView string }
 
 func newDeadCopy() *command {
 	var flags deadCopyFlags
@@ -20,6 +21,9 @@ func newDeadCopy() *command {
 		Long: `Copy the discards of a view to the schema or database in which it is being rebuilt. Run this
 after the migrations and before the first start there, and again before you switch.
 
+If one service has applied a transaction that another has discarded, rebuild the first one, and
+copy the discards of the other to it with --to-view.
+
 The exit code is 1 if the new view has applied a discarded transaction already.`,
 		Example: `  waltz dead copy --view stock --db postgres://app@localhost/stock --to-db postgres://app@localhost/stock_new`,
 		Args:    cobra.NoArgs,
@@ -27,6 +31,7 @@ The exit code is 1 if the new view has applied a discarded transaction already.`
 	dbFlags(cmd)
 	cmd.Flags().StringVar(&flags.view, "view", "", "name of the view")
 	cmd.Flags().StringVar(&flags.to, "to-db", "", "database of the new view, in the form of --db")
+	cmd.Flags().StringVar(&flags.toView, "to-view", "", "name of the new view, if it is not that of --view")
 	need(cmd, "view", "to-db")
 	return cmd
 }
@@ -38,7 +43,9 @@ func (flags *deadCopyFlags) run(ctx context.Context, cmd *invocation, _ []string
 		}
 	}
 
-	copied, err := viewedit.CopyDiscards(ctx, flags.view, cmd.db, flags.to)
+	from := viewedit.Place{View: flags.view, Address: cmd.db}
+	to := viewedit.Place{View: cmp.Or(flags.toView, flags.view), Address: flags.to}
+	copied, err := viewedit.CopyDiscards(ctx, from, to)
 	if err != nil {
 		return blameSchema(ctx, flags.to, err)
 	}

@@ -69,7 +69,7 @@ func (flags *viewDropFlags) run(ctx context.Context, cmd *invocation, args []str
 	}
 
 	return printResult(cmd, viewDropResult{view.Name, view.Version, true}, func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, "%s is removed; drop its own tables, too, because a new start would apply the whole log to them again\n", about)
+		_, err := fmt.Fprintf(w, "%s is removed; drop the tables that only it has used, too, because a new start would apply the whole log to them again\n", about)
 		return err
 	})
 }

@@ -45,7 +45,9 @@ func (r Release) enter(facts viewstate.KindFacts, marks []viewstate.Mark) {
 		}
 		if r.FromNowOn[h] && facts.Has(h, viewstate.Skipped) {
 			delete(facts, fact(h, viewstate.Skipped))
-			facts[fact(h, viewstate.Excused)] = viewstate.ExcuseDetail(marks)
+			if !facts.Has(h, viewstate.Former) { // otherwise nobody knows where the gap begins
+				facts[fact(h, viewstate.Excused)] = viewstate.ExcuseDetail(marks)
+			}
 		}
 		delete(facts, fact(h, viewstate.Dropped))
 		facts[fact(h, viewstate.Handled)] = name
@@ -57,6 +59,7 @@ func (r Release) enter(facts viewstate.KindFacts, marks []viewstate.Mark) {
 		if facts.Has(h, viewstate.Handled) && !facts.Has(h, viewstate.Ignored) {
 			delete(facts, fact(h, viewstate.Handled))
 			facts[fact(h, viewstate.Dropped)] = ""
+			facts[fact(h, viewstate.Former)] = ""
 		}
 		facts[fact(h, viewstate.Ignored)] = ""
 	}

@@ -19,7 +19,7 @@ type Map struct {
 	FilterBytes int
 
 	segments   []*segment // the newest comes first
-	duplicates bool       // a pair replaces no other one
+	duplicates bool       // a pair replaces no other one, and Get is not called
 	err        error
 }
 
@@ -55,7 +55,7 @@ func (m *Map) Add(n int, pairs iter.Seq2[[]byte, []byte]) error {
 }
 
 func (m *Map) write(keysMax int, pairs iter.Seq2[[]byte, []byte]) (*segment, error) {
-	return writeSegment(keysMax, m.FilterBytes/mergeWidth, pairs, func(err error) { m.err = cmp.Or(m.err, fileError(err)) })
+	return writeSegment(keysMax, m.FilterBytes/mergeWidth, !m.duplicates, pairs, func(err error) { m.err = cmp.Or(m.err, fileError(err)) })
 }
 
 // Bytes returns the size of the index. It is 0 until a pair has been added.

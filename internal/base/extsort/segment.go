@@ -46,8 +46,9 @@ const (
 	bitsPerKeyMax = 16 // such a filter lets one of 1,700 missing keys pass
 )
 
-// writeSegment writes a file. Its filter takes at most filterBytes, or one bit for each key.
-func writeSegment(keysMax, filterBytes int, pairs iter.Seq2[[]byte, []byte], failed func(error)) (*segment, error) {
+// writeSegment writes a file. Its filter takes at most filterBytes, or one bit for each key. Only a searchable one
+// keeps keys in memory, because a key may be as large as a block.
+func writeSegment(keysMax, filterBytes int, searchable bool, pairs iter.Seq2[[]byte, []byte], failed func(error)) (*segment, error) {
 	file, err := os.CreateTemp("", "waltz-verify-")
 	if err != nil {
 		return nil, err
@@ -62,8 +63,12 @@ func writeSegment(keysMax, filterBytes int, pairs iter.Seq2[[]byte, []byte], fai
 	var offset int64
 	for key, value := range pairs {
 		if s.keys == 0 || s.blocks[len(s.blocks)-1].size >= blockBytes {
-			s.blocks = append(s.blocks, block{firstKey: bytes.Clone(key), firstNumber: s.keys, offset: offset})
-			s.indexBytes += blockOverhead + len(key)
+			next := block{firstNumber: s.keys, offset: offset}
+			if searchable {
+				next.firstKey = bytes.Clone(key)
+			}
+			s.blocks = append(s.blocks, next)
+			s.indexBytes += blockOverhead + len(next.firstKey)
 		}
 
 		n, _ := w.Write(appendSized(appendSized(w.AvailableBuffer(), key), value)) // Flush returns the first error

@@ -38,3 +38,14 @@ func TestSorterNeedsLittleMemory(t *testing.T) {
 	t.Setenv("TMPDIR", folder+"/missing")
 	require.ErrorContains(t, (&Sorter{BytesMax: 1}).Add("a"), "set TMPDIR")
 }
+
+func TestSorterKeepsNoLargeRecordInMemory(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	s := &Sorter{BytesMax: 4 * blockBytes}
+	for i := range 100 {
+		require.NoError(t, s.Add(fmt.Sprint(i, strings.Repeat("x", blockBytes))))
+	}
+
+	require.Less(t, s.spilled.Bytes(), blockBytes)
+	require.NoError(t, s.Close())
+}

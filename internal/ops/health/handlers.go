@@ -39,7 +39,7 @@ func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
 	f := Finding{Level: Bad, About: fmt.Sprint("partition ", r.Partition), Command: v.repair}
 	if code == viewstate.CodeDiscarded {
 		f.Text = fmt.Sprintf("It has stopped before transaction %d, which was discarded since. Start it again.", r.HighWaterMark+1)
-		f.Command = cmp.Or(v.start, "PROGRAM")
+		f.Command = v.start
 		return f
 	}
 
@@ -48,7 +48,7 @@ func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
 	case v.repair != "":
 		f.Text += " This tries again, and says what helps if it fails:"
 	case v.kind == "view" && r.Code != "" && v.fit.Verdict == viewfit.Fits:
-		f.Text += " If the transaction itself is wrong, and must never change the tables, discard it first:"
+		f.Text += " If the transaction itself is wrong, and must never change the tables, discard it first; other services that have applied it then need a rebuild:"
 		f.Command = in.discardCommand(v, r)
 		f.Runbook = runbook.DeadLetters
 	}

@@ -73,7 +73,7 @@ func Paragraphs(all []Finding) string {
 	}
 
 	if placeholder.MatchString(text.String()) {
-		text.WriteString("\nSet the variables in these commands first: FILE is the sink's file, and the others are addresses that may have a password.\n")
+		text.WriteString("\nSet the variables in these commands first: FILE is the sink's file, WHY is your reason, and the others are addresses that may have a password.\n")
 	}
 	return text.String()
 }

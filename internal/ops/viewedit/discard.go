@@ -63,33 +63,42 @@ type Copied struct {
 	TooLate  []string `json:"too_late"` // the positions of those that it has applied already
 }
 
-// CopyDiscards makes a view that is rebuilt at another address skip what was discarded at the old one. It
-// may be repeated.
-func CopyDiscards(ctx context.Context, name, from, to string) (out Copied, _ error) {
+// Place is a view with the address of its database.
+type Place struct{ View, Address string }
+
+// CopyDiscards makes a view that is being rebuilt skip what was discarded in another one. It may be repeated.
+func CopyDiscards(ctx context.Context, from, to Place) (out Copied, _ error) {
+	if from == to {
+		return out, errors.New("the old and the new view are the same: give the address of the new database")
+	}
+
 	var all []driver.Letter
 	var versions []int
-	err := withLetters(ctx, from, func(db letters) (err error) {
-		if versions, err = versionsOf(ctx, db, name); err != nil {
+	err := withLetters(ctx, from.Address, func(db letters) (err error) {
+		if versions, err = versionsOf(ctx, db, from.View); err != nil {
 			return err
 		}
-		all, err = db.Discards(ctx, name)
+		all, err = db.Discards(ctx, from.View)
 		return err
 	})
 	if err != nil {
 		return out, err
 	}
 	if len(versions) == 0 {
-		return out, fmt.Errorf("the old database has no view %s; to see what there is: waltz dead list", name)
+		return out, fmt.Errorf("the old database has no view %s; to see what there is: waltz dead list", from.View)
+	}
+	if to.View != from.View {
+		versions = []int{1}
 	}
 
 	out.TooLate = []string{}
-	err = withLetters(ctx, to, func(db letters) error {
-		begun, err := versionsOf(ctx, db, name)
+	err = withLetters(ctx, to.Address, func(db letters) error {
+		begun, err := versionsOf(ctx, db, to.View)
 		if err != nil {
 			return err
 		}
 		versions = append(versions, begun...) // the last one counts, and with edition 2 a higher one inherits from it
-		return out.copy(ctx, db, viewstate.View{Name: name, Version: versions[len(versions)-1]}, all)
+		return out.copy(ctx, db, viewstate.View{Name: to.View, Version: versions[len(versions)-1]}, all)
 	})
 	return out, err
 }

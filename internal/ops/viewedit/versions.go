@@ -38,7 +38,7 @@ func Drop(ctx context.Context, db viewdb.DB, v viewstate.View, o DropOptions) (f
 	subject := heartbeat.Subject{Kind: heartbeat.View, Name: v.Name, Version: v.Version}
 	if !o.Force {
 		if len(own) == len(all) {
-			return true, errors.New("it is the only version, and its next start would apply the whole log to its tables again: drop its schema or database instead, or use --force")
+			return true, errors.New("it is the only version, and its next start would apply the whole log to its tables again: if nothing else uses its schema or database, drop that instead; if its name was a mistake, use --force")
 		}
 		if err := refuseRunning(ctx, db, subject, o.Idle); err != nil {
 			return true, err
@@ -121,6 +121,9 @@ func ForgetKind(ctx context.Context, db viewdb.DB, v viewstate.View, kind string
 	header := concern.HeaderOf(kind)
 	err = sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
 		return viewstate.On(tx, db.Dialect).EditKindFacts(ctx, v, func(facts viewstate.KindFacts, _ []viewstate.Mark) {
+			if facts.Has(header, viewstate.Handled) {
+				facts[viewstate.KindFact{Header: header, Fact: viewstate.Former}] = ""
+			}
 			for _, fact := range []viewstate.Fact{viewstate.Handled, viewstate.Skipped} {
 				found = found || facts.Has(header, fact)
 				delete(facts, viewstate.KindFact{Header: header, Fact: fact})

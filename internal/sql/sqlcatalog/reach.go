@@ -9,31 +9,22 @@ import (
 // TableName is a table with its schema. On MariaDB and MySQL, that is the database.
 type TableName struct{ Schema, Name string }
 
-// ReachableTable is a table that a statement could name.
-type ReachableTable struct {
-	TableName
-	// Writable means that the user can change or drop it. On MariaDB and MySQL, any privilege is taken for that.
-	Writable bool
-}
-
-// ReachableTables returns the tables of all schemas but the server's own, in order. A partitioned table
-// stands for its partitions.
-func (c Catalog) ReachableTables(ctx context.Context) ([]ReachableTable, error) {
-	rows, err := c.strings(ctx, 3, byDialect{
-		sqldialect.SQLite: `SELECT 'main', name, 'true' FROM sqlite_schema WHERE type = 'table' AND substr(name, 1, 7) <> 'sqlite_' ORDER BY 2`,
-		sqldialect.PostgreSQL: `SELECT n.nspname::text, c.relname::text,
-			(has_table_privilege(c.oid, 'DELETE, TRUNCATE') OR has_any_column_privilege(c.oid, 'INSERT, UPDATE')
-				OR pg_has_role(c.relowner, 'MEMBER') OR pg_has_role(n.nspowner, 'MEMBER'))::text
-			FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+// ReachableTables returns the tables that a statement could name, in order: those of all schemas but the server's own.
+// On MariaDB and MySQL, the user has a privilege on each. A partitioned or virtual table stands for its parts.
+func (c Catalog) ReachableTables(ctx context.Context) ([]TableName, error) {
+	rows, err := c.strings(ctx, 2, byDialect{
+		sqldialect.SQLite: `SELECT schema, name FROM pragma_table_list WHERE schema = 'main' AND type IN ('table', 'virtual')
+			AND substr(name, 1, 7) <> 'sqlite_' ORDER BY 2`,
+		sqldialect.PostgreSQL: `SELECT n.nspname::text, c.relname::text FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 			WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND n.nspname <> 'information_schema' AND left(n.nspname, 3) <> 'pg_'
 			AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e') ORDER BY 1, 2`,
-		sqldialect.MySQL: `SELECT table_schema, table_name, 'true' FROM information_schema.tables WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')
+		sqldialect.MySQL: `SELECT table_schema, table_name FROM information_schema.tables WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')
 			AND table_schema NOT IN ('mysql', 'sys', 'performance_schema', 'information_schema') ORDER BY 1, 2`,
 	}[c.dialect])
 
-	var all []ReachableTable
+	var all []TableName
 	for _, r := range rows {
-		all = append(all, ReachableTable{TableName{r[0], r[1]}, r[2] == "true"})
+		all = append(all, TableName{r[0], r[1]})
 	}
 	return all, err
 }

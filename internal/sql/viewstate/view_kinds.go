@@ -31,10 +31,12 @@ const (
 	Ignored Fact = "ignored"
 	// Dropped means that the first such release came after one with a handler, and has ended [Handled].
 	Dropped Fact = "dropped"
+	// Former means that [Handled] has once ended. So the tables may have some transactions of the kind, and lack others.
+	Former Fact = "former"
 	// Skipped means that the mark has passed a transaction of the kind without a handler. The detail is the
 	// position of one such transaction.
 	Skipped Fact = "skipped"
-	// Excused means that the handler came late on purpose. The detail has the marks of that moment, as JSON.
+	// Excused means that the first handler came late on purpose. The detail has the marks of that moment, as JSON.
 	Excused Fact = "excused"
 )
 

@@ -156,7 +156,10 @@ func (d *drill) forgetHandler(own, other *site) {
 	f := d.awaitProblem(own, fmt.Sprintf("only another release handles the kind %q", kind), "let the view forget that handler")
 	own.status.Repairs(f, "DB="+own.db)
 	d.check()
-	d.addLateHandler(own, other, kind)
+
+	// With FromNowOn, every later verification would name the rows of the skipped events.
+	d.expectRefusal(own, older.with(kind, plain), kind)
+	d.rebuild(own, older.with(kind, plain))
 }
 
 // unwantedKind takes one of the two remedies that don't need a handler.

@@ -353,3 +353,20 @@ func TestASecondVersionInheritsDiscards(t *testing.T) {
 
 	require.Equal(t, []int{1, 3}, s.amounts())
 }
+
+func TestARebuildSkipsTheDiscardsOfAnotherService(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	s, last := withDiscard(t)
+	other := s.beside(newSQLite(t))
+	other.succeeds(`waltz migrate up --db "$DB"`)
+	require.Contains(t, s.fails(`waltz dead copy --view books --db "$DB" --to-db "$DB"`), "are the same")
+
+	other.succeeds(fmt.Sprintf(`waltz dead copy --view books --db '%s' --to-view audit --to-db "$DB"`, s.db))
+
+	view, err := sqlite.Open(t.Context(), s.client, other.db, applier.Options{Name: "audit", Edition: 2}, on(paid).sqlite, on(refunded).sqlite)
+	require.NoError(t, err)
+	in := &instance{view: view, t: t, output: &output{}}
+	in.run().reaches(last).stop()
+	require.Equal(t, []int{1, 3}, other.amounts())
+}

@@ -90,7 +90,7 @@ func (f *inspection) replayOf(v *survey.Version) replay.Options {
 
 // OwnSQLUnchecked says that a replay can't judge a kind with its own SQL.
 func OwnSQLUnchecked(k *model.Kind) string {
-	return fmt.Sprintf("the own SQL of the kind %q and its tables: a replay runs no SQL", k.Name)
+	return fmt.Sprintf("the own SQL of the kind %q and its tables: a replay runs no SQL, unless it is one of verify --scratch", k.Name)
 }
 
 // ExcusedRows says why some rows that differ from a replay are not judged.

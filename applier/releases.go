@@ -56,10 +56,10 @@ func (a *Applier[Tx, S]) enterRelease(ctx context.Context) error {
 
 // checkVersion looks for another version beside a new one. Both would apply the log to the same tables.
 func (a *Applier[Tx, S]) checkVersion(ctx context.Context) error {
-	if a.o.OwnTables {
+	strict := a.o.Edition >= edition.Second
+	if a.o.OwnTables || !strict && a.o.Version == 1 {
 		return nil
 	}
-	strict := a.o.Edition >= edition.Second
 
 	rows, err := a.db.Rows(ctx, a.o.Name)
 	if err != nil && strict {

@@ -18,11 +18,11 @@ func newDeadCopy() *command {
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "copy",
 		Short: "Make a rebuild of a view skip the transactions that were discarded",
-		Long: `Copy the discards of a view to the schema or database in which it is being rebuilt. Run this
-after the migrations and before the first start there, and again before you switch.
+		Long: `Copy the discards of a view to the schema or database in which it is being rebuilt. Run
+this after the migrations and before the first start there, and again before you switch.
 
-If one service has applied a transaction that another has discarded, rebuild the first one, and
-copy the discards of the other to it with --to-view.
+If one service has applied a transaction that another has discarded, rebuild the first
+one, and copy the discards of the other to it with --to-view.
 
 The exit code is 1 if the new view has applied a discarded transaction already.`,
 		Example: `  waltz dead copy --view stock --db postgres://app@localhost/stock --to-db postgres://app@localhost/stock_new`,
@@ -51,6 +51,9 @@ func (flags *deadCopyFlags) run(ctx context.Context, cmd *invocation, _ []string
 	}
 	if err := printObject(cmd, copied); err != nil {
 		return err
+	}
+	if !copied.Started {
+		warnf(cmd, "the new database has no view %s yet: the discards count only for a view with that name, so check it", to.View)
 	}
 	if len(copied.TooLate) > 0 {
 		return fmt.Errorf("the new view has passed the discarded transactions %s: discard those that are its dead letters; if it has applied one, empty its database and begin again",

@@ -28,8 +28,8 @@ func newDeadDiscard() *command {
 The dead letter stays in the table as a record, with the reason. It no longer makes the
 view incomplete, and the transactions that were held behind it are applied.
 
-With --log, the command also discards the transaction before which a view has stopped or waits.
-That is recorded in the same way. Then start a stopped view again.`,
+With --log, the command also discards the transaction before which a view has stopped or
+waits. That is recorded in the same way. Then start a stopped view again.`,
 		Example: `  waltz dead discard --db sqlite:///var/tmp/view.db --view ledger --partition 0 --id 4711 --reason booked_by_hand`,
 		Args:    cobra.NoArgs,
 	})

@@ -26,8 +26,9 @@ func newViewDrop() *command {
 		Long: `Remove what Waltz keeps for one version of a view with handlers: its high-water marks,
 idempotency keys, dead letters, kinds and heartbeats. Stop the version's instances first.
 
-The version's own tables stay. Drop them, too, because a new start of this version would apply
-the whole log to them again. If the command is interrupted, run it again with --force.`,
+The version's own tables stay. Drop them, too, because a new start of this version would
+apply the whole log to them again. If the command is interrupted, run it again with
+--force.`,
 		Example: "  waltz view drop stock --version 2 --db postgres://owner@localhost/stock",
 		Args:    cobra.ExactArgs(1),
 	})

@@ -21,11 +21,12 @@ func newViewForget() *command {
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "forget NAME",
 		Short: "Accept that an applier's view lacks transactions of a kind",
-		Long: `Make a view with handlers forget that it has handled and skipped a kind. This ends the alarm
-about skipped transactions, but repairs nothing: to apply them, rebuild the view instead.
+		Long: `Make a view with handlers forget that it has handled and skipped a kind. This ends the
+alarm about skipped transactions, but repairs nothing: to apply them, rebuild the view
+instead.
 
-It also lets a release skip the kind, after you have rolled back the release that handled it.
-A running release that has a handler for the kind stores that again.`,
+It also lets a release skip the kind, after you have rolled back the release that handled
+it. A running release that has a handler for the kind stores that again.`,
 		Example: "  waltz view forget stock --kind stock.returned --db postgres://app@localhost/stock",
 		Args:    cobra.ExactArgs(1),
 	})

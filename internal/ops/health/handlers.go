@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
@@ -47,6 +48,8 @@ func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
 	switch {
 	case v.repair != "":
 		f.Text += " This tries again, and says what helps if it fails:"
+	case r.Code == applier.CodeEscape:
+		f.Text += " A handler has sent SQL that is not allowed there, so the transaction is not at fault."
 	case v.kind == "view" && r.Code != "" && v.fit.Verdict == viewfit.Fits:
 		f.Text += " If the transaction itself is wrong, and must never change the tables, discard it first; other services that have applied it then need a rebuild:"
 		f.Command = in.discardCommand(v, r)

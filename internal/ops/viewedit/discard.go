@@ -61,6 +61,7 @@ func DiscardNext(ctx context.Context, log *waltz.Client, address string, r drive
 type Copied struct {
 	Discards int      `json:"discards"` // that the new view has, or will skip
 	TooLate  []string `json:"too_late"` // the positions of those that it has applied already
+	Started  bool     `json:"started"`  // the new view exists, which confirms its name
 }
 
 // Place is a view with the address of its database.
@@ -97,6 +98,7 @@ func CopyDiscards(ctx context.Context, from, to Place) (out Copied, _ error) {
 		if err != nil {
 			return err
 		}
+		out.Started = len(begun) > 0
 		versions = append(versions, begun...) // the last one counts, and with edition 2 a higher one inherits from it
 		return out.copy(ctx, db, viewstate.View{Name: to.View, Version: versions[len(versions)-1]}, all)
 	})

@@ -362,7 +362,8 @@ func TestARebuildSkipsTheDiscardsOfAnotherService(t *testing.T) {
 	other.succeeds(`waltz migrate up --db "$DB"`)
 	require.Contains(t, s.fails(`waltz dead copy --view books --db "$DB" --to-db "$DB"`), "are the same")
 
-	other.succeeds(fmt.Sprintf(`waltz dead copy --view books --db '%s' --to-view audit --to-db "$DB"`, s.db))
+	out := other.succeeds(fmt.Sprintf(`waltz dead copy --view books --db '%s' --to-view audit --to-db "$DB"`, s.db))
+	require.Contains(t, out, "has no view audit yet")
 
 	view, err := sqlite.Open(t.Context(), s.client, other.db, applier.Options{Name: "audit", Edition: 2}, on(paid).sqlite, on(refunded).sqlite)
 	require.NoError(t, err)

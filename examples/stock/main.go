@@ -6,6 +6,7 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -39,7 +40,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool) error {
+func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool) (err error) {
 	pool, err := openDB(db)
 	if err != nil {
 		return err
@@ -57,7 +58,7 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer func() { err = errors.Join(err, client.Close()) }()
 
 	options := applier.Options{Name: "stock", Edition: 2, Migrate: applier.MigrateCheck, Logger: slog.Default()}
 	options.Heartbeat = &applier.Heartbeat{Dialect: schema.Dialect, OpenDB: func() (*sql.DB, error) { return openDB(db) }}
@@ -74,13 +75,13 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 	if err != nil {
 		return err
 	}
-	defer view.Close()
+	defer func() { err = errors.Join(err, view.Close()) }()
 	metrics := newMetrics(view)
 	runner, err := txcontext.NewRunner(client, view, txcontext.Options{Hooks: metrics.hooks()})
 	if err != nil {
 		return err
 	}
-	defer runner.Close()
+	defer func() { err = errors.Join(err, runner.Close()) }()
 
 	ready := &serve.Readiness{Log: client, View: view, BehindMax: behindMax}
 	mux := routes(&Stock{runner, client.PartitionFor}, view)

@@ -2,153 +2,195 @@ package admission
 
 import "time"
 
+// This file has the rules by which a lane's limit begins, moves and ends.
+
 const (
-	limitMin = 2
-	// The first requests of a lane are its pioneers, which measure its latency. The first answers would be only the fast ones.
-	pioneers = 8
-	// targetMax is the most latency that the limit trades for larger batches. Leases and probes suffer that latency, too.
-	targetMax = 600 * time.Millisecond
-	// lostMax is the share of callers who may give up before their lane is overloaded.
-	lostMax = 0.25
-	// wastedMax is the share of running requests that may be given up before the usual latency counts as wrong.
-	wastedMax = 0.6
-	// driftTime is how slowly the usual latency follows requests that run in a crowd. A growing backlog must not become usual.
-	driftTime = time.Minute
+	// crowdMin is the number of running requests, in all lanes, below which no limit begins.
+	crowdMin = 8
+	// usualMax is the usual latency above which a crowd begins no limit, because its trial would take too long.
+	usualMax = 550 * time.Millisecond
+	// trialTime is how long a new limit has to bring the latency down.
+	trialTime = 1500 * time.Millisecond
+	// silenceMax is how long a new limit holds its queue if no request ends.
+	silenceMax = 450 * time.Millisecond
+
+	// targetUsual is the latency that buys large batches while nobody leaves. Leases and probes suffer it, too.
+	targetUsual = 600 * time.Millisecond
+	// targetMax bounds the target for callers who are known to wait.
+	targetMax = 1500 * time.Millisecond
+
+	// For probeTime in every probePeriod, all limits aim at their lowest target. They follow the wall clock, because a lane can
+	// find its lowest latency only if the lanes and instances that share its bottleneck do the same.
+	probePeriod = 10 * time.Second
+	probeTime   = 3 * time.Second
 )
 
-// control estimates a lane's concurrency limit, and whether the lane is overloaded.
-type control struct {
-	limit float64 // 0 while the lane is open
-
-	usual   time.Duration // the mean latency without a backlog
-	company float64       // the mean number of running requests without a backlog
-	started int           // the pioneers so far
-	samples int           // those of them that have ended
-	starved time.Time     // when a crowd was last seen to lack CPU
-
-	patience  time.Duration // the mean time after which callers give up
-	lost      float64       // their share of the last requests
-	wasted    float64       // the same, among the requests that have run
-	firstLoss time.Time     // of the current series
-	lastLoss  time.Time     // when a request was last lost to overload
-
-	lastAnswer time.Time
-	resumed    time.Time // the first answer after the last pause in which callers gave up
-}
-
-// blend moves an exponentially weighted mean towards a sample.
-func blend[T float64 | time.Duration](mean *T, sample T, weight float64) {
-	*mean += T(float64(sample-*mean) * weight)
-}
-
-// shareWeight makes a share follow the last few dozen requests.
-const shareWeight = 1.0 / 32
-
-func (c *control) overloaded(now time.Time) bool { return now.Sub(c.lastLoss) < calmAfter }
-
-// hasSurplus reports whether the lane is overloaded although it works. In a pause, such as a failover, a refusal would help nobody.
-func (c *control) hasSurplus(now time.Time) bool {
-	return c.overloaded(now) && !c.paused(now) && now.Sub(c.resumed) > drainTime
-}
-
-func (c *control) paused(now time.Time) bool {
-	return now.Sub(c.lastAnswer) > max(c.patience*3/4, slack)
-}
-
-// target returns the latency at which the limit aims. Callers who are seen to wait allow more of it.
-func (c *control) target(p *Place, now time.Time) time.Duration {
-	allowed := slack + p.began.Sub(p.arrived)/2
-	if c.overloaded(now) {
-		allowed = c.patience / 3
+// watch begins and ends the limit when a request arrives.
+func (l *lane) watch(now time.Time) {
+	if l.unlimited || l.waiting.Len() > 0 {
+		return
 	}
-	return max(2*c.usual, min(allowed, targetMax))
-}
 
-func (c *control) noteAnswer(now time.Time) {
-	if c.paused(now) && c.overloaded(now) {
-		c.resumed = now
+	// A trial proves something only while it holds requests back.
+	calm := now.Sub(l.queued)
+	if l.onTrial && calm > tick {
+		l.trial = now
+		l.tried = 0
 	}
-	c.lastAnswer = now
-	blend(&c.lost, 0, shareWeight)
-	blend(&c.wasted, 0, shareWeight)
+
+	switch {
+	case l.limit > 0 && calm > calmAfter: // this crowd has needed no queue, so it is usual now
+		l.company = max(l.company, l.crowd-1)
+		l.usual = max(l.usual, l.latency/2)
+		l.limiter = limiter{}
+	case l.limit > 0:
+	case l.futile() && calm > probePeriod: // the baseline may have been learned in a backlog
+		l.usual = min(l.usual, l.longest/8, slack)
+		l.company = 0
+		l.limiter = limiter{limit: limitMin, trial: now, onTrial: true}
+		l.queued = now
+	case l.isCrowded(now):
+		l.limiter = limiter{limit: float64(l.running.Len()), trial: now, onTrial: true}
+		l.queued = now
+	}
 }
 
-func (c *control) noteLoss(p *Place, now time.Time) {
+// isCrowded looks at running requests, because the first late answer would come too late.
+func (l *lane) isCrowded(now time.Time) bool {
+	if !l.known() || l.usual >= usualMax || l.gate.running < crowdMin {
+		return false
+	}
+	if float64(l.running.Len()) < 2*l.company+limitMin+1 {
+		return false
+	}
+	return now.Sub(placeOf(l.running.Front()).began) > tick
+}
+
+// open ends the limit, and learns the baseline again.
+func (l *lane) open() {
+	l.limiter = limiter{}
+	l.started -= l.answered
+	l.answered = 0
+}
+
+func (l *lane) aimsLowest(now time.Time) bool {
+	// Others that share the bottleneck may still be on trial, so a lane that has passed keeps its target a little longer.
+	return l.onTrial || now.Sub(l.trial) < trialTime+time.Second || now.Sub(now.Truncate(probePeriod)) < probeTime
+}
+
+// target returns the latency at which the limit aims.
+func (l *lane) target(now time.Time) time.Duration {
+	target := max(slack, 2*l.usual)
+	if l.aimsLowest(now) {
+		return target
+	}
+
+	// A proxy may be hiding how soon the callers leave.
+	target = max(target, l.needed())
+	if l.refuses(now) {
+		return target
+	}
+
+	patience := l.patience(now)
+	allowed := targetUsual
+	if patience > 0 {
+		allowed = min(patience/3, targetMax)
+	}
+	target = max(target, time.Duration(float64(allowed)*(1-5*l.wasted)))
+
+	// Patient callers allow more. So a lane whose limit is too low escapes from it.
+	return target + max(l.longestWait(now)-patience, 0)/5
+}
+
+// concludeTrial ends a trial that has shown whether a lower limit lowers the latency.
+func (l *lane) concludeTrial(now time.Time) {
+	if !l.onTrial || now.Sub(l.trial) < min(trialTime, l.gate.requestMax/3) {
+		return
+	}
+
+	helped := l.tried >= samplesMin-1 && l.lowest < l.target(now)*29/20
+	atLeast := int(l.limit) == limitMin && l.running.Len() <= limitMin
+	slowAnyway := l.tried >= samplesMin && atLeast && l.wasted < 0.25
+
+	switch {
+	case helped:
+		l.onTrial = false
+	case slowAnyway:
+		// That latency is usual now. The limit gets room for twice the arrivals, and falls again if the latency rises.
+		period := min(l.longestWait(now), max(l.patience(now), trialTime))
+		l.onTrial = false
+		l.usual = l.lowest
+		l.crowd = max(l.crowd, float64(l.waiting.Len())*float64(l.usual)/float64(max(period, tick)))
+		l.limit = max(l.limit, 2*l.crowd)
+	}
+}
+
+// isStuck reports whether a patient caller waits for a limit that shows no result. The running requests may be slow for
+// reasons of their own, or may even wait for those in the queue.
+func (l *lane) isStuck(now time.Time) bool {
+	if !l.hasPatientCaller(now) {
+		return false
+	}
+	if !l.onTrial {
+		return l.meanAge(now) > l.gate.requestMax/2
+	}
+
+	// Even one after the other, and beside those of other instances, so many usual requests would have ended by now.
+	explained := 8 * time.Duration(l.gate.running) * l.usual
+	if l.samples < 1 && !l.futile() && l.meanAge(now) > max(silenceMax, explained) {
+		return true
+	}
+
+	holdMax := l.gate.requestMax / 3
+	if patience := l.patience(now); patience > 0 {
+		holdMax = max(holdMax, patience+time.Second)
+	}
+	return now.Sub(l.trial) >= min(trialTime, holdMax) && l.longestWait(now) >= holdMax
+}
+
+// observe learns from a request that ends.
+func (l *lane) observe(p *Place, gaveUp bool, now time.Time) {
 	// A caller who leaves at once has other reasons than the load.
-	waited := now.Sub(p.arrived)
-	if waited < min(max(c.usual/2, slack/4), p.gate.holdMax) {
+	if waited := now.Sub(p.arrived); gaveUp && waited > min(slack, l.gate.requestMax/2) {
+		l.noteDeparture(waited, now)
+		hasQueue := l.waiting.Len() > max(l.running.Len(), crowdMin)
+		p.lost = l.gate.timedOut(waited) || l.futile() || hasQueue && waited > l.usual
+	}
+	if p.began.IsZero() {
 		return
 	}
 
-	// The first of a series of losses has the full weight.
-	blend(&c.lost, 1, shareWeight)
-	blend(&c.patience, waited, shareWeight/c.lost)
+	// The requests that are still running count too. Otherwise, quick answers would hide a backlog of slow ones.
+	took := max(now.Sub(p.began), 1)
+	latency := max(took, l.meanAge(now))
+	var target time.Duration
+	if l.limit > 0 {
+		target = l.target(now)
+	}
+	weight := float64(took) / float64(max(latency, min(l.latency, target)))
 
-	// Losses at one moment may be those of one caller, who has canceled many requests.
-	if now.Sub(c.firstLoss) > calmAfter && !c.overloaded(now) {
-		c.firstLoss = now
-	}
-	if c.lost > lostMax && now.Sub(c.firstLoss) > slack/4 {
-		c.lastLoss = now
-	}
-
-	if !p.began.IsZero() {
-		blend(&c.wasted, 1, shareWeight)
-	}
-	if c.wasted > wastedMax {
-		c.usual = min(c.usual, c.patience/4)
-		c.company = 0
+	switch {
+	case gaveUp && took < max(slack, l.usual, l.needed()): // it might have got its answer in the usual time
+	case gaveUp:
+		blend(&l.wasted, 1, 1.0/16)
+		if l.limit > 0 {
+			l.steer(latency, 0, weight, target)
+		}
+	case l.limit == 0:
+		blend(&l.wasted, 0, weight/16)
+		l.learn(p, latency, l.running.Len()-1, now)
+	default:
+		l.observeAnswerToTrial(p, took, weight, now)
+		blend(&l.wasted, 0, weight/16)
+		l.steer(latency, p.company+1, weight, target)
 	}
 }
 
-// learn updates the usual latency. A request that had little company shows it best. So if a lane has become slower
-// for another reason than its load, a falling limit finds that out, and rises again.
-func (c *control) learn(p *Place, queue bool, now time.Time) {
-	took := now.Sub(p.began)
-
-	// A request shares the CPU with later ones too, so even the first of a surge is slow.
-	if c.starved.After(p.began) && took > c.usual && !p.pioneer {
-		return
-	}
-
-	drift := min(1.0/16, float64(now.Sub(c.lastAnswer))/float64(driftTime))
-	if queue {
-		drift = 0
-	}
-	blend(&c.company, float64(p.company), drift)
-
-	// Too low an estimate holds requests back without need. Too high a one does harm only under overload.
-	weight := drift
+func (l *lane) observeAnswerToTrial(p *Place, took time.Duration, weight float64, now time.Time) {
 	switch {
-	case p.pioneer:
-		weight = 1 / float64(c.samples+1)
-	case float64(p.company) > c.company+limitMin:
-	case took < c.usual:
-		weight = 1.0 / 8
-	case !c.overloaded(now):
-		weight = 1.0 / 2
-	case c.limit < limitMin+1 && took > c.target(p, now):
-		weight = 1.0 / 8
-	}
-	blend(&c.usual, took, weight)
-}
-
-// adjust moves the limit by at most 1. So one round of late requests scales it by target/latency, as
-// Little's law asks, and one round of fast requests doubles it.
-func (c *control) adjust(p *Place, gaveUp bool, running int, now time.Time) {
-	if c.limit == 0 {
-		return
-	}
-
-	took := now.Sub(p.began)
-	target := c.target(p, now)
-	step := float64(target-took) / float64(max(target, took, 1))
-	switch {
-	case gaveUp && now.Sub(p.arrived) > target: // its work may still be under way, so it leaves no room
-		c.limit = max(c.limit-1, limitMin)
-	case step < 0:
-		c.limit = max(c.limit+step, limitMin)
-	case !gaveUp && float64(2*running) >= c.limit: // a limit that is not used proves nothing
-		c.limit += min(2*step, 1)
+	case l.onTrial && l.futile(): // after an outage, the trial begins with the first answers
+		l.trial = now
+	case l.aimsLowest(now) && p.began.After(l.trial):
+		l.noteLowest(took, weight)
 	}
 }

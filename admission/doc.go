@@ -1,20 +1,26 @@
-// Package admission keeps a server useful under overload: it runs as many requests as can finish in
-// time, and refuses the surplus before any work is done. Most programs start with package
-// [applier/service], which has it built in. Any other program calls [Gate.Enter], as examples/ledger does.
+// Package admission keeps a server useful under overload: it holds back the requests that would only
+// build a backlog. Most programs start with package [applier/service], which has it built in. Any other
+// program calls [Gate.Enter], as examples/ledger does.
 //
-// Requests of one kind, such as a route, share a lane. Each lane is in one of three states:
+// Requests of one kind, such as a route, share a lane. A lane is open, and runs every request at once,
+// until far more requests are running than usual. Then it limits their number, so that their latency
+// stays near a target. The others wait in a queue, where they cost nothing if their callers leave.
 //
-//   - Open: every request runs at once. The lane learns how long its requests usually take.
-//   - Limited: requests surge, or have become much slower than usual. An adaptive concurrency limit holds
-//     further ones in a queue, where they cost nothing if their callers leave. Nobody is refused, and
-//     if the lane stands still, a request runs regardless after a third of its time.
-//   - Overloaded: many callers have left, or have run out of time. The newest request now runs first
-//     (adaptive LIFO), and a queue that stays although requests finish is refused (as in CoDel).
+// Slowness is no proof of a backlog, because the server may have become slower for another reason. So a limit
+// begins on trial. If it does not bring the latency down, or if the surge was only a burst, the queue is
+// released. A limit that has passed is measured again every ten seconds.
 //
-// In every state, a request is refused if it does not fit the memory budget.
+// While callers are leaving, the newest request runs first (adaptive LIFO), because the oldest caller is about to
+// leave. But a caller who has waited for longer than those who left is patient, and is served before all others.
+// Nobody is refused until the patient callers alone need more time than [Options.RequestMax], or until
+// the requests fill their memory budget.
 //
 // Plain CoDel and the usual adaptive limiters refuse because of latency alone. They would drop a
 // burst or a short failover whose callers are willing to wait.
+//
+// Where two workloads look alike, the gate serves. So it protects late or not at all if a lane is overloaded from
+// its first request, if its requests usually take over half a second, or if most callers cancel work that the server then
+// completes. Package applier/service/internal/running/gatetest compares the gate with no gate, and shows these pairs.
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package admission

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/membudget"
-	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // Refusals. They say nothing about an earlier attempt of the same request.
@@ -24,12 +23,8 @@ var (
 // RequestBytes is about the memory of a small HTTP request that waits, with its connection and its stacks.
 const RequestBytes = 20 << 10
 
-const (
-	// lanesMax is the number of lanes at which the idle ones are forgotten.
-	lanesMax = 1024
-	// A lane may hold up to shareMax times the free memory, so a flood always leaves room for other lanes.
-	shareMax = 15
-)
+// lanesMax is the number of lanes at which the idle ones are forgotten.
+const lanesMax = 1024
 
 // Options configure a [Gate]. The zero value works.
 type Options struct {
@@ -44,24 +39,26 @@ type Options struct {
 
 // Gate admits requests. Its methods may be called concurrently.
 type Gate struct {
-	off      bool
-	lacksCPU func() bool
-	holdMax  time.Duration // the wait after which a request may run beyond the limit
+	off        bool
+	requestMax time.Duration
+	created    time.Time
 
-	mu     sync.Mutex // also guards all lanes and places
-	free   int        // bytes
-	lanes  map[string]*lane
-	queued time.Time // when a request last had to wait
+	mu      sync.Mutex // also guards all lanes and places
+	memory  budget
+	lanes   map[string]*lane
+	running int       // in all lanes that can be limited
+	queued  time.Time // when a request last had to wait in a lane
 }
 
-// New returns a gate. It has no goroutines, and need not be closed.
+// New returns a gate. It need not be closed.
 func New(o Options) *Gate {
+	bytes := cmp.Or(o.BytesMax, membudget.Requests())
 	return &Gate{
-		off:      o.AdmitAll,
-		lacksCPU: parallel.LacksCPU,
-		holdMax:  cmp.Or(o.RequestMax, 10*time.Second) / 3,
-		free:     cmp.Or(o.BytesMax, membudget.Requests()),
-		lanes:    map[string]*lane{},
+		off:        o.AdmitAll,
+		requestMax: cmp.Or(o.RequestMax, 10*time.Second),
+		created:    time.Now(),
+		memory:     budget{unlimited: o.AdmitAll, size: bytes, free: bytes},
+		lanes:      map[string]*lane{},
 	}
 }
 
@@ -74,6 +71,8 @@ type Request struct {
 	// HandBackAfter is for a request that its sender can also serve elsewhere. After so long in a queue, it gets
 	// context.DeadlineExceeded. The deadline of such a request is no sign of overload. Default 0: it keeps waiting.
 	HandBackAfter time.Duration
+	// Waited is how long the caller has already waited for the server, such as in [Place.Reserve].
+	Waited time.Duration
 }
 
 // Enter waits until a request may run. ctx must end when the caller leaves, or when its time is up.
@@ -81,7 +80,7 @@ type Request struct {
 // work is done, and before you cancel ctx. Read an HTTP request's body first, because net/http notices only then that
 // a caller leaves.
 func (g *Gate) Enter(ctx context.Context, r Request) (*Place, error) {
-	p := &Place{gate: g, ctx: ctx, request: r, arrived: time.Now()}
+	p := &Place{gate: g, ctx: ctx, request: r, arrived: time.Now().Add(-r.Waited)}
 	return p, p.Move(r.Lane)
 }
 
@@ -89,7 +88,7 @@ func (g *Gate) Enter(ctx context.Context, r Request) (*Place, error) {
 func (g *Gate) Busy() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return time.Since(g.queued) < calmAfter
+	return time.Since(g.queued) < calmAfter || time.Since(g.memory.short) < calmAfter
 }
 
 // laneLocked returns the lane with a name. A new lane expects the latency of parent, which may be nil.
@@ -101,19 +100,14 @@ func (g *Gate) laneLocked(name string, parent *lane) *lane {
 		maps.DeleteFunc(g.lanes, func(_ string, l *lane) bool { return l.running.Len() == 0 })
 	}
 
-	l := &lane{unlimited: g.off || name == ""}
+	l := &lane{gate: g, unlimited: g.off || name == ""}
 	if parent != nil {
-		l.control = control{usual: parent.usual, resumed: parent.resumed, started: pioneers, samples: pioneers}
+		l.baseline = baseline{usual: parent.usual, started: pioneers, answered: pioneers}
 	}
 	g.lanes[name] = l
 	return l
 }
 
-func (g *Gate) chargeLocked(l *lane, bytes int) error {
-	if !g.off && bytes > 0 && (l.bytes+bytes)/shareMax >= g.free-bytes {
-		return ErrMemory
-	}
-	l.bytes += bytes
-	g.free -= bytes
-	return nil
-}
+// timedOut reports whether a request that has ended after so long has run out of time. Its time limit
+// began a little before it reached the gate.
+func (g *Gate) timedOut(waited time.Duration) bool { return waited > g.requestMax*9/10 }

@@ -57,28 +57,22 @@ func TestAdmitAllHasNoBudget(t *testing.T) {
 func TestALaneThatStandsStill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := admission.New(admission.Options{})
-		for _, place := range fill(t, gate, "a") {
+		for range 20 {
+			place, _ := gate.Enter(t.Context(), admission.Request{Lane: "a"})
 			place.Leave()
 		}
 		fill(t, gate, "a")
 		time.Sleep(time.Second)
 		require.False(t, gate.Busy())
 
-		var err error
-		for range 3 {
-			_, err = gate.Enter(t.Context(), admission.Request{Lane: "a", HandBackAfter: time.Second})
-		}
+		_, err := gate.Enter(t.Context(), admission.Request{Lane: "a", HandBackAfter: 10 * ms})
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.True(t, gate.Busy())
 
 		began := time.Now()
-		_, _ = gate.Enter(t.Context(), admission.Request{Lane: "a"})
-		require.Zero(t, time.Since(began), "one request probes the lane")
-
-		ctx, cancel := context.WithTimeout(t.Context(), requestMax)
-		defer cancel()
-		_, err = gate.Enter(ctx, admission.Request{Lane: "a"})
+		_, err = gate.Enter(t.Context(), admission.Request{Lane: "a"})
 		require.NoError(t, err, "the running requests may be waiting for this one")
+		require.Less(t, time.Since(began), 500*ms)
 	})
 }
 

@@ -2,80 +2,99 @@ package admission
 
 import (
 	"container/list"
+	"math"
 	"time"
 )
 
 const (
-	// slack is a delay that does no harm. No lane is limited, and no request is refused, for a shorter one.
+	// slack is a delay that does no harm. No target is lower, and no caller is lost or refused sooner.
 	slack = 250 * time.Millisecond
-	// calmAfter ends the overload of a lane that has lost no request, and the limit of one that has had no queue.
+	// calmAfter ends a limit without a queue, and the memory of a departure or a refusal.
 	calmAfter = 2 * time.Second
-	// drainTime is how long a lane may work off the queue of a pause, before that queue is a surplus.
-	// It exceeds calmAfter, so that the losses during the pause alone get nobody refused.
-	drainTime = 2 * calmAfter
-	// crowdMin is the number of running requests below which a lane stays open.
-	crowdMin = 8
-	// surgeMin is the number at which a slow start begins.
-	surgeMin = 24
+	// tick is how often a lane with a queue is reviewed.
+	tick = 50 * time.Millisecond
+	// burstTime is the period in which few arrivals show that a burst is over.
+	burstTime = 500 * time.Millisecond
 )
 
 // lane has the requests of one kind. Requests wait only while the limit is reached.
 type lane struct {
+	gate      *Gate
 	unlimited bool
 	bytes     int
-	running   list.List // of *Place, the oldest first
-	waiting   list.List // the same
-	queued    time.Time // when a request last had to wait, or the limit began
-	control
+
+	running list.List     // of *Place, the oldest first
+	starts  time.Duration // the sum of their start times, since the gate was created
+	waiting list.List     // of *Place, the oldest first
+	queued  time.Time     // when a request last had to wait, or the limit began
+	timer   *time.Timer   // nil without a queue
+	refused time.Time     // when a request was last refused, or was about to run out of time
+
+	baseline
+	limiter
+	departures
 }
 
 func placeOf(e *list.Element) *Place { return e.Value.(*Place) }
 
 func (l *lane) hasRoom() bool { return l.limit == 0 || l.running.Len() < int(l.limit) }
 
-// needsProbe reports whether a full lane has stood still for so long that one more request should try.
-func (l *lane) needsProbe(now time.Time) bool {
-	still := min(now.Sub(l.lastAnswer), now.Sub(placeOf(l.running.Back()).began))
-	return still > max(slack/2, 4*l.usual)
+// meanAge returns how long the running requests have run, on average.
+func (l *lane) meanAge(now time.Time) time.Duration {
+	n := time.Duration(l.running.Len())
+	return (n*now.Sub(l.gate.created) - l.starts) / max(n, 1) // an overflow of both terms cancels out
 }
 
-// watch begins and ends the limit. It looks at running requests, because the first late answer would come too late.
-func (l *lane) watch(now time.Time) {
-	if l.unlimited || l.waiting.Len() > 0 {
-		return
+// longestWait returns the wait of the oldest request in the queue, or 0.
+func (l *lane) longestWait(now time.Time) time.Duration {
+	if l.waiting.Len() == 0 {
+		return 0
 	}
+	return now.Sub(placeOf(l.waiting.Front()).arrived)
+}
 
-	late := false
-	if l.running.Len() >= crowdMin {
-		oldest := placeOf(l.running.Front())
-		late = now.Sub(oldest.began) > l.target(oldest, now)
-		if now.Sub(oldest.began) > slack/4 && oldest.gate.lacksCPU() {
-			l.starved = now
-		}
-	}
+func (l *lane) refuses(now time.Time) bool { return now.Sub(l.refused) < calmAfter }
 
-	// Lateness shows only after twice the usual latency, when a surge has already built a long backlog. So a
-	// crowd must prove itself by a slow start. A fast lane needs none, and a slow lane has no time for one.
-	surge := l.running.Len() >= surgeMin && l.usual > slack/10 && l.usual < slack
-	known := l.samples == pioneers || l.overloaded(now)
-	congested := known && (surge || late)
-	switch {
-	case congested && l.limit == 0:
-		l.limit = float64(l.running.Len() + limitMin)
-		l.queued = now
-	case !congested && now.Sub(l.queued) > calmAfter:
-		l.limit = 0
+// hasPatientCaller reports whether the oldest request in the queue has waited for longer than the callers who leave.
+func (l *lane) hasPatientCaller(now time.Time) bool {
+	return l.waiting.Len() > 0 && !l.refuses(now) && l.longestWait(now) >= l.patience(now)*21/20
+}
+
+// isAboutToLeave reports whether a caller will probably leave before its answer. If it stays, it soon counts as patient.
+func (l *lane) isAboutToLeave(p *Place, now time.Time) bool {
+	patience := l.patience(now)
+	if l.limit == 0 || patience == 0 || l.refuses(now) || l.running.Len() < limitMin {
+		return false
 	}
+	return now.Sub(p.arrived) > max(patience-l.latency, patience/2)
 }
 
 func (l *lane) start(p *Place, now time.Time) {
 	p.began = now
 	p.company = l.running.Len()
 	p.element = l.running.PushBack(p)
+	l.starts += now.Sub(l.gate.created)
+	if !l.unlimited {
+		l.gate.running++
+	}
 
 	if l.started < pioneers {
 		l.started++
 		p.pioneer = true
+	}
+}
+
+// stop takes a request out of the running ones. If it is still a pioneer, it had no answer, and another replaces it.
+func (l *lane) stop(p *Place) {
+	l.running.Remove(p.element)
+	l.starts -= p.began.Sub(l.gate.created)
+	if !l.unlimited {
+		l.gate.running--
+	}
+
+	if p.pioneer {
+		p.pioneer = false
+		l.started--
 	}
 }
 
@@ -84,6 +103,9 @@ func (l *lane) enqueue(p *Place, now time.Time) {
 	p.verdict = make(chan error, 1)
 	p.element = l.waiting.PushBack(p)
 	l.queued = now
+	if l.timer == nil {
+		l.timer = time.AfterFunc(tick, l.review)
+	}
 }
 
 // release starts a request that waits.
@@ -95,39 +117,90 @@ func (l *lane) release(p *Place, now time.Time) {
 
 // advance starts the waiting requests that have room, and refuses the surplus.
 func (l *lane) advance(now time.Time) {
-	for l.waiting.Len() > 0 && l.hasRoom() {
-		next := l.waiting.Front()
-		if l.overloaded(now) { // the oldest caller is about to leave
-			next = l.waiting.Back()
-		}
-		l.release(placeOf(next), now)
-	}
-
-	for l.waiting.Len() > 0 && l.hasSurplus(now) {
+	for l.waiting.Len() > 0 {
+		l.queued = now
 		oldest := placeOf(l.waiting.Front())
-		if now.Sub(oldest.arrived) < max(slack, l.usual/2) {
+
+		switch {
+		case l.hasPatientCaller(now) && (l.hasRoom() || l.futile()): // in a futile lane, only such a caller can get an answer
+			l.release(oldest, now)
+		case l.hasRoom() && !l.isAboutToLeave(placeOf(l.waiting.Back()), now):
+			l.release(placeOf(l.waiting.Back()), now)
+		case l.refuses(now) && l.longestWait(now) > slack:
+			l.waiting.Remove(oldest.element)
+			l.refused = now
+			l.gate.memory.newestFirst = true
+			oldest.verdict <- ErrOverloaded
+		default:
 			return
 		}
-		l.waiting.Remove(oldest.element)
-		l.lastLoss = now
-		oldest.verdict <- ErrOverloaded
 	}
 }
 
-// observe learns from a request that ends.
-func (l *lane) observe(p *Place, gaveUp bool, now time.Time) {
-	if gaveUp {
-		l.noteLoss(p, now)
-	}
-	if p.began.IsZero() {
-		return
+// review runs on a timer, because a lane in which no request ends must not hold its queue forever.
+func (l *lane) review() {
+	l.gate.mu.Lock()
+	defer l.gate.mu.Unlock()
+	now := time.Now()
+
+	if l.waiting.Len() > 0 {
+		l.reviewQueue(now)
+		l.advance(now)
 	}
 
-	if !gaveUp || p.pioneer {
-		l.learn(p, l.waiting.Len() > 0, now)
+	if l.waiting.Len() == 0 {
+		l.timer = nil
+		return
 	}
-	if !gaveUp {
-		l.noteAnswer(now)
+	l.timer.Reset(tick)
+}
+
+func (l *lane) reviewQueue(now time.Time) {
+	l.concludeTrial(now)
+	burstIsOver := l.hasPatientCaller(now) && l.arrivalsHaveEnded(now)
+
+	switch {
+	case l.isStuck(now), burstIsOver && l.patience(now) == 0:
+		l.open()
+	case burstIsOver: // the others are about to leave
+		for l.hasPatientCaller(now) {
+			l.release(placeOf(l.waiting.Front()), now)
+		}
+	case l.isHopeless(now):
+		l.refused = now
 	}
-	l.adjust(p, gaveUp, l.running.Len(), now)
+}
+
+// arrivalsHaveEnded reports whether far fewer requests have arrived lately than while the queue grew.
+func (l *lane) arrivalsHaveEnded(now time.Time) bool {
+	waited := l.longestWait(now)
+	if waited < burstTime || now.Sub(l.gate.memory.short) < calmAfter { // a lack of memory hides arrivals
+		return false
+	}
+
+	// Random arrivals vary by the square root of their number.
+	expected := float64(l.waiting.Len()) * float64(burstTime) / float64(waited)
+	few := min(expected/3, expected-2.7*math.Sqrt(expected))
+	for e := l.waiting.Back(); few > 0; e = e.Prev() {
+		if now.Sub(placeOf(e).arrived) > burstTime {
+			return true
+		}
+		few--
+	}
+	return false
+}
+
+// isHopeless reports whether callers run out of time although the server works. In a pause, such as a failover, a
+// refusal would help nobody.
+func (l *lane) isHopeless(now time.Time) bool {
+	if l.onTrial || l.meanAge(now) > l.gate.requestMax/2 {
+		return false
+	}
+
+	waited := l.longestWait(now)
+	if now.Sub(l.gate.memory.timedOut) < calmAfter {
+		return waited > slack
+	}
+	hasSurplus := l.waiting.Len()+l.gate.memory.waiting.Len() > l.running.Len()
+	return hasSurplus && waited > max(l.gate.requestMax-2*l.latency, l.gate.requestMax/2)
 }

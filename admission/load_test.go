@@ -38,8 +38,7 @@ func simulate(t *testing.T, name string, run func(*testing.T, *world)) {
 		t.Run(fmt.Sprintf("%s/seed=%d", name, seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				o := admission.Options{BytesMax: 512 << 20}
-				idle := func() bool { return false }
-				gates := [2]*admission.Gate{admission.New(o).WithCPU(idle), admission.New(o).WithCPU(idle)}
+				gates := [2]*admission.Gate{admission.New(o), admission.New(o)}
 				run(t, &world{gates: gates, began: time.Now(), random: rand.New(rand.NewPCG(seed, 0))})
 			})
 		})
@@ -139,14 +138,14 @@ func TestOverloadKeepsTheCapacity(t *testing.T) {
 		times           float64
 		patience        time.Duration
 		from, settled   int
-		recovers        int // seconds
+		recovers        int // seconds, in which callers also wait and retry
 	}{
-		{30, 1, 4, 2000 * ms, 3, 8, 2},
-		{30, 1, 10, 2000 * ms, 3, 8, 2},
-		{30, 1, 10, 2000 * ms, 0, 8, 3}, // it has never seen its usual latency
-		{100, 1, 1.2, 2000 * ms, 3, 8, 2},
+		{30, 1, 4, 2000 * ms, 3, 8, 5},
+		{30, 1, 10, 2000 * ms, 3, 8, 5},
+		{30, 1, 10, 2000 * ms, 0, 8, 5}, // it has never seen its usual latency
+		{100, 1, 1.2, 2000 * ms, 3, 8, 5},
 		{100, 1, 4, 500 * ms, 3, 8, 2},
-		{100, 5, 4, 2000 * ms, 3, 8, 4}, // lanes take each other's backlog for their usual latency
+		{100, 5, 4, 2000 * ms, 3, 8, 5}, // lanes take each other's backlog for their usual latency
 		{50, 1, 4, requestMax, 3, 35, 2},
 	} {
 		simulate(t, fmt.Sprint(c), func(t *testing.T, w *world) {
@@ -156,7 +155,7 @@ func TestOverloadKeepsTheCapacity(t *testing.T) {
 			var all []*stream
 			for lane := range c.lanes {
 				all = append(all,
-					&stream{lane: fmt.Sprint(lane), rate: share / 2, to: end + 6, patience: c.patience, retries: 1, backend: shared},
+					&stream{lane: fmt.Sprint(lane), rate: share / 2, to: end + 9, patience: c.patience, retries: 1, backend: shared},
 					&stream{lane: fmt.Sprint(lane), rate: share * (c.times - 0.5), from: c.from, to: end, patience: c.patience, retries: 1, backend: shared})
 			}
 
@@ -171,7 +170,11 @@ func TestOverloadKeepsTheCapacity(t *testing.T) {
 			}
 			t.Log("successes by second:", all[1].served[:end])
 			assert.Greater(t, served, c.capacity*25*85/100)
-			assert.Greater(t, refused, 2*gaveUp, "the surplus is refused, and does not time out")
+			if c.patience == requestMax {
+				assert.Greater(t, refused, 2*gaveUp, "the surplus is refused, and does not time out")
+			} else {
+				assert.Zero(t, refused, "a caller may be patient")
+			}
 			assert.Zero(t, afterwards)
 		})
 	}
@@ -239,6 +242,13 @@ func TestCallersWhoWaitLoseNoRequest(t *testing.T) {
 		},
 		"a burst on a route of half a second": func(*world) []*stream {
 			return []*stream{{rate: 3000, from: 5, to: 6, patience: 2000 * ms, backend: always(500 * ms)}, {rate: 10, to: 5, backend: always(500 * ms)}}
+		},
+		"patient callers in a flood of hurried ones": func(*world) []*stream {
+			d := disk(100)
+			return []*stream{{rate: 5, from: 10, to: 20, backend: d}, {rate: 20, to: 3, backend: d}, {rate: 400, from: 3, to: 20, patience: 1000 * ms, backend: d}}
+		},
+		"callers who arrive late in a long outage": func(w *world) []*stream {
+			return []*stream{{rate: 50, from: 17, to: 22, backend: failover(w, 16)}, {rate: 100, to: 17, backend: failover(w, 16)}}
 		},
 		"a flood in another lane": func(*world) []*stream {
 			return []*stream{{rate: 50, to: 10, patience: 20 * ms, backend: always(5 * ms)}, {lane: "query", rate: 200, to: 10, patience: 2000 * ms, backend: disk(10)}}

@@ -1,14 +1,13 @@
 package admission
 
 import (
-	"cmp"
 	"container/list"
 	"context"
 	"errors"
 	"time"
 )
 
-// Place belongs to an admitted request. Only one goroutine at a time may use it. All methods but Grow accept a nil Place.
+// Place belongs to an admitted request. Only one goroutine at a time may use it. All methods accept a nil Place.
 type Place struct {
 	gate    *Gate
 	ctx     context.Context
@@ -20,8 +19,10 @@ type Place struct {
 	began   time.Time     // zero while it waits
 	company int           // the requests that were running when it began
 	pioneer bool
-	exempt  bool       // it is a probe or was overtaken, so its end says nothing about the lane
+	exempt  bool       // it was overtaken, so it no longer counts in its lane
 	verdict chan error // ends its wait; nil if it has not waited
+	body    reservation
+	lost    bool
 }
 
 // Move takes a request to another lane, and waits there as [Gate.Enter] does. Use it when a request turns
@@ -55,18 +56,22 @@ func (p *Place) join(name string) error {
 
 	l := g.laneLocked(name, p.lane)
 	p.removeLocked(now)
-	if err := p.ctx.Err(); err != nil {
-		return err
+
+	err := p.ctx.Err()
+	if err == nil {
+		err = g.memory.charge(l, p.request.Bytes)
 	}
-	if err := g.chargeLocked(l, p.request.Bytes); err != nil {
+	if err != nil {
+		g.memory.release(p)
+		g.memory.advance()
 		return err
 	}
 
 	p.lane = l
 	p.verdict = nil
 	l.watch(now)
-	p.exempt = !l.hasRoom() && l.needsProbe(now)
-	if l.hasRoom() || p.exempt {
+	p.exempt = false
+	if l.hasRoom() {
 		l.start(p, now)
 	} else {
 		l.enqueue(p, now)
@@ -76,35 +81,21 @@ func (p *Place) join(name string) error {
 }
 
 func (p *Place) wait() error {
-	overdue := time.NewTicker(max(cmp.Or(p.request.HandBackAfter, p.gate.holdMax)-time.Since(p.arrived), time.Millisecond))
-	defer overdue.Stop()
-
-	for {
-		select {
-		case err := <-p.verdict:
-			return cmp.Or(err, p.ctx.Err())
-		case <-p.ctx.Done():
-			return p.ctx.Err()
-		case <-overdue.C:
-			if p.request.HandBackAfter > 0 {
-				return context.DeadlineExceeded
-			}
-			p.overrule()
-			overdue.Reset(slack)
-		}
+	var handBack <-chan time.Time
+	if p.request.HandBackAfter > 0 {
+		handBack = time.After(p.request.HandBackAfter - time.Since(p.arrived))
 	}
-}
 
-// overrule starts a request beyond the limit if its lane stands still. The running requests may be slow for
-// reasons of their own, or may even wait for this one.
-func (p *Place) overrule() {
-	p.gate.mu.Lock()
-	defer p.gate.mu.Unlock()
-
-	now := time.Now()
-	stuck := now.Sub(p.lane.lastAnswer) > min(time.Second, p.gate.holdMax)
-	if stuck && len(p.verdict) == 0 && !p.lane.overloaded(now) {
-		p.lane.release(p, now)
+	select {
+	case err := <-p.verdict:
+		if err != nil {
+			return err
+		}
+		return p.ctx.Err()
+	case <-p.ctx.Done():
+		return p.ctx.Err()
+	case <-handBack:
+		return context.DeadlineExceeded
 	}
 }
 
@@ -119,24 +110,10 @@ func (p *Place) Overtake() {
 
 	overdue := max(4*time.Since(p.began), slack/2)
 	for running := &p.lane.running; running.Len() > 0 && time.Since(placeOf(running.Front()).began) > overdue; {
-		running.Remove(running.Front()).(*Place).exempt = true
+		slow := placeOf(running.Front())
+		slow.exempt = true
+		p.lane.stop(slow)
 	}
-}
-
-// Grow adds to the memory of a running request, for example as its body arrives. Its only error is [ErrMemory].
-// Like [Place.Leave], it does nothing once the request has ended.
-func (p *Place) Grow(bytes int) error {
-	if p == nil || p.lane == nil {
-		return nil
-	}
-
-	p.gate.mu.Lock()
-	defer p.gate.mu.Unlock()
-	if err := p.gate.chargeLocked(p.lane, bytes); err != nil {
-		return err
-	}
-	p.request.Bytes += bytes
-	return nil
 }
 
 // Leave ends a request. If its context has ended, it counts as a caller who gave up. Further calls do nothing.
@@ -151,11 +128,25 @@ func (p *Place) Leave() {
 
 	err := context.Cause(p.ctx)
 	handedBack := p.request.HandBackAfter > 0 && errors.Is(err, context.DeadlineExceeded)
-	if !handedBack && !p.exempt {
+	switch {
+	case handedBack:
+	case p.exempt:
+		p.lost = err != nil && p.gate.timedOut(now.Sub(p.arrived))
+	default:
 		p.lane.observe(p, err != nil, now)
 	}
+
+	if p.lost {
+		p.gate.memory.newestFirst = true
+	}
+	p.gate.memory.release(p)
 	p.removeLocked(now)
 }
+
+// Lost reports whether a request that has left was lost to the load. That is so if it ran out of time, or if its caller left
+// after more than the usual latency, while the lane had a long queue or answered hardly anybody. Other callers leave
+// for reasons of their own.
+func (p *Place) Lost() bool { return p != nil && p.lost }
 
 // removeLocked gives the request's memory and its room to others.
 func (p *Place) removeLocked(now time.Time) {
@@ -164,15 +155,15 @@ func (p *Place) removeLocked(now time.Time) {
 		return
 	}
 	p.lane = nil
-	p.gate.free += p.request.Bytes
+	p.gate.memory.free += p.request.Bytes
 	l.bytes -= p.request.Bytes
-	if p.pioneer {
-		p.pioneer = false
-		l.samples++
-	}
 
-	// A list ignores an element that it does not have.
-	l.running.Remove(p.element)
-	l.waiting.Remove(p.element)
+	switch {
+	case p.began.IsZero():
+		l.waiting.Remove(p.element)
+	case !p.exempt:
+		l.stop(p)
+	}
 	l.advance(now)
+	p.gate.memory.advance()
 }

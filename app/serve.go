@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/applier/metrics"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/h2c"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 )
@@ -179,6 +180,6 @@ func listen(ctx context.Context, flagName, address string) (net.Listener, error)
 func newServer(handler http.Handler, logger *slog.Logger) *http.Server {
 	return &http.Server{
 		Handler: handler, ReadHeaderTimeout: headerMax, ReadTimeout: headerMax, IdleTimeout: idleMax,
-		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelError),
+		Protocols: h2c.Protocols(), ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelError),
 	}
 }

@@ -35,6 +35,8 @@ var (
 	forwarded = ofService("forwarded_total", "Requests of this instance that the owner of their partition has committed.")
 	refused   = ofService("refused_total", "Decisions and reads that were refused because of overload.")
 	abandoned = ofService("abandoned_total", "Decisions and reads whose callers left or whose time ran out, after at least 100 ms.")
+	lost      = ofService("lost_total", "Abandoned decisions and reads that the load has cost their answers.")
+	requests  = ofService("requests_total", "Decisions and reads that the protection against overload covers.")
 	rested    = ofService("chained_total", "Transactions that were decided on top of others in flight.")
 )
 
@@ -74,7 +76,7 @@ func held(s service.ReactionStats) float64 { return gauges.OneIf(s.Held) }
 // Describe implements prometheus.Collector.
 func (c *services) Describe(to chan<- *prometheus.Desc) {
 	c.views.Describe(to)
-	for _, d := range []*prometheus.Desc{decisions, durations, retries, rested, forwarded, losses, refused, abandoned} {
+	for _, d := range []*prometheus.Desc{decisions, durations, retries, rested, forwarded, losses, refused, abandoned, lost, requests} {
 		to <- d
 	}
 	for _, m := range ofMemory {
@@ -107,6 +109,8 @@ func (c *services) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(losses, prometheus.CounterValue, float64(stats.Losses), s.Name())
 		to <- prometheus.MustNewConstMetric(refused, prometheus.CounterValue, float64(stats.Refused), s.Name())
 		to <- prometheus.MustNewConstMetric(abandoned, prometheus.CounterValue, float64(stats.Abandoned), s.Name())
+		to <- prometheus.MustNewConstMetric(lost, prometheus.CounterValue, float64(stats.Lost), s.Name())
+		to <- prometheus.MustNewConstMetric(requests, prometheus.CounterValue, float64(stats.Requests), s.Name())
 		for _, r := range stats.Reactions {
 			for _, m := range ofReactions {
 				to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(r), s.Name(), r.Name)

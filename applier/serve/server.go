@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/h2c"
 )
 
 // The limits of one connection.
@@ -41,7 +43,7 @@ func newServer(o Options) *server {
 	s := &server{}
 	s.Server = http.Server{
 		Handler: s.leaving(o.Handler, o.RequestMax), ReadHeaderTimeout: headerMax, ReadTimeout: headerMax + o.RequestMax, WriteTimeout: headerMax + 2*o.RequestMax,
-		IdleTimeout: idleMax, MaxHeaderBytes: headerBytesMax, ConnState: s.count,
+		IdleTimeout: idleMax, MaxHeaderBytes: headerBytesMax, ConnState: s.count, Protocols: h2c.Protocols(),
 	}
 	return s
 }

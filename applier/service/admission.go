@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"reflect"
 	"runtime"
 	"time"
@@ -33,18 +31,21 @@ type admittedKey struct{}
 // patternKey finds the pattern of the route that reads.
 type patternKey struct{}
 
-// bodyCopies is how often the body of a request is in memory: as text, decoded, in its transaction, and as garbage.
-const bodyCopies = 8
+// bodyCopies is how often the body of a request is in memory: as text, decoded, in its transaction, and in its rows.
+// The other half of the memory limit has room for the garbage.
+const bodyCopies = 4
 
-// enter waits until a call may run. The caller must call leave, also after an error.
-func (d *decider) enter(ctx context.Context, lane string, bodyBytes int) (v visit, err error) {
+// enter waits until a call may run, whose body may already have waited for memory. The caller must call leave, also after an error.
+func (d *decider) enter(ctx context.Context, lane string, bodyBytes int, waited time.Duration) (v visit, err error) {
 	outer, _ := ctx.Value(unlimitedKey{}).(unlimited)
 	if outer.stream || isBackground(ctx) {
 		return v, nil
 	}
 
 	v = visit{load: &d.counters.load, lane: lane, cause: lane, began: time.Now()}
-	v.place, err = d.counters.gate.Enter(ctx, admission.Request{Lane: lane, Bytes: admission.RequestBytes + bodyCopies*min(bodyBytes, bodyMax)})
+	v.place, err = d.counters.gate.Enter(ctx, admission.Request{
+		Lane: lane, Bytes: admission.RequestBytes + bodyCopies*min(bodyBytes, bodyMax), Waited: waited,
+	})
 	return v, err
 }
 
@@ -69,7 +70,7 @@ func isBackground(ctx context.Context) bool {
 func (v *visit) leave(ctx context.Context, err *error) {
 	v.place.Leave()
 	if v.load != nil {
-		v.load.Note(ctx, v.cause, v.began, *err)
+		v.load.Note(ctx, v.cause, v.began, v.place.Lost(), *err)
 	}
 }
 
@@ -119,32 +120,8 @@ func (d *decider) enterRead(ctx context.Context, lane string) (visit, error) {
 	if pattern, _ := ctx.Value(patternKey{}).(string); pattern != "" {
 		lane = pattern + " (" + lane + ")"
 	}
-	return d.enter(ctx, lane, 0)
+	return d.enter(ctx, lane, 0, 0)
 }
 
 // functionName gives each function of the program a lane of its own.
 func functionName(f any) string { return runtime.FuncForPC(reflect.ValueOf(f).Pointer()).Name() }
-
-// smallBody is the size up to which admission.RequestBytes covers a body.
-const smallBody = 1 << 10
-
-// countedBody takes memory from the budget as a body arrives, so that a stalled caller holds little.
-type countedBody struct {
-	io.ReadCloser
-	*admission.Place
-	bytes int
-}
-
-// countBody returns the body of a request. The caller must call Leave when it has answered.
-func (s *Service) countBody(w http.ResponseWriter, r *http.Request) *countedBody {
-	place, _ := s.counters.gate.Enter(context.Background(), admission.Request{}) // it needs nothing yet, so it can't fail
-	return &countedBody{http.MaxBytesReader(w, cmp.Or[io.ReadCloser](r.Body, http.NoBody), bodyMax), place, 0}
-}
-
-func (b *countedBody) Read(to []byte) (int, error) {
-	n, err := b.ReadCloser.Read(to)
-	if b.bytes += n; b.bytes > smallBody {
-		err = cmp.Or(b.Grow(bodyCopies*n), err)
-	}
-	return n, err
-}

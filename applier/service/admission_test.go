@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // hotBank has a route whose decisions take 80 ms on the wallet "hot", and no time on others.
@@ -69,15 +69,34 @@ func arrive(calls int, call func(n int)) {
 func TestAHotRowCostsOnlyItsOwnCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startHotBank(onSQLite(t, 1))
-		var served, refused atomic.Int64
+		var served atomic.Int64
 
 		arrive(600, func(n int) {
 			if n%10 == 9 {
 				assert.Equal(t, http.StatusOK, b.fund("quiet", "", 2*roundTrip).Code, n)
-				return
+			} else if b.fund("hot", fmt.Sprint(n), 2*time.Second).Code == http.StatusOK {
+				served.Add(1)
 			}
+		})
+
+		assert.Greater(t, served.Load(), int64(110))
+		assert.Less(t, b.executions.Load(), 3*served.Load())
+		stats := b.Stats()
+		assert.Zero(t, stats.Refused)
+		assert.EqualValues(t, 540-served.Load(), stats.Abandoned)
+		assert.Greater(t, stats.Lost, stats.Abandoned*8/10)
+		assert.Less(t, strings.Count(b.logged(), "level=WARN"), 10)
+	})
+}
+
+func TestTheSurplusOfPatientCallersIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startHotBank(onSQLite(t, 1))
+		var served, refused atomic.Int64
+
+		arrive(900, func(n int) {
 			key := []string{"", fmt.Sprint(n)}[n%2]
-			answer := b.fund("hot", key, 2*time.Second)
+			answer := b.fund("hot", key, time.Minute)
 			if answer.Code == http.StatusOK {
 				served.Add(1)
 			}
@@ -88,12 +107,29 @@ func TestAHotRowCostsOnlyItsOwnCallers(t *testing.T) {
 			}
 		})
 
-		assert.Greater(t, served.Load(), int64(110))
-		assert.Less(t, b.executions.Load(), 3*served.Load())
-		assert.Greater(t, refused.Load(), int64(200))
+		assert.Greater(t, served.Load(), int64(190))
+		assert.Greater(t, refused.Load(), int64(600))
 		assert.EqualValues(t, refused.Load(), b.Stats().Refused)
-		assert.EqualValues(t, 540-served.Load()-refused.Load(), b.Stats().Abandoned)
-		assert.Less(t, strings.Count(b.logged(), "level=WARN"), 10)
+	})
+}
+
+func TestCallersWhoLeaveAnIdleServiceAreNotLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := onSQLite(t, 1).start(bank...)
+		r.put(funded{"a", 1})
+		before := r.Stats().Requests
+
+		arrive(200, func(n int) {
+			patience := []time.Duration{300 * time.Millisecond, time.Second}[min(n%4, 1)]
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			_, _ = r.Decide(ctx, "", func(*service.Decision) error { return retry.Sleep(ctx, 400*time.Millisecond) })
+		})
+
+		stats := r.Stats()
+		assert.EqualValues(t, 200, stats.Requests-before)
+		assert.NotZero(t, stats.Abandoned)
+		assert.Zero(t, stats.Lost)
 	})
 }
 
@@ -117,31 +153,6 @@ func TestNoDecisionBeginsForACallerWhoHasLeft(t *testing.T) {
 	for range 50 {
 		_, err := r.Decide(ctx, "", func(*service.Decision) error { panic("executed") })
 		require.ErrorIs(t, err, context.Canceled)
-	}
-}
-
-func TestBodiesCountAgainstTheMemoryBudget(t *testing.T) {
-	for _, admitAll := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			before := debug.SetMemoryLimit(128 << 20)
-			r := onSQLite(t, 1).with(func(o *service.Options) { o.AdmitAll = admitAll }).start(bank...)
-			debug.SetMemoryLimit(before)
-			slow := service.Reply(r.Service, http.StatusOK, func(*http.Request, struct{}) (any, error) {
-				time.Sleep(time.Second)
-				return true, nil
-			})
-			body := strings.Repeat(" ", 1_000_000)
-
-			arrive(10, func(n int) {
-				if answer := send(slow, "POST /", body); n < 7 || admitAll {
-					assert.Equal(t, "200 true", answer)
-				} else {
-					assert.Regexp(t, "^503 .*overloaded", answer)
-				}
-			})
-
-			require.Equal(t, "200 true", send(slow, "POST /", body))
-		})
 	}
 }
 

@@ -27,21 +27,26 @@ type requestBody[T any] struct {
 	// refusal is set if the body has an unknown field, a second value or an integer that loses digits.
 	// Another release may have accepted that body, so a repeat still gets its answer.
 	refusal error
+	waited  time.Duration // for memory
 }
 
 // readBody reads and decodes a body, which must arrive within RequestMax.
 func readBody[T any](s *Service, w http.ResponseWriter, r *http.Request, from *countedBody, ignore bool) (none requestBody[T], _ error) {
 	connection := unlimitedOf(w, r)
-	connection.setBodyDeadline(time.Now().Add(s.current().requestMax))
+	connection.setBodyDeadline(from.deadline)
 	text, err := io.ReadAll(from)
 	if errors.Is(err, admission.ErrMemory) {
-		from.Leave()
-		s.counters.load.Note(r.Context(), "", time.Now(), err)
+		from.leave()
+		s.counters.load.Note(r.Context(), "", time.Now(), true, err)
+		connection.setBodyDeadline(time.Now().Add(stallTime))
 		_, _ = io.Copy(io.Discard, from.ReadCloser) // many clients read no answer before they have sent their body
 		return none, err
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return none, fmt.Errorf("wait for the body of the request: %w", context.DeadlineExceeded)
+	}
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return none, err
 	}
 	if err != nil {
 		return none, invalidBody(err)
@@ -51,7 +56,9 @@ func readBody[T any](s *Service, w http.ResponseWriter, r *http.Request, from *c
 	if ignore {
 		text = nil
 	}
-	return decodeBody[T](text)
+	body, err := decodeBody[T](text)
+	body.waited = from.waited
+	return body, err
 }
 
 // decodeBody refuses strings with the character U+0000, which PostgreSQL can't store.

@@ -47,7 +47,7 @@ func answeringRoute[T, R any](s *Service, site string, decide func(*Decision, T)
 func (rt *route[T, R]) handler(s *Service) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		counted := s.countBody(w, r)
-		defer counted.Leave()
+		defer counted.leave()
 
 		body, err := readBody[T](s, w, r, counted, rt.ignoresBody)
 		if err != nil {
@@ -82,6 +82,7 @@ func (rt *route[T, R]) decide(s *Service, r *http.Request, body *requestBody[T])
 		return once
 	}
 	once := under(r.Pattern)
+	once.waited = body.waited
 	if key != "" && strings.Contains(r.Pattern, "{") {
 		once.wildcards = &wildcardRequest{by: in.decider, muxes: in.handlers, request: r, under: under}
 	}

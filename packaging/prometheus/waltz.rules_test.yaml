@@ -476,6 +476,7 @@ tests:
           - exp_labels: { job: app, service: bank, severity: critical }
             exp_annotations: { summary: "Decisions of bank end as unavailable, unknown or internal.", runbook_url: &service-down "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/service-down.md" }
   # The bank refuses requests, and the callers of the hall give up. The shop has one surge, and loses a rare caller.
+  # The callers of the search leave for their own reasons, and the wiki loses a rare one among many reads. The desk loses many.
   - interval: 1m
     input_series:
       - { series: 'waltz_service_decisions_total{job="app",instance="a",service="bank",code="ok"}', values: 0+6000x50 }
@@ -487,6 +488,21 @@ tests:
       - { series: 'waltz_service_decisions_total{job="app",instance="a",service="shop",code="ok"}', values: 0+6000x50 }
       - { series: 'waltz_service_refused_total{job="app",instance="a",service="shop"}', values: 0x27 900x22 }
       - { series: 'waltz_service_abandoned_total{job="app",instance="a",service="shop"}', values: 0+10x50 }
+      - { series: 'waltz_service_requests_total{job="app",instance="a",service="search"}', values: 0+6000x50 }
+      - { series: 'waltz_service_refused_total{job="app",instance="a",service="search"}', values: 0x50 }
+      - { series: 'waltz_service_abandoned_total{job="app",instance="a",service="search"}', values: 0+3000x50 }
+      - { series: 'waltz_service_lost_total{job="app",instance="a",service="search"}', values: 0x50 }
+      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="search",code="ok"}', values: 0+6x50 }
+      - { series: 'waltz_service_requests_total{job="app",instance="a",service="wiki"}', values: 0+60000x50 }
+      - { series: 'waltz_service_refused_total{job="app",instance="a",service="wiki"}', values: 0x50 }
+      - { series: 'waltz_service_abandoned_total{job="app",instance="a",service="wiki"}', values: 0+60x50 }
+      - { series: 'waltz_service_lost_total{job="app",instance="a",service="wiki"}', values: 0+60x50 }
+      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="wiki",code="ok"}', values: 0+6x50 }
+      - { series: 'waltz_service_requests_total{job="app",instance="a",service="desk"}', values: 0+6000x50 }
+      - { series: 'waltz_service_refused_total{job="app",instance="a",service="desk"}', values: 0x50 }
+      - { series: 'waltz_service_abandoned_total{job="app",instance="a",service="desk"}', values: 0x9 600+600x40 }
+      - { series: 'waltz_service_lost_total{job="app",instance="a",service="desk"}', values: 0x9 600+600x40 }
+      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="desk",code="ok"}', values: 0+6x50 }
     alert_rule_test:
       - { alertname: WaltzServiceOverloaded, eval_time: 10m }
       - alertname: WaltzServiceOverloaded
@@ -496,6 +512,8 @@ tests:
             exp_annotations: { summary: "Service bank refuses requests, or its callers give up.", runbook_url: &overload "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/overload.md" }
           - exp_labels: { job: app, service: hall, severity: warning }
             exp_annotations: { summary: "Service hall refuses requests, or its callers give up.", runbook_url: *overload }
+          - exp_labels: { job: app, service: desk, severity: warning }
+            exp_annotations: { summary: "Service desk refuses requests, or its callers give up.", runbook_url: *overload }
   # One server has trimming wait for its archive, another fails readers, and a third sees a hiccup.
   - interval: 1m
     input_series:

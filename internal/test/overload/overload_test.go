@@ -31,7 +31,7 @@ func (t *table) add(name, format string, args ...any) {
 }
 
 // BenchmarkOverload prints a table, and writes a plot to the file in $PLOT. Run it with -benchtime 1x.
-// ADMIT_ALL=1 turns admission off, and FORWARD=0 turns forwarding off.
+// ADMIT_ALL=1 turns admission off, and FORWARD=0 turns forwarding off. PROXY names a proxy: see behindProxy.
 func BenchmarkOverload(b *testing.B) {
 	server := dbtest.PostgreSQL(b)
 	var results table
@@ -121,7 +121,7 @@ func (r *rig) sweep(name string, q request, results *table) curve {
 			retry.Sleep(r.b.Context(), loadTime-settleTime)
 			cores <- (r.cpuSeconds() - before) / (loadTime - settleTime).Seconds()
 		})
-		r.offer(loadTime+settleTime, normal, surge)
+		r.offer(loadTime+settleTime+patience, normal, surge)
 
 		p := point{offered: c.capacity * times, successes: normal.successes(settleTime, loadTime) + surge.successes(settleTime, loadTime)}
 		c.points = append(c.points, p)

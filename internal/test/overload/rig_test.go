@@ -68,6 +68,7 @@ func start(b *testing.B, server *dbtest.Server, environment ...string) *rig {
 
 		r.pids[i] = instance.Process.Pid
 		r.await(i, "/readyz")
+		r.addresses[i] = behindProxy(b, r.addresses[i])
 	}
 
 	r.offer(2*time.Second, &stream{rate: 20})
@@ -150,7 +151,7 @@ func (r *rig) call(s *stream, zero time.Time) {
 	}
 }
 
-// offer runs some streams, and probes /readyz of each instance once a second.
+// offer runs some streams, and probes /readyz of each instance once a second, with the timeout of Kubernetes.
 func (r *rig) offer(length time.Duration, streams ...*stream) {
 	var all sync.WaitGroup
 	zero := time.Now()
@@ -168,7 +169,7 @@ func (r *rig) offer(length time.Duration, streams ...*stream) {
 	}
 	for i := range r.addresses {
 		repeat(1, length, func() {
-			if status, _ := r.post(i, "/readyz", request{}, patience); status != http.StatusOK {
+			if status, _ := r.post(i, "/readyz", request{}, time.Second); status != http.StatusOK {
 				r.unready.Add(1)
 			}
 		})

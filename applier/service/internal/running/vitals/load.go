@@ -13,16 +13,18 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 )
 
-// patienceMin is the wait below which a caller has left for reasons of its own.
-const patienceMin = 100 * time.Millisecond
+// abandonedAfter is the wait from which a request without an answer counts as abandoned, whatever the reason.
+const abandonedAfter = 100 * time.Millisecond
 
 // lostMin keeps a few impatient callers of a quiet service out of the status.
 const lostMin = 10
 
-// Load counts the requests that were refused, or whose callers gave up. The zero value is ready to use, and
-// its methods may be called concurrently.
+// Load counts the requests that were refused, or whose callers were lost to the load. The zero value is ready to use,
+// and its methods may be called concurrently.
 type Load struct {
+	Requests  atomic.Uint64
 	Refused   atomic.Uint64
+	Lost      atomic.Uint64
 	Abandoned atomic.Uint64
 	answered  atomic.Int64
 	served    atomic.Int64 // when the last success was, in Unix milliseconds
@@ -32,16 +34,23 @@ type Load struct {
 	cause string // of the last loss
 }
 
-// Note counts a request that has ended with err. cause names what the request has waited for.
-func (l *Load) Note(ctx context.Context, cause string, began time.Time, err error) {
+// Note counts a request that has ended with err. cause names what the request has waited for, and lost is the
+// verdict of [admission.Place.Lost].
+func (l *Load) Note(ctx context.Context, cause string, began time.Time, lost bool, err error) {
+	l.Requests.Add(1)
+	refused := errors.Is(err, admission.ErrOverloaded)
+	if err != nil && !refused && ctx.Err() != nil && time.Since(began) >= abandonedAfter {
+		l.Abandoned.Add(1)
+	}
+
 	switch {
 	case errors.Is(err, admission.ErrMemory):
 		l.Refused.Add(1)
 		cause = "the memory for requests"
-	case errors.Is(err, admission.ErrOverloaded):
+	case refused:
 		l.Refused.Add(1)
-	case err != nil && ctx.Err() != nil && time.Since(began) >= patienceMin:
-		l.Abandoned.Add(1)
+	case err != nil && lost:
+		l.Lost.Add(1)
 	default:
 		if err == nil {
 			l.served.Store(time.Now().UnixMilli())
@@ -79,6 +88,6 @@ func (l *Load) Describe(state *heartbeat.State) {
 		saturated += ", and the CPU"
 	}
 	lost.Job = heartbeat.JobKeepUp
-	lost.Error = fmt.Sprintf("%d requests refused and %d given up since its start; saturated: %s", l.Refused.Load(), l.Abandoned.Load(), saturated)
+	lost.Error = fmt.Sprintf("%d requests refused and %d given up since its start; saturated: %s", l.Refused.Load(), l.Lost.Load(), saturated)
 	state.Failures = append(state.Failures, lost)
 }

@@ -21,12 +21,12 @@ func TestOnlyLossesThatLastAreReported(t *testing.T) {
 			began := time.Now()
 			time.Sleep(heartbeat.Interval)
 			for range answered {
-				load.Note(t.Context(), "GET /", began, nil)
-				load.Note(left, "GET /", time.Now(), context.Canceled)
+				load.Note(t.Context(), "GET /", began, false, nil)
+				load.Note(left, "GET /", began, false, context.Canceled)
 			}
 			for range 2 {
-				load.Note(left, "POST /pay", began, context.Canceled)
-				load.Note(t.Context(), "POST /pay", began, admission.ErrOverloaded)
+				load.Note(left, "POST /pay", began, true, context.Canceled)
+				load.Note(t.Context(), "POST /pay", began, false, admission.ErrOverloaded)
 			}
 			load.Describe(&state)
 			return state
@@ -39,5 +39,7 @@ func TestOnlyLossesThatLastAreReported(t *testing.T) {
 		failures := beat(0).Failures
 		require.Len(t, failures, 1)
 		require.Regexp(t, "^12 requests refused and 12 given up.*POST /pay", failures[0].Error)
+		require.EqualValues(t, 3012, load.Abandoned.Load())
+		require.EqualValues(t, 6024, load.Requests.Load())
 	})
 }

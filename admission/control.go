@@ -75,7 +75,7 @@ func (l *lane) open() {
 
 func (l *lane) aimsLowest(now time.Time) bool {
 	// Others that share the bottleneck may still be on trial, so a lane that has passed keeps its target a little longer.
-	return l.onTrial || now.Sub(l.trial) < trialTime+time.Second || now.Sub(now.Truncate(probePeriod)) < probeTime
+	return l.onTrial || now.Sub(l.trial) < trialTime*3/2 || now.Sub(now.Truncate(probePeriod)) < probeTime
 }
 
 // target returns the latency at which the limit aims.
@@ -99,7 +99,15 @@ func (l *lane) target(now time.Time) time.Duration {
 	target = max(target, time.Duration(float64(allowed)*(1-5*l.wasted)))
 
 	// Patient callers allow more. So a lane whose limit is too low escapes from it.
-	return target + max(l.longestWait(now)-patience, 0)/5
+	return target + l.overdue(now)/5
+}
+
+// overdue returns how much longer than the callers who leave a patient one has waited. It is 0 on trial, and while refusing.
+func (l *lane) overdue(now time.Time) time.Duration {
+	if l.onTrial || l.refuses(now) {
+		return 0
+	}
+	return max(l.longestWait(now)-l.patience(now), 0)
 }
 
 // concludeTrial ends a trial that has shown whether a lower limit lowers the latency.
@@ -154,7 +162,8 @@ func (l *lane) observe(p *Place, gaveUp bool, now time.Time) {
 	if waited := now.Sub(p.arrived); gaveUp && waited > min(slack, l.gate.requestMax/2) {
 		l.noteDeparture(waited, now)
 		hasQueue := l.waiting.Len() > max(l.running.Len(), crowdMin)
-		p.lost = l.gate.timedOut(waited) || l.futile() || hasQueue && waited > l.usual
+		delayed := p.began.IsZero() || waited > l.usual
+		p.lost = l.gate.timedOut(waited) || l.futile() || hasQueue && delayed
 	}
 	if p.began.IsZero() {
 		return
@@ -174,7 +183,7 @@ func (l *lane) observe(p *Place, gaveUp bool, now time.Time) {
 	case gaveUp:
 		blend(&l.wasted, 1, 1.0/16)
 		if l.limit > 0 {
-			l.steer(latency, 0, weight, target)
+			l.steer(latency, 0, weight, target, l.overdue(now))
 		}
 	case l.limit == 0:
 		blend(&l.wasted, 0, weight/16)
@@ -182,7 +191,7 @@ func (l *lane) observe(p *Place, gaveUp bool, now time.Time) {
 	default:
 		l.observeAnswerToTrial(p, took, weight, now)
 		blend(&l.wasted, 0, weight/16)
-		l.steer(latency, p.company+1, weight, target)
+		l.steer(latency, p.company+1, weight, target, l.overdue(now))
 	}
 }
 

@@ -19,8 +19,7 @@
 // burst or a short failover whose callers are willing to wait.
 //
 // Where two workloads look alike, the gate serves. So it protects late or not at all if a lane is overloaded from
-// its first request, if its requests usually take over half a second, or if most callers cancel work that the server then
-// completes. Package applier/service/internal/running/gatetest compares the gate with no gate, and shows these pairs.
+// its first request, if its requests usually take over half a second, or if most callers cancel work that the server then completes.
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package admission

@@ -13,7 +13,7 @@ const (
 	calmAfter = 2 * time.Second
 	// tick is how often a lane with a queue is reviewed.
 	tick = 50 * time.Millisecond
-	// burstTime is the period in which few arrivals show that a burst is over.
+	// burstTime is the shortest period in which few arrivals show that a burst is over.
 	burstTime = 500 * time.Millisecond
 )
 
@@ -58,6 +58,14 @@ func (l *lane) refuses(now time.Time) bool { return now.Sub(l.refused) < calmAft
 // hasPatientCaller reports whether the oldest request in the queue has waited for longer than the callers who leave.
 func (l *lane) hasPatientCaller(now time.Time) bool {
 	return l.waiting.Len() > 0 && !l.refuses(now) && l.longestWait(now) >= l.patience(now)*21/20
+}
+
+// answersNobody reports whether the callers leave before their answers, with or without the limit. Only a patient one can get one.
+func (l *lane) answersNobody() bool {
+	if l.onTrial && l.tried == 0 {
+		return l.wasted > 0.25
+	}
+	return l.futile()
 }
 
 // isAboutToLeave reports whether a caller will probably leave before its answer. If it stays, it soon counts as patient.
@@ -122,7 +130,7 @@ func (l *lane) advance(now time.Time) {
 		oldest := placeOf(l.waiting.Front())
 
 		switch {
-		case l.hasPatientCaller(now) && (l.hasRoom() || l.futile()): // in a futile lane, only such a caller can get an answer
+		case l.hasPatientCaller(now) && (l.hasRoom() || l.answersNobody()):
 			l.release(oldest, now)
 		case l.hasRoom() && !l.isAboutToLeave(placeOf(l.waiting.Back()), now):
 			l.release(placeOf(l.waiting.Back()), now)
@@ -179,10 +187,11 @@ func (l *lane) arrivalsHaveEnded(now time.Time) bool {
 	}
 
 	// Random arrivals vary by the square root of their number.
-	expected := float64(l.waiting.Len()) * float64(burstTime) / float64(waited)
+	period := max(burstTime, waited/4)
+	expected := float64(l.waiting.Len()) * float64(period) / float64(waited)
 	few := min(expected/3, expected-2.7*math.Sqrt(expected))
 	for e := l.waiting.Back(); few > 0; e = e.Prev() {
-		if now.Sub(placeOf(e).arrived) > burstTime {
+		if now.Sub(placeOf(e).arrived) > period {
 			return true
 		}
 		few--
@@ -198,7 +207,8 @@ func (l *lane) isHopeless(now time.Time) bool {
 	}
 
 	waited := l.longestWait(now)
-	if now.Sub(l.gate.memory.timedOut) < calmAfter {
+	// The requests of this lane also queue for memory, where they run out of time.
+	if now.Sub(l.gate.memory.timedOut) < calmAfter && placeOf(l.waiting.Front()).request.Waited > 0 {
 		return waited > slack
 	}
 	hasSurplus := l.waiting.Len()+l.gate.memory.waiting.Len() > l.running.Len()

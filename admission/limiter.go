@@ -7,6 +7,7 @@ const (
 	// growthMax is how much one answer may raise the limit.
 	growthMax = 3
 	// fairShare is added to every limit. It evens out the lanes and instances that share a bottleneck, as in TCP Vegas.
+	// A lane gets one more for each second that its patient callers are overdue.
 	fairShare = 0.5
 	// A mean needs so many samples before it counts. The latency of the lowest target follows the same number.
 	samplesMin = 4
@@ -22,20 +23,20 @@ type limiter struct {
 	samples float64
 
 	onTrial bool
-	trial  time.Time     // when the trial began
-	lowest time.Duration // the latency while the target was last at its lowest
-	tried  float64       // the number of its samples
+	trial   time.Time     // when the trial began
+	lowest  time.Duration // the latency while the target was last at its lowest
+	tried   float64       // the number of its samples
 }
 
 // steer applies Little's law: in a backlog, the latency is proportional to the crowd. Each request is compared with the
 // crowd in which it ran, and not with today's limit, so the limit does not overshoot while answers are under way.
-func (m *limiter) steer(latency time.Duration, crowd int, weight float64, target time.Duration) {
+func (m *limiter) steer(latency time.Duration, crowd int, weight float64, target, overdue time.Duration) {
 	m.samples += weight
 	share := weight / min(m.samples, max(1.5*samplesMin, m.crowd/2))
 	blend(&m.latency, latency, share)
 	blend(&m.crowd, float64(crowd), share)
 
-	fitting := m.crowd*float64(target)/float64(m.latency) + fairShare
+	fitting := m.crowd*float64(target)/float64(m.latency) + fairShare + overdue.Seconds()
 	m.limit = max(min(fitting, m.limit+growthMax*weight), limitMin)
 }
 

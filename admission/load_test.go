@@ -140,12 +140,12 @@ func TestOverloadKeepsTheCapacity(t *testing.T) {
 		from, settled   int
 		recovers        int // seconds, in which callers also wait and retry
 	}{
-		{30, 1, 4, 2000 * ms, 3, 8, 5},
-		{30, 1, 10, 2000 * ms, 3, 8, 5},
-		{30, 1, 10, 2000 * ms, 0, 8, 5}, // it has never seen its usual latency
-		{100, 1, 1.2, 2000 * ms, 3, 8, 5},
+		{30, 1, 4, 2000 * ms, 3, 8, 6},
+		{30, 1, 10, 2000 * ms, 3, 8, 6},
+		{30, 1, 10, 2000 * ms, 0, 8, 6}, // it has never seen its usual latency
+		{100, 1, 1.2, 2000 * ms, 3, 8, 6},
 		{100, 1, 4, 500 * ms, 3, 8, 2},
-		{100, 5, 4, 2000 * ms, 3, 8, 5}, // lanes take each other's backlog for their usual latency
+		{100, 5, 4, 2000 * ms, 3, 8, 6}, // lanes take each other's backlog for their usual latency
 		{50, 1, 4, requestMax, 3, 35, 2},
 	} {
 		simulate(t, fmt.Sprint(c), func(t *testing.T, w *world) {

@@ -144,7 +144,7 @@ func (p *Place) Leave() {
 }
 
 // Lost reports whether a request that has left was lost to the load. That is so if it ran out of time, or if its caller left
-// after more than the usual latency, while the lane had a long queue or answered hardly anybody. Other callers leave
+// after more than 250 ms, while the lane had a long queue or answered hardly anybody. Other callers leave
 // for reasons of their own.
 func (p *Place) Lost() bool { return p != nil && p.lost }
 

@@ -37,7 +37,7 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.ready(w, r)
 		return
 	}
-	if !f.awaitStart(r) {
+	if !f.awaitStart(w, r) {
 		w.Header().Set("Retry-After", "1")
 		answer(w, http.StatusServiceUnavailable, "error", "the instance has not started, and has not read this request: send it again")
 		return
@@ -53,13 +53,16 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // awaitStart reports whether there is a service for a request.
-func (f *front) awaitStart(r *http.Request) bool {
+func (f *front) awaitStart(w http.ResponseWriter, r *http.Request) bool {
 	if f.hasService() {
 		return true
 	}
 
 	if place, err := f.waiting.Enter(r.Context(), admission.Request{Bytes: admission.RequestBytes}); err == nil {
 		defer place.Leave()
+		if r.ProtoMajor == 2 { // its deadline can't be renewed once it has passed
+			_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+		}
 		select {
 		case <-f.started:
 		case <-r.Context().Done():

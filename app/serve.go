@@ -178,8 +178,10 @@ func listen(ctx context.Context, flagName, address string) (net.Listener, error)
 }
 
 func newServer(handler http.Handler, logger *slog.Logger) *http.Server {
-	return &http.Server{
+	server := &http.Server{
 		Handler: handler, ReadHeaderTimeout: headerMax, ReadTimeout: headerMax, IdleTimeout: idleMax,
-		Protocols: h2c.Protocols(), ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelError),
+		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelError),
 	}
+	h2c.Accept(server)
+	return server
 }

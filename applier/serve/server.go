@@ -43,8 +43,9 @@ func newServer(o Options) *server {
 	s := &server{}
 	s.Server = http.Server{
 		Handler: s.leaving(o.Handler, o.RequestMax), ReadHeaderTimeout: headerMax, ReadTimeout: headerMax + o.RequestMax, WriteTimeout: headerMax + 2*o.RequestMax,
-		IdleTimeout: idleMax, MaxHeaderBytes: headerBytesMax, ConnState: s.count, Protocols: h2c.Protocols(),
+		IdleTimeout: idleMax, MaxHeaderBytes: headerBytesMax, ConnState: s.count,
 	}
+	h2c.Accept(&s.Server)
 	return s
 }
 

@@ -133,6 +133,22 @@ func TestCallersWhoLeaveAnIdleServiceAreNotLost(t *testing.T) {
 	})
 }
 
+func TestABusyInstanceIsReadyBeforeAProberGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1)
+		b := startHotBank(s)
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		callers.Go(func() { arrive(150, func(n int) { b.fund("hot", fmt.Sprint(n), 2*time.Second) }) })
+		time.Sleep(2 * time.Second)
+		s.log.Delay(2 * time.Second)
+
+		began := time.Now()
+		assert.NoError(t, b.Check(t.Context()))
+		assert.Less(t, time.Since(began), 500*time.Millisecond)
+	})
+}
+
 func TestABurstOnAHotRowLosesNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startHotBank(onSQLite(t, 1))

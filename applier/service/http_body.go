@@ -38,14 +38,14 @@ func readBody[T any](s *Service, w http.ResponseWriter, r *http.Request, from *c
 	if errors.Is(err, admission.ErrMemory) {
 		from.leave()
 		s.counters.load.Note(r.Context(), "", time.Now(), true, err)
-		connection.setBodyDeadline(time.Now().Add(stallTime))
-		_, _ = io.Copy(io.Discard, from.ReadCloser) // many clients read no answer before they have sent their body
+		from.discard()
 		return none, err
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return none, fmt.Errorf("wait for the body of the request: %w", context.DeadlineExceeded)
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		s.counters.load.Note(r.Context(), "the memory for requests", time.Now().Add(-from.waited), from.waited > stallTime, err)
 		return none, err
 	}
 	if err != nil {

@@ -16,8 +16,9 @@ const (
 	smallBody = 1 << 10
 	// A sender that takes longer than promptTime keeps only the memory of what it has sent.
 	promptTime = 100 * time.Millisecond
-	// A sender that takes longer than stallTime is cut off if other bodies are waiting for memory.
-	stallTime = time.Second
+	// A sender that takes longer than stallTime for stallBytes is cut off if other bodies are waiting for memory.
+	stallTime  = time.Second
+	stallBytes = 16 << 10
 )
 
 // countedBody reads a body within the memory budget. It waits for the memory of the whole body before it
@@ -35,7 +36,10 @@ type countedBody struct {
 	arrived int           // bytes
 	waited  time.Duration // for memory
 	timer   *time.Timer   // nil once the body has ended
-	sending time.Duration // the sender's time, in whole periods of promptTime
+	slow    bool          // it holds only the memory of what has arrived
+	checked int           // the bytes that had arrived when the sender last made progress
+	stalled time.Duration // the sender's time since then, in whole periods of promptTime
+	cutOff  bool
 }
 
 // countBody returns the body of a request. The caller must call leave when it has answered.
@@ -60,6 +64,7 @@ func (b *countedBody) Read(to []byte) (int, error) {
 	err := b.reserveLocked(readErr)
 	b.waited += time.Since(began)
 	if err != nil {
+		b.stopTimerLocked()
 		return n, err
 	}
 	return n, readErr
@@ -77,13 +82,15 @@ func (b *countedBody) reserveLocked(readErr error) error {
 	}
 
 	switch {
+	case b.cutOff:
+		return admission.ErrMemory
 	case readErr == io.EOF:
 		b.stopTimerLocked()
 		return b.place.Reserve(bodyCopies * b.arrived)
 	case readErr != nil:
 		b.stopTimerLocked()
 		return nil
-	case b.sending > 0:
+	case b.slow:
 		return b.place.Reserve(b.arrived)
 	case !first:
 		return nil
@@ -104,15 +111,22 @@ func (b *countedBody) reserveLocked(readErr error) error {
 func (b *countedBody) watchSender() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.timer == nil {
+	if b.timer == nil || b.request.Context().Err() != nil {
 		return
 	}
 
-	b.sending += promptTime
-	if b.sending == promptTime {
+	if !b.slow {
+		b.slow = true
 		_ = b.place.Reserve(b.arrived) // it is less than before, so it neither waits nor fails
 	}
-	if b.sending >= stallTime && b.gate.LacksMemory() {
+
+	b.stalled += promptTime
+	if b.arrived-b.checked >= stallBytes {
+		b.checked = b.arrived
+		b.stalled = 0
+	}
+	if b.stalled >= stallTime && b.gate.LacksMemory() {
+		b.cutOff = true
 		unlimitedOf(b.writer, b.request).setBodyDeadline(time.Now())
 		return
 	}
@@ -124,6 +138,18 @@ func (b *countedBody) stopTimerLocked() {
 		b.timer.Stop()
 		b.timer = nil
 	}
+}
+
+// discard prepares the connection for a refusal. Call it after leave.
+func (b *countedBody) discard() {
+	if b.cutOff && b.request.ProtoMajor == 1 { // the deadline may have ended the connection's context
+		b.writer.Header().Set("Connection", "close")
+		return
+	}
+
+	// Many clients read no answer before they have sent their body.
+	unlimitedOf(b.writer, b.request).setBodyDeadline(time.Now().Add(stallTime))
+	_, _ = io.Copy(io.Discard, b.ReadCloser)
 }
 
 // leave gives the memory back. Further calls do nothing.

@@ -21,9 +21,9 @@ import (
 )
 
 // withBudget starts a service whose requests have 64 MiB, which is room for 15 of the largest bodies.
-func withBudget(t *testing.T, admitAll bool) *running {
+func withBudget(t *testing.T, change func(*service.Options)) *running {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(128 << 20))
-	return onSQLite(t, 1).with(func(o *service.Options) { o.AdmitAll = admitAll }).start(bank...)
+	return onSQLite(t, 1).with(change).start(bank...)
 }
 
 func takes(r *running, d time.Duration) http.Handler {
@@ -37,7 +37,7 @@ func TestBodiesWaitForMemory(t *testing.T) {
 	body := strings.Repeat(" ", 1_000_000)
 	for admitAll, want := range map[bool]time.Duration{false: 3 * time.Second, true: time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			route := takes(withBudget(t, admitAll), time.Second)
+			route := takes(withBudget(t, func(o *service.Options) { o.AdmitAll = admitAll }), time.Second)
 			began := time.Now()
 
 			var callers sync.WaitGroup
@@ -53,7 +53,7 @@ func TestBodiesWaitForMemory(t *testing.T) {
 
 func TestABodyThatGetsNoMemoryInTimeIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := withBudget(t, false)
+		r := withBudget(t, func(*service.Options) {})
 		route := takes(r, 11*time.Second)
 		body := strings.Repeat(" ", 1_000_000)
 
@@ -69,7 +69,7 @@ func TestABodyThatGetsNoMemoryInTimeIsRefused(t *testing.T) {
 
 func TestASlowSenderHoldsOnlyWhatItHasSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		route := takes(withBudget(t, false), 0)
+		route := takes(withBudget(t, func(*service.Options) {}), 0)
 		var senders sync.WaitGroup
 		for range 45 {
 			from, to := io.Pipe()
@@ -96,7 +96,7 @@ func TestASlowSenderHoldsOnlyWhatItHasSent(t *testing.T) {
 }
 
 func TestStalledSendersAreCutOffWhenMemoryIsShort(t *testing.T) {
-	r := withBudget(t, false)
+	r := withBudget(t, func(o *service.Options) { o.RequestMax = time.Hour })
 	server := httptest.NewServer(takes(r, 0))
 	defer server.Close()
 
@@ -117,8 +117,8 @@ func TestStalledSendersAreCutOffWhenMemoryIsShort(t *testing.T) {
 		})
 	}
 
-	// Were they not cut off, the first answer would be that of RequestMax, at which the waiting ones are refused.
+	// Were they not cut off, no memory would be free before RequestMax, which is longer than the test may take.
 	require.Equal(t, http.StatusServiceUnavailable, <-answers)
+	require.NotZero(t, r.Stats().Refused)
 	require.Equal(t, "200 true", send(takes(r, 0), "POST /", strings.Repeat(" ", 1_000_000)))
-	require.Zero(t, r.Stats().Refused)
 }

@@ -3,10 +3,21 @@ package h2c
 
 import "net/http"
 
-// Protocols returns HTTP/1 and unencrypted HTTP/2, for [http.Server.Protocols].
-func Protocols() *http.Protocols {
-	var p http.Protocols
-	p.SetHTTP1(true)
-	p.SetUnencryptedHTTP2(true)
-	return &p
+const (
+	streamsMax  = 250
+	streamBytes = 64 << 10
+)
+
+// Accept makes a server accept HTTP/1 and unencrypted HTTP/2.
+func Accept(s *http.Server) {
+	s.Protocols = new(http.Protocols)
+	s.Protocols.SetHTTP1(true)
+	s.Protocols.SetUnencryptedHTTP2(true)
+
+	// By default, one body that is not read yet fills the window of its connection, and stalls all others there.
+	s.HTTP2 = &http.HTTP2Config{
+		MaxConcurrentStreams:          streamsMax,
+		MaxReceiveBufferPerStream:     streamBytes,
+		MaxReceiveBufferPerConnection: streamsMax * streamBytes,
+	}
 }

@@ -1,5 +1,5 @@
 // Package gatetest judges package admission, and what the status says of overload. It generates
 // workloads from seeds, runs each in virtual time with the gate and without it, and compares the results.
 //
-// To see one workload second by second, run go test -v -run 'TestTheGate/seed=17$'.
+// To see one workload second by second, run WALTZ_CHECK=1 go test -v -run 'TestTheGate/seed=17$'.
 package gatetest

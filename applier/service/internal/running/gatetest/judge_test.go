@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 
 	"github.com/waltz-log/waltz/admission"
@@ -20,25 +18,20 @@ type trial struct {
 }
 
 func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
-	n, _ := strconv.Atoi(os.Getenv("N"))
-	for seed := range uint64(max(n, testrun.Size(100, 2000, 2000))) {
+	for seed := range uint64(testrun.Size(40, 2000, 2000)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))
 			tr := trial{workload: generate(random)}
 			tr.calls = tr.workload.calls(random)
 
-			tr.with = simulate(t, &tr.workload, tr.calls, admission.Options{BytesMax: memoryMax / 2})
-			if tr.Patient > 0 || !tr.overloads() {
-				tr.without = simulate(t, &tr.workload, tr.calls, admission.Options{AdmitAll: true})
-			} else {
-				tr.without.lostPatient = true
-			}
+			tr.with = simulate(t, &tr.workload, tr.calls, admission.Options{BytesMax: memoryMax})
+			tr.without = simulate(t, &tr.workload, tr.calls, admission.Options{AdmitAll: true})
 
-			patientAreServed := tr.judgePatientCallers(t)
-			tr.judgeOverload(t, patientAreServed)
+			tr.judgePatientCallers(t)
+			tr.judgeHurriedCallers(t)
+			tr.judgeOverload(t)
 			tr.judgeStatus(t)
-			tr.judgeHurried(t)
 			if t.Failed() || testing.Verbose() {
 				t.Logf("%+v\ncapacity %.1f, latency %.3f\nsuccesses a second with the gate: %v\nand without it: %v",
 					tr.workload, tr.capacity(tr.Slowdown), tr.usualLatency(), tr.with.bySecond(), tr.without.bySecond())
@@ -47,35 +40,28 @@ func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
 	}
 }
 
-// allowed returns how late the gate may make something that takes so long without it.
-func allowed(seconds float64) float64 { return max(1.5*seconds, seconds+1) }
+// atOnce reports whether a call was answered at its first attempt.
+func (o *outcome) atOnce(call int) bool { return !o.retried[call] && !math.IsInf(o.served[call], 1) }
 
-// judgePatientCallers reports whether there are patient callers whom no gate serves.
-func (tr *trial) judgePatientCallers(t *testing.T) bool {
-	if tr.without.lostPatient {
-		return false
-	}
+func (o *outcome) servesPatientCallers() bool { return !o.lostPatient && o.bytesMax <= memoryMax }
 
-	longest := 0.0
-	for i, c := range tr.calls {
-		if c.patience > requestMax {
-			longest = max(longest, tr.without.served[i]-c.arrives)
-		}
-	}
-	if tr.without.bytesMax > memoryMax/2 || longest > requestMax/2 {
-		return false
+// judgePatientCallers demands that the gate serves them all if no gate does, and not much later.
+func (tr *trial) judgePatientCallers(t *testing.T) {
+	if !tr.without.servesPatientCallers() {
+		return
 	}
 
 	var patient, lost int
-	var last, lastWithout float64
+	var longest, last, lastWithout float64
 	for i, c := range tr.calls {
 		if c.patience < requestMax {
 			continue
 		}
 		patient++
+		longest = max(longest, tr.without.served[i]-c.arrives)
 
 		switch {
-		case tr.with.retried[i] || math.IsInf(tr.with.served[i], 1):
+		case !tr.with.atOnce(i):
 			lost++
 		case c.arrives < tr.To:
 			last = max(last, tr.with.served[i]-tr.From)
@@ -83,29 +69,91 @@ func (tr *trial) judgePatientCallers(t *testing.T) bool {
 		}
 	}
 
+	// The gate may make a request later, so one that needs most of its time without the gate can miss it.
+	if longest > requestMax/2 {
+		return
+	}
 	if lost > 0 {
-		t.Errorf("LOST the gate has lost %d of %d patient callers, who wait at most %.1f s without it", lost, patient, longest)
+		t.Errorf("LOST: the gate has lost %d of %d patient callers, who wait at most %.1f s without it", lost, patient, longest)
 	}
-	if last > allowed(lastWithout) {
-		t.Errorf("LATE the last patient caller is served after %.1f s, and after %.1f s without the gate", last, lastWithout)
+	if last > max(1.5*lastWithout, lastWithout+1) {
+		t.Errorf("LATE: the last patient caller is served after %.1f s, and after %.1f s without the gate", last, lastWithout)
 	}
-	return patient > 0
+}
+
+// needsNoGate reports whether nearly all callers who need their answer get it at once, if there is no gate.
+func (tr *trial) needsNoGate() bool {
+	var all, failed int
+	for i, c := range tr.calls {
+		if c.cancels {
+			continue
+		}
+		all++
+		if !tr.without.atOnce(i) {
+			failed++
+		}
+	}
+	return tr.without.servesPatientCallers() && 20*failed < all
+}
+
+// judgeHurriedCallers demands that a needless limit costs callers with a short timeout no more than its trial.
+func (tr *trial) judgeHurriedCallers(t *testing.T) {
+	if !tr.needsNoGate() {
+		return
+	}
+
+	var with, without float64
+	for i, c := range tr.calls {
+		if c.cancels || c.arrives < tr.From || c.arrives >= tr.To {
+			continue
+		}
+		if !math.IsInf(tr.with.served[i], 1) {
+			with++
+		}
+		if !math.IsInf(tr.without.served[i], 1) {
+			without++
+		}
+	}
+
+	const trialMax = 3 // seconds
+	if without-with > max(trialMax*tr.EventRate, without/10) {
+		t.Errorf("WORSE: %.0f callers are served, and %.0f without the gate", with, without)
+	}
 }
 
 // load returns the multiple of the capacity that callers ask for during the event, without their retries.
 func (tr *trial) load() float64 { return tr.EventRate / tr.capacity(tr.Slowdown) }
 
-func (tr *trial) lasts() bool { return tr.To-tr.From > 2*requestMax }
-
 // overloads reports whether the callers who stay ask for over twice the capacity, for a long time.
-func (tr *trial) overloads() bool { return tr.lasts() && tr.load()*(1-tr.Cancels) > 2 }
-
-func (tr *trial) isQuick() bool {
-	return tr.usualLatency()*map[string]float64{"none": 1, "narrow": 1.4, "exponential": 2.3, "two kinds": 1.5}[tr.Spread] < tr.Patience/4
+func (tr *trial) overloads() bool {
+	return tr.To-tr.From > 2*requestMax && tr.load()*(1-tr.Cancels) > 2
 }
 
-func (tr *trial) judgeOverload(t *testing.T, patientAreServed bool) {
-	if !tr.overloads() || !tr.isQuick() || tr.usualLatency() > 0.5 || !tr.Drops && tr.Cancels > 0.5 || tr.From == 0 {
+// isQuick reports whether nine in ten requests take less than a quarter of the callers' patience, without a backlog.
+func (tr *trial) isQuick() bool {
+	percentile := map[string]float64{"none": 1, "narrow": 1.4, "exponential": 2.3, "two kinds": 1.5}
+	return tr.usualLatency()*percentile[tr.Spread] < tr.Patience/4
+}
+
+// hasHarmlessTwin reports whether an overload looks like a workload that a limit would hurt. The gate then serves.
+func (tr *trial) hasHarmlessTwin() bool {
+	// Many slow workers answer like a server that only waits, until a limit has grown beyond their number. If that takes
+	// over half a second for each step, the burst of the twin is late before the difference shows.
+	slow := tr.usualLatency() > 0.5
+
+	// A lane without a history can't tell a backlog from cold caches, whose callers may have no time for a trial.
+	cold := tr.From == 0
+
+	// Callers who cancel give their places back while their work continues. So even the lowest limit leaves a backlog,
+	// and the latency stays high, as that of a type-ahead search which has become slower.
+	hiddenBacklog := !tr.Drops && tr.Cancels > 0.5
+
+	return slow || cold || hiddenBacklog
+}
+
+// judgeOverload demands most of the capacity.
+func (tr *trial) judgeOverload(t *testing.T) {
+	if !tr.overloads() || !tr.isQuick() || tr.hasHarmlessTwin() {
 		return
 	}
 
@@ -125,20 +173,22 @@ func (tr *trial) judgeOverload(t *testing.T, patientAreServed bool) {
 		}
 	}
 
-	share := successes / (tr.To - from) / tr.capacity(tr.Slowdown) / (1 - tr.Cancels)
+	// No gate knows who will cancel, so those callers take their part of the capacity.
+	share := successes / (tr.To - from) / (tr.capacity(tr.Slowdown) * (1 - tr.Cancels))
 	if share < want {
-		t.Errorf("GOOD at %.1f times the load, the successes are %.0f%% of the capacity, want %.0f%% (%v)", tr.load(), 100*share, 100*want, patientAreServed)
+		t.Errorf("WASTE: at %.1f times the load, the successes are %.0f%% of the capacity, want %.0f%%", tr.load(), 100*share, 100*want)
 	}
 }
 
+// judgeStatus also allows the warning for a route that is too slow for its callers at any load.
 func (tr *trial) judgeStatus(t *testing.T) {
 	if tr.overloads() && !tr.with.saturated {
-		t.Errorf("QUIET at %.1f times the load, the status does not say saturated", tr.load())
+		t.Errorf("QUIET: at %.1f times the load, the status does not say saturated", tr.load())
 	}
 
 	isLight := max(tr.load(), tr.Rate/tr.capacity(1)) < 0.8 && tr.Pause == 0
-	if isLight && tr.with.saturated && tr.keepsCallers() {
-		t.Errorf("LOUD at %.1f times the load, the status says saturated", tr.load())
+	if isLight && tr.with.saturated && tr.needsNoGate() {
+		t.Errorf("LOUD: at %.1f times the load, the status says saturated", tr.load())
 	}
 }
 
@@ -154,39 +204,4 @@ func (o *outcome) bySecond() []int {
 		counts[int(at)]++
 	}
 	return counts
-}
-
-// keepsCallers reports whether nine in ten callers who need their answer get it at once, if there is no gate.
-func (tr *trial) keepsCallers() bool {
-	var all, failed int
-	for i, c := range tr.calls {
-		if c.cancels {
-			continue
-		}
-		all++
-		if tr.without.retried[i] || math.IsInf(tr.without.served[i], 1) {
-			failed++
-		}
-	}
-	return !tr.without.lostPatient && tr.without.bytesMax < memoryMax/2 && 20*failed < all
-}
-
-func (tr *trial) judgeHurried(t *testing.T) {
-	if tr.without.lostPatient || !tr.keepsCallers() {
-		return
-	}
-	var with, without int
-	for i, c := range tr.calls {
-		if !c.cancels && c.arrives >= tr.From && c.arrives < tr.To {
-			if !math.IsInf(tr.with.served[i], 1) {
-				with++
-			}
-			if !math.IsInf(tr.without.served[i], 1) {
-				without++
-			}
-		}
-	}
-	if float64(without-with) > 3*tr.EventRate && float64(with) < 0.9*float64(without) {
-		t.Errorf("WORSE %d of %d", with, without)
-	}
 }

@@ -7,7 +7,7 @@ import (
 
 const (
 	requestMax = 10.0      // seconds, like all times here
-	memoryMax  = 256 << 20 // of an instance, beside what it needs when it is idle
+	memoryMax  = 128 << 20 // for the requests of an instance
 	calmTime   = 6.0       // of the usual load, before and after the event
 )
 
@@ -75,6 +75,7 @@ func generate(r *rand.Rand) workload {
 
 // chooseServer returns the rate to which the load is scaled.
 func (w *workload) chooseServer(r *rand.Rand) float64 {
+	// With fewer answers in a lane, five seconds are too short to measure anything.
 	rate := between(r, 15, 60) * float64(w.Instances*w.Routes)
 	switch w.Kind {
 	case waits:
@@ -125,7 +126,9 @@ func (w *workload) chooseEvent(r *rand.Rand, scale float64) {
 		w.Rate = min(w.EventRate, scale*w.Slowdown/2)
 	}
 
-	if (w.Hidden || w.EventRate < 3*scale && w.EventRate > 2*scale) && length == 25 {
+	// These take longer until the first caller runs out of time.
+	buildsSlowly := w.EventRate > 2*scale && w.EventRate < 3*scale
+	if length == 25 && (w.Hidden || buildsSlowly) {
 		length = 35
 	}
 	w.To = w.From + length

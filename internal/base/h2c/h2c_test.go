@@ -1,0 +1,55 @@
+package h2c_test
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/base/h2c"
+)
+
+func TestBodiesThatWaitDoNotStallTheirConnection(t *testing.T) {
+	arrived := make(chan struct{})
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/wait" {
+			arrived <- struct{}{}
+			<-r.Context().Done()
+			return
+		}
+		io.Copy(io.Discard, r.Body)
+	}))
+	h2c.Accept(server.Config)
+	server.Start()
+	defer server.Close()
+
+	transport := &http.Transport{Protocols: new(http.Protocols)}
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	defer transport.CloseIdleConnections()
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	post := func(path string) error {
+		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL+path, bytes.NewReader(make([]byte, 2<<20)))
+		answer, err := transport.RoundTrip(request)
+		if err != nil {
+			return err
+		}
+		return answer.Body.Close()
+	}
+
+	require.NoError(t, post("/"))
+	for range 100 {
+		waiting.Go(func() { post("/wait") })
+		<-arrived
+	}
+
+	require.NoError(t, post("/"))
+}

@@ -7,7 +7,7 @@ import "time"
 const (
 	// crowdMin is the number of running requests, in all lanes, below which no limit begins.
 	crowdMin = 8
-	// usualMax is the usual latency above which a crowd begins no limit, because its trial would take too long.
+	// usualMax is the usual latency above which a crowd alone begins no limit, because a trial takes long. It must be late, too.
 	usualMax = 550 * time.Millisecond
 	// trialTime is how long a new limit has to bring the latency down.
 	trialTime = 1500 * time.Millisecond
@@ -49,19 +49,24 @@ func (l *lane) watch(now time.Time) {
 		l.company = 0
 		l.limiter = limiter{limit: limitMin, trial: now, onTrial: true}
 		l.queued = now
+		l.formed = now
 	case l.isCrowded(now):
 		l.limiter = limiter{limit: float64(l.running.Len()), trial: now, onTrial: true}
 		l.queued = now
+		l.formed = now
 	}
 }
 
 // isCrowded looks at running requests, because the first late answer would come too late.
 func (l *lane) isCrowded(now time.Time) bool {
-	if !l.known() || l.usual >= usualMax || l.gate.running < crowdMin {
+	if !l.known() || l.gate.running < crowdMin {
 		return false
 	}
 	if float64(l.running.Len()) < 2*l.company+limitMin+1 {
 		return false
+	}
+	if l.usual >= usualMax {
+		return l.meanAge(now) > l.usual
 	}
 	return now.Sub(placeOf(l.running.Front()).began) > tick
 }
@@ -81,6 +86,9 @@ func (l *lane) aimsLowest(now time.Time) bool {
 // target returns the latency at which the limit aims.
 func (l *lane) target(now time.Time) time.Duration {
 	target := max(slack, 2*l.usual)
+	if patience := l.patience(now); patience > time.Second && l.usual > patience/3 && !l.onTrial && l.aimsLowest(now) {
+		return max(slack, l.usual/2) // the baseline may have been learned in a backlog
+	}
 	if l.aimsLowest(now) {
 		return target
 	}
@@ -107,7 +115,7 @@ func (l *lane) overdue(now time.Time) time.Duration {
 	if l.onTrial || l.refuses(now) {
 		return 0
 	}
-	return max(l.longestWait(now)-l.patience(now), 0)
+	return max(l.longestWait(now)-l.presumedPatience(now), 0)
 }
 
 // concludeTrial ends a trial that has shown whether a lower limit lowers the latency.
@@ -120,8 +128,12 @@ func (l *lane) concludeTrial(now time.Time) {
 	atLeast := int(l.limit) == limitMin && l.running.Len() <= limitMin
 	slowAnyway := l.tried >= samplesMin && atLeast && l.wasted < 0.25
 
+	// A slow lane has time for only a few rounds. If its latency has stayed within bounds, the limit may as well continue.
+	overdue := now.Sub(l.trial) > l.gate.requestMax/4
+	bearable := l.usual > slack && l.tried >= samplesMin/2 && l.latency < min(5*l.usual, l.gate.requestMax/5)
+
 	switch {
-	case helped:
+	case helped, overdue && bearable:
 		l.onTrial = false
 	case slowAnyway:
 		// That latency is usual now. The limit gets room for twice the arrivals, and falls again if the latency rises.
@@ -168,6 +180,9 @@ func (l *lane) observe(p *Place, gaveUp bool, now time.Time) {
 	if p.began.IsZero() {
 		return
 	}
+	if p.began.Sub(p.arrived) > l.gate.requestMax/2 { // few callers wait so long, although a proxy may
+		p.lost = true
+	}
 
 	// The requests that are still running count too. Otherwise, quick answers would hide a backlog of slow ones.
 	took := max(now.Sub(p.began), 1)
@@ -201,5 +216,8 @@ func (l *lane) observeAnswerToTrial(p *Place, took time.Duration, weight float64
 		l.trial = now
 	case l.aimsLowest(now) && p.began.After(l.trial):
 		l.noteLowest(took, weight)
+		if l.tried >= samplesMin && l.usual > usualMax {
+			l.usual = min(l.usual, 3*l.lowest/2)
+		}
 	}
 }

@@ -27,7 +27,9 @@ type lane struct {
 	starts  time.Duration // the sum of their start times, since the gate was created
 	waiting list.List     // of *Place, the oldest first
 	queued  time.Time     // when a request last had to wait, or the limit began
+	formed  time.Time     // when the present queue began
 	timer   *time.Timer   // nil without a queue
+	due     time.Time     // when it should fire
 	refused time.Time     // when a request was last refused, or was about to run out of time
 
 	baseline
@@ -57,7 +59,18 @@ func (l *lane) refuses(now time.Time) bool { return now.Sub(l.refused) < calmAft
 
 // hasPatientCaller reports whether the oldest request in the queue has waited for longer than the callers who leave.
 func (l *lane) hasPatientCaller(now time.Time) bool {
-	return l.waiting.Len() > 0 && !l.refuses(now) && l.longestWait(now) >= l.patience(now)*21/20
+	return l.waiting.Len() > 0 && !l.refuses(now) && l.longestWait(now) >= l.presumedPatience(now)*21/20
+}
+
+// presumedPatience is like patience. But if a queue lasts and nobody is seen to leave, a proxy may be hiding that. So the
+// newest requests go first, and the older ones follow while they still have time.
+func (l *lane) presumedPatience(now time.Time) time.Duration {
+	patience := l.patience(now)
+	lasts := !l.onTrial && now.Sub(l.formed) > l.gate.requestMax/2
+	if lasts && patience == 0 {
+		return l.gate.requestMax * 11 / 20
+	}
+	return patience
 }
 
 // answersNobody reports whether the callers leave before their answers, with or without the limit. Only a patient one can get one.
@@ -109,9 +122,13 @@ func (l *lane) stop(p *Place) {
 func (l *lane) enqueue(p *Place, now time.Time) {
 	p.began = time.Time{}
 	p.verdict = make(chan error, 1)
+	if l.waiting.Len() == 0 && now.Sub(l.queued) > slack {
+		l.formed = now
+	}
 	p.element = l.waiting.PushBack(p)
 	l.queued = now
 	if l.timer == nil {
+		l.due = now.Add(tick)
 		l.timer = time.AfterFunc(tick, l.review)
 	}
 }
@@ -150,6 +167,9 @@ func (l *lane) review() {
 	l.gate.mu.Lock()
 	defer l.gate.mu.Unlock()
 	now := time.Now()
+	if now.Sub(l.due) > tick {
+		l.gate.lagged = now
+	}
 
 	if l.waiting.Len() > 0 {
 		l.reviewQueue(now)
@@ -160,6 +180,7 @@ func (l *lane) review() {
 		l.timer = nil
 		return
 	}
+	l.due = now.Add(tick)
 	l.timer.Reset(tick)
 }
 
@@ -182,7 +203,8 @@ func (l *lane) reviewQueue(now time.Time) {
 // arrivalsHaveEnded reports whether far fewer requests have arrived lately than while the queue grew.
 func (l *lane) arrivalsHaveEnded(now time.Time) bool {
 	waited := l.longestWait(now)
-	if waited < burstTime || now.Sub(l.gate.memory.short) < calmAfter { // a lack of memory hides arrivals
+	hidden := now.Sub(l.gate.memory.short) < calmAfter || now.Sub(l.gate.lagged) < calmAfter // they wait for memory or the CPU
+	if waited < burstTime || hidden {
 		return false
 	}
 

@@ -143,7 +143,7 @@ func (p *Place) Leave() {
 	p.removeLocked(now)
 }
 
-// Lost reports whether a request that has left was lost to the load. That is so if it ran out of time, or if its caller left
+// Lost reports whether a request that has left was lost to the load. That is so if it ran out of time, if it queued for half of that time, or if its caller left
 // after more than 250 ms, while the lane had a long queue or answered hardly anybody. Other callers leave
 // for reasons of their own.
 func (p *Place) Lost() bool { return p != nil && p.lost }

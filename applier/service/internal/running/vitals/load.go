@@ -49,7 +49,7 @@ func (l *Load) Note(ctx context.Context, cause string, began time.Time, lost boo
 		cause = "the memory for requests"
 	case refused:
 		l.Refused.Add(1)
-	case err != nil && lost:
+	case lost:
 		l.Lost.Add(1)
 	default:
 		if err == nil {

@@ -100,7 +100,7 @@ func (w *run[S]) behind(ctx context.Context, declined error) (bool, error) {
 		return false, declined
 	}
 	if !w.asked {
-		end, err := w.log.HighWaterMark(ctx, w.work.Partition)
+		end, err := w.logEnd(ctx)
 		if err != nil {
 			return false, fmt.Errorf("check that the view is up to date before declining: %w", err)
 		}
@@ -113,6 +113,21 @@ func (w *run[S]) behind(ctx context.Context, declined error) (bool, error) {
 		return false, err
 	}
 	return true, nil
+}
+
+// logEnd returns the last committed transaction of the partition. A type that wraps a client may have a
+// HighWaterMark of its own, so only a client itself is asked in the quicker way.
+func (w *run[S]) logEnd(ctx context.Context) (waltz.ID, error) {
+	client, is := w.log.(*waltz.Client)
+	if !is {
+		return w.log.HighWaterMark(ctx, w.work.Partition)
+	}
+
+	ends, err := client.Ends(ctx, w.work.Partition)
+	if err != nil {
+		return waltz.None, err
+	}
+	return ends[0].ID, nil
 }
 
 // waitFor waits until the view shows transaction id, or the log has lost it.

@@ -27,6 +27,7 @@ type Client struct {
 	pool      *codec.Pool
 	known     []atomic.Int64 // for each partition, the highest ID known to be committed
 	watcher   *watcher
+	stored    *storedEnds
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -98,6 +99,21 @@ func (c *Client) learn(p Partition, id txn.ID) {
 		if known.CompareAndSwap(old, int64(id)) {
 			return
 		}
+	}
+}
+
+// spawn runs a task in a goroutine that Close waits for. The task must end with the client's context. After Close,
+// it therefore ends soon, and spawn runs it itself.
+func (c *Client) spawn(task func()) {
+	c.mu.Lock()
+	closed := c.closed
+	if !closed {
+		c.tasks.Go(task)
+	}
+	c.mu.Unlock()
+
+	if closed {
+		task()
 	}
 }
 

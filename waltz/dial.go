@@ -101,6 +101,7 @@ func (c *Client) adopt(d *clientpb.DescribeResponse) {
 		limits: Limits{DataBytesMax: l.GetDataBytesMax(), LocksMax: int(l.GetLocksMax()), GroupBytesMax: l.GetGroupBytesMax()},
 	}
 	c.watcher = newWatcher(c, c.cluster.partitions)
+	c.stored = newStoredEnds(c)
 	c.known = make([]atomic.Int64, c.cluster.partitions)
 	for i := range c.known {
 		c.known[i].Store(int64(None))

@@ -14,6 +14,8 @@ import (
 func (s *Subscription) run() {
 	defer close(s.ended)
 	defer s.cancel()
+	s.c.stored.feeds[s.o.Partition].Add(1)
+	defer s.c.stored.feeds[s.o.Partition].Add(-1)
 	stop := context.AfterFunc(s.c.ctx, s.cancel)
 	defer stop()
 	b := newBackOff()

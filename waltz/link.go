@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/rounds"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/proto/clientpb"
@@ -34,6 +36,8 @@ type link struct {
 	cancel context.CancelFunc
 	demand chan struct{} // has a token if a stream must be opened
 	work   chan struct{} // has a token if the sender has something to do
+
+	questions sync.Map // a *boundsQuestion for each Partition that was asked about
 
 	// Guarded by Client.mu.
 	stream  grpc.ClientStream       // nil if there is none
@@ -133,8 +137,23 @@ func (l *link) openStream(ctx context.Context, method string, request any) (grpc
 	return stream, nil
 }
 
-// bounds asks where a partition begins and ends, and whether it still has what the client has seen.
+// boundsQuestion is shared by the callers of one partition. With one for all, a partition that can't answer would hold up the others.
+type boundsQuestion = rounds.Question[struct{}, *clientpb.HighWaterMarkResponse]
+
+// bounds asks where a partition begins and ends, and whether it still has what the client has seen. Concurrent calls
+// share the answer, and must not change it.
 func (l *link) bounds(ctx context.Context, p Partition) (*clientpb.HighWaterMarkResponse, error) {
+	q, found := l.questions.Load(p)
+	if !found {
+		ask := func(ctx context.Context, _ []struct{}) (*clientpb.HighWaterMarkResponse, error) {
+			return l.askBounds(ctx, p)
+		}
+		q, _ = l.questions.LoadOrStore(p, &boundsQuestion{Ask: ask, Life: l.c.ctx, Go: l.c.spawn})
+	}
+	return q.(*boundsQuestion).Answer(ctx)
+}
+
+func (l *link) askBounds(ctx context.Context, p Partition) (*clientpb.HighWaterMarkResponse, error) {
 	known := l.c.known[p].Load()
 	points := l.c.watcher.seen[p].Points()
 	request := &clientpb.HighWaterMarkRequest{Partition: int32(p), ClusterKey: l.c.cluster.key}
@@ -146,7 +165,7 @@ func (l *link) bounds(ctx context.Context, p Partition) (*clientpb.HighWaterMark
 		return nil, callError(err)
 	}
 	l.c.known[p].CompareAndSwap(known, r.GetHighWaterMark()) // it is lower after a loss
-	l.c.watcher.compare(p, points, xslices.Integers[ID](r.GetKept()))
+	l.c.watcher.compare(p, comparison{owner: l.addr, stamp: Stamp(r.GetStamp()), points: points}, xslices.Integers[ID](r.GetKept()))
 	return r, nil
 }
 

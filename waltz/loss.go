@@ -22,7 +22,7 @@ type Loss struct {
 // closed at the next one. Don't change the slice. The client also logs each loss.
 //
 // It compares what it has seen with the log after a broken stream or a change of the store session,
-// and in each call of [Client.HighWaterMark]. Servers before 0.5.0 can't tell.
+// and in each call of [Client.HighWaterMark] or [Client.Ends]. Servers before 0.5.0 can't tell.
 func (c *Client) Losses() (all []Loss, more <-chan struct{}) {
 	now := c.watcher.losses.Load()
 	return slices.Clip(now.all), now.more
@@ -40,12 +40,21 @@ type watcher struct {
 	seen   []witness.Partition
 	doubts []atomic.Int64 // by partition: requests for a comparison; a goroutine runs while there are any
 
-	comparing sync.Mutex // no comparison returns before an earlier one has stored its loss
+	comparing sync.Mutex   // no comparison returns before an earlier one has stored its loss
+	compared  []comparison // by partition: the last one; guarded by comparing
 	losses    atomic.Pointer[losses]
+}
+
+// comparison says what an owner has compared with the log.
+type comparison struct {
+	owner  string // its address
+	stamp  Stamp  // of the partition's last transaction at that time
+	points []txn.Point
 }
 
 func newWatcher(c *Client, partitions int) *watcher {
 	w := &watcher{c: c, seen: make([]witness.Partition, partitions), doubts: make([]atomic.Int64, partitions)}
+	w.compared = make([]comparison, partitions)
 	w.losses.Store(&losses{more: make(chan struct{})})
 	return w
 }
@@ -89,13 +98,14 @@ func (w *watcher) leftLocked(left func(p int) bool) {
 }
 
 // compare reports a loss if the log has not kept all points.
-func (w *watcher) compare(p Partition, points []txn.Point, kept []ID) {
-	if len(kept) != len(points) {
+func (w *watcher) compare(p Partition, c comparison, kept []ID) {
+	if len(kept) != len(c.points) {
 		return // an older server
 	}
 	w.comparing.Lock()
 	defer w.comparing.Unlock()
-	lost := w.seen[p].Compare(points, kept)
+	w.compared[p] = c
+	lost := w.seen[p].Compare(c.points, kept)
 	if lost.ID == None {
 		return
 	}
@@ -105,4 +115,22 @@ func (w *watcher) compare(p Partition, points []txn.Point, kept []ID) {
 	loss := Loss{Partition: p, ID: lost.ID, Stamp: lost.Stamp}
 	w.losses.Store(&losses{all: append(before.all, loss), more: make(chan struct{})})
 	close(before.more)
+}
+
+// expected returns where a partition must end at least. If it ends there, or later with the same stamp, the client
+// has no loss to find. owner is the server that has confirmed that stamp. It is "" if only a new comparison can tell.
+func (w *watcher) expected(p Partition) (least End, owner string) {
+	w.comparing.Lock()
+	defer w.comparing.Unlock()
+
+	last := w.compared[p]
+	least = End{ID: None, Stamp: last.stamp}
+	for _, seen := range w.seen[p].Points() {
+		if seen.Stamp == last.stamp {
+			least = seen
+		} else if !slices.Contains(last.points, seen) {
+			return least, ""
+		}
+	}
+	return least, last.owner
 }

@@ -44,7 +44,7 @@ type Transport struct {
 	// Supervised says that the transport soon closes its connections to a server that is dead or frozen. An idle
 	// client then does not keep asking who the owners are, and it always asks the first server first.
 	Supervised bool
-	// Extension is anything else that the scheme offers to packages that know it. The client does not use it.
+	// Extension is anything else that the scheme offers to packages that know it.
 	Extension any
 }
 

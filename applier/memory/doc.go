@@ -53,7 +53,7 @@
 // # Bounds
 //
 // Values and idempotency keys use a limited amount of memory. When it is full, values that were not read lately
-// make room.
+// make room. Readers that decide nothing use [View.Look], which never replaces a value that contexts need.
 //
 // Contexts don't wait for the tables, unless these are more than some thousand transactions behind.
 //

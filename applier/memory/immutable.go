@@ -29,9 +29,7 @@ func (k *kind) size(value any) int {
 func (e Entity[S, K, V]) Reload(ctx context.Context, r *Reads[S], key K) (V, error) {
 	id := e.id(key)
 	r.p.mu.Lock()
-	if s := r.p.values.slots.find(id); s != nil {
-		r.p.values.remove(s)
-	}
+	r.p.values.drop(id)
 	r.p.mu.Unlock()
 	delete(r.asked, id)
 	return e.Get(ctx, r, key)

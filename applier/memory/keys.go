@@ -91,7 +91,7 @@ func (p *partition[S]) done(ctx context.Context, key string) (at, id waltz.ID, _
 // lookUp asks the tables for a key.
 func (p *partition[S]) lookUp(ctx context.Context, key string) (answer, error) {
 	if p.v.batchesKeys() {
-		q := p.request(entity{kind: keyKind, text: key})
+		q := p.request(entity{kind: keyKind, text: key}, deciding)
 		if err := p.await(ctx, q); err != nil {
 			return answer{}, err
 		}
@@ -156,7 +156,7 @@ func (p *partition[S]) askKeys(keys []string) (asked []*request, used bool) {
 		}
 	}
 	for _, key := range unknown {
-		asked = append(asked, p.request(entity{kind: keyKind, text: key}))
+		asked = append(asked, p.request(entity{kind: keyKind, text: key}, deciding))
 	}
 	return asked, false
 }
@@ -170,7 +170,7 @@ var ErrKeyUsed = errors.New("the idempotency key was used")
 // With early, it may call read before it knows, so that the keys share a round trip with the first values. If one was used,
 // whatever read has done does not count, not even a panic.
 func (v *View[S]) SnapshotUnused(ctx context.Context, p waltz.Partition, keys []string, early bool, read func(context.Context, *Reads[S], txcontext.State) error) error {
-	return v.execute(ctx, p, func(r *Reads[S]) (err error) {
+	return v.execute(ctx, p, deciding, func(r *Reads[S]) (err error) {
 		asked, used := r.p.askKeys(keys) // after the position, so the answers are complete up to it
 		switch {
 		case used:

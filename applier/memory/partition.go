@@ -172,10 +172,12 @@ func (p *partition[S]) forget() {
 const windowMin = 2048
 
 // trim forgets transactions that the tables have. A large window costs time in its maps and in the garbage collector.
+// It also advances the time of the values.
 func (p *partition[S]) trim(mark waltz.ID) {
 	oldest := p.loads.oldest(mark)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.values.tick(time.Now())
 	for len(p.recent.past) > windowMin && p.recent.past[windowMin].id <= oldest {
 		p.recent.forget()
 	}
@@ -277,7 +279,7 @@ func (p *partition[S]) shown(mark waltz.ID) {
 
 // value returns a value that is in memory, and the last transaction that may have changed it. open is the
 // number of dead letters that change the entity.
-func (p *partition[S]) value(e entity) (value any, changed waltz.ID, open int, here bool) {
+func (p *partition[S]) value(e entity, why use) (value any, changed waltz.ID, open int, here bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if open := p.letters.of(e); open > 0 {
@@ -289,6 +291,9 @@ func (p *partition[S]) value(e entity) (value any, changed waltz.ID, open int, h
 	}
 	if !s.read.Load() {
 		s.read.Store(true)
+	}
+	if why == deciding {
+		p.values.protect(s)
 	}
 	return s.value, s.changed, 0, true
 }

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"slices"
 	"sync"
@@ -14,6 +15,7 @@ import (
 // request asks the tables for a value, or for an idempotency key.
 type request struct {
 	entity  entity
+	needed  bool          // a context has asked; guarded by loads.mu while others may join
 	done    chan struct{} // closed when the rest is set
 	value   any
 	changed waltz.ID // nothing has changed the value after this transaction
@@ -57,18 +59,25 @@ const (
 	readTimeout = 10 * time.Second
 )
 
+var errCrowded = errors.New("too many values are being loaded")
+
 // request asks for an entity that is not in memory. Contexts that want the same entity share a request.
 // One for a bulk read stays in the queue until somebody waits, so that the context can add others.
-func (p *partition[S]) request(e entity) *request {
+func (p *partition[S]) request(e entity, why use) *request {
 	l := &p.loads
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if q := l.shared[e]; q != nil {
+		q.needed = q.needed || why == deciding
 		return q
 	}
-	q := &request{entity: e, done: make(chan struct{})}
+	q := &request{entity: e, needed: why == deciding, done: make(chan struct{})}
 	if l.ended {
 		q.fail(ErrEnded)
+		return q
+	}
+	if why == passing && len(l.waiting) >= readMax { // no number of waiting callers limits such requests
+		q.fail(errCrowded)
 		return q
 	}
 	if e.of().kept {

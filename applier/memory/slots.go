@@ -20,12 +20,13 @@ const chunkSlots = 64
 
 // slot is the place of one value.
 type slot struct {
-	entity  entity
-	value   any
-	changed waltz.ID // nothing has changed the value after this transaction
-	bytes   int
-	tag     uint32      // of the entity
-	read    atomic.Bool // since the clock's hand has passed
+	entity      entity
+	value       any
+	changed     waltz.ID // nothing has changed the value after this transaction
+	bytes       int
+	tag         uint32       // of the entity
+	read        atomic.Bool  // since the clock's hand has passed
+	neededUntil atomic.Int32 // a minute of [values]; until then, only contexts may replace the value
 }
 
 // tag returns a hash of the entity.
@@ -78,6 +79,7 @@ func (t *slots) remove(s *slot) {
 	t.index.Remove(entry)
 	s.entity, s.value, s.changed, s.bytes, s.tag = last.entity, last.value, last.changed, last.bytes, last.tag
 	s.read.Store(last.read.Load())
+	s.neededUntil.Store(last.neededUntil.Load())
 	*last = slot{}
 	if keep := t.len()/chunkSlots + 2; len(t.chunks) > keep { // one spare chunk, for the next add
 		clear(t.chunks[keep:])

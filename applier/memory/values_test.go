@@ -14,7 +14,7 @@ func TestTheNewestValueIsNotEvictedFirst(t *testing.T) {
 	v := newValues(100 * slotBytes)
 	evicted := 0
 	for n := range 1000 {
-		v.put(nth(n), n, 0)
+		v.put(nth(n), n, 0, true)
 		if n >= 5 && v.slots.find(nth(n-5)) == nil {
 			evicted++
 		}

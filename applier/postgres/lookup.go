@@ -30,18 +30,27 @@ func (d *database) LookUp(ctx context.Context, r driver.Ref, q *lookup.Request) 
 	})
 }
 
-func (s *session) readAll(ctx context.Context, all []*sqltable.Query, lacksPath bool) error {
-	var b pgx.Batch
-	switch {
-	case lacksPath: // the driver describes new queries before it runs a batch, and that must find the right tables
-		if err := s.conn.PgConn().Exec(ctx, beginRead+";"+s.d.local).Close(); err != nil {
-			return s.trouble(err)
-		}
-	case s.d.local != "":
-		b.Queue(beginRead)
+// beginBatch returns a batch that begins a snapshot. If the connection comes from another snapshot, the batch first ends that one.
+func (s *session) beginBatch(ctx context.Context, lacksPath bool) (*pgx.Batch, error) {
+	b := new(pgx.Batch)
+	if lacksPath { // the driver describes new queries before it runs a batch, and that must find the right tables
+		return b, s.trouble(s.conn.PgConn().Exec(ctx, beginRead+";"+s.d.local).Close())
+	}
+
+	if s.conn.PgConn().TxStatus() != 'I' {
+		b.Queue(endRead)
+	}
+	b.Queue(beginRead)
+	if s.d.local != "" {
 		b.Queue(s.d.local)
-	default:
-		b.Queue(beginRead)
+	}
+	return b, nil
+}
+
+func (s *session) readAll(ctx context.Context, all []*sqltable.Query, lacksPath bool) error {
+	b, err := s.beginBatch(ctx, lacksPath)
+	if err != nil {
+		return err
 	}
 
 	var guards []string
@@ -56,5 +65,5 @@ func (s *session) readAll(ctx context.Context, all []*sqltable.Query, lacksPath 
 		b.Queue(q.SQL, q.Args...).Query(func(rows pgx.Rows) error { return q.Read(rows) })
 	}
 	b.Queue("COMMIT")
-	return s.trouble(s.conn.SendBatch(ctx, &b).Close())
+	return s.trouble(s.conn.SendBatch(ctx, b).Close())
 }

@@ -4,15 +4,17 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // AllowStale returns a context whose reads prefer an old result to none. Such a read waits at most
-// for wait until the log answers and the tables have caught up. Then it reads the tables as they
+// for wait until the log answers and the tables have caught up. Then it reads the rows as they
 // are. With a wait of 0, it does not ask the log at all.
 //
 // AllowStale applies to [Service.Read], [Service.ReadIncomplete] and each Get, but never within a
@@ -85,68 +87,83 @@ func (d *decider) staleReads(ctx context.Context) *staleReads {
 	return s
 }
 
-// targets returns the transactions that a read outside of decisions must see, one for each of some
-// partitions. If the read may be stale, the tables have them already, and the memory may never
-// get them.
-func (d *decider) targets(ctx context.Context, partitions []waltz.Partition) (ids []waltz.ID, stale bool, err error) {
-	ids = make([]waltz.ID, len(partitions))
+// targets returns, by partition, the transactions that a read of the whole set must see. If the read may be
+// stale, the tables have them already.
+func (d *decider) targets(ctx context.Context) ([]waltz.ID, error) {
+	partitions := d.partitions()
+	ids := slices.Repeat([]waltz.ID{waltz.None}, d.partitioner.Count)
+
 	reads := d.staleReads(ctx)
 	if reads == nil {
-		for i, p := range partitions {
-			bounds, err := d.logBounds(ctx, p)
-			if err != nil {
-				return nil, false, err
-			}
-			ids[i] = bounds.HighWaterMark
+		ends, err := d.logEnds(ctx, partitions...)
+		for i, end := range ends {
+			ids[partitions[i]] = end.ID
 		}
-		return ids, false, nil
+		return ids, err
 	}
+
+	// Each partition has a call of its own, so that one that is down makes no other one stale. They still share a question.
 	waiting, cancel := context.WithTimeout(ctx, reads.wait)
 	defer cancel()
-	var statuses []applier.PartitionStatus
-	for i, p := range partitions {
-		ids[i], err = d.catchUpWith(waiting, p)
-		if err == nil {
-			continue
-		}
-		if ctx.Err() != nil || waiting.Err() == nil && !errors.Is(err, waltz.ErrUnavailable) {
-			return nil, true, err
-		}
-		if statuses == nil {
-			statuses = d.tables.Status()
-		}
-		status := statusOf(statuses, p)
-		ids[i] = status.HighWaterMark
-		reads.add(status, d.asOf(status))
-	}
-	return ids, true, nil
+	err := parallel.Each(ctx, len(partitions), len(partitions), func(_ context.Context, i int) (err error) {
+		p := partitions[i]
+		end, err := d.logEnd(waiting, p)
+		ids[p], err = d.settle(ctx, waiting, reads, p, end, err)
+		return err
+	})
+	return ids, err
 }
 
-// target is like targets, for one partition.
-func (d *decider) target(ctx context.Context, p waltz.Partition) (id waltz.ID, stale bool, _ error) {
-	if err := d.checkPartition(p); err != nil {
-		return waltz.None, false, err
+// settle returns the transaction that the tables have for a read that may be stale. That is the log's answer end, if
+// the log has given one and the tables reach it before waiting ends. Otherwise settle records how stale they are.
+func (d *decider) settle(ctx, waiting context.Context, reads *staleReads, p waltz.Partition, end waltz.ID, err error) (waltz.ID, error) {
+	if err == nil && end != waltz.None {
+		err = d.tables.WaitFor(waiting, p, end)
 	}
-	ids, stale, err := d.targets(ctx, []waltz.Partition{p})
-	if err != nil {
-		return waltz.None, stale, err
+	if err == nil {
+		return end, nil
 	}
-	return ids[0], stale, nil
+
+	late := waiting.Err() != nil || errors.Is(err, waltz.ErrUnavailable)
+	if ctx.Err() != nil || !late {
+		return waltz.None, err
+	}
+	status := statusOf(d.tables.Status(), p)
+	reads.add(status, d.asOf(status))
+	return status.HighWaterMark, nil
 }
 
-// catchUpWith waits until the tables have all that is committed in a partition, and returns the last of that.
-func (d *decider) catchUpWith(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
+// logEnds asks the log where some partitions end, and remembers that.
+func (e *environment) logEnds(ctx context.Context, partitions ...waltz.Partition) ([]waltz.End, error) {
 	if err := ctx.Err(); err != nil {
-		return waltz.None, err
+		return nil, err
 	}
-	bounds, err := d.logBounds(ctx, p)
-	if err != nil || bounds.HighWaterMark == waltz.None {
-		return waltz.None, err
+
+	asked := time.Now()
+	ends, err := e.log.Ends(ctx, partitions...)
+	if err != nil {
+		return nil, err
 	}
-	return bounds.HighWaterMark, d.tables.WaitFor(ctx, p, bounds.HighWaterMark)
+	if err := e.witness.Err(); err != nil {
+		return nil, err
+	}
+
+	for i, p := range partitions {
+		e.ends[p].Note(ends[i].ID, asked)
+	}
+	return ends, nil
 }
 
-// logBounds asks the log for the bounds of a partition, and remembers its end.
+// logEnd is like logEnds, for one partition.
+func (e *environment) logEnd(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
+	ends, err := e.logEnds(ctx, p)
+	if err != nil {
+		return waltz.None, err
+	}
+	return ends[0].ID, nil
+}
+
+// logBounds asks the owner for the bounds of a partition, and remembers its end.
 func (e *environment) logBounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error) {
 	asked := time.Now()
 	bounds, err := e.log.Bounds(ctx, p)

@@ -92,9 +92,9 @@ func (g *gateway) highWaterMarks(c *call) error {
 func (g *gateway) highWaterMark(c *call) error {
 	ctx, cancel := g.waiting(c)
 	defer cancel()
-	end, err := g.client.Bounds(ctx, c.partition)
+	ends, err := g.client.Ends(ctx, c.partition)
 	if err == nil {
-		c.send(append(appendMark(nil, c.partition, end.HighWaterMark, end.Stamp), '}'))
+		c.send(append(appendMark(nil, c.partition, ends[0].ID, ends[0].Stamp), '}'))
 	}
 	return err
 }

@@ -187,9 +187,9 @@ func (f *follower) current(ctx context.Context, names ...string) (map[string]str
 
 func (f *follower) catchUp(ctx context.Context, p waltz.Partition) (*progress, error) {
 	pauses := retry.Backoff{Min: 200 * time.Microsecond, Max: 50 * time.Millisecond}
-	end, err := f.vault.host.Log.HighWaterMark(ctx, p)
+	ends, err := f.vault.host.Log.Ends(ctx, p)
 	for ; err == nil; err = pauses.Wait(ctx) {
-		if at := f.progress[p].Load(); at != nil && at.seen >= end {
+		if at := f.progress[p].Load(); at != nil && at.seen >= ends[0].ID {
 			return at, nil
 		}
 	}

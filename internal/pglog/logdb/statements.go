@@ -51,6 +51,20 @@ func (s Statements) Exec(ctx context.Context, query string, args ...any) (pgconn
 	return conn.Exec(ctx, query, args...)
 }
 
+// SendBatch runs queries in one round trip and one transaction. Their callbacks get the results.
+func (s Statements) SendBatch(ctx context.Context, batch *pgx.Batch) error {
+	conn, release, err := s.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+
+	for _, q := range batch.QueuedQueries {
+		keepPrepared(ctx, conn, q.SQL, q.Arguments)
+	}
+	return conn.SendBatch(ctx, batch).Close()
+}
+
 // keepPrepared prepares a statement behind a proxy that shares no sessions. On a direct connection, the driver does that.
 func keepPrepared(ctx context.Context, conn *pgdial.Conn, query string, args []any) {
 	if server := conn.Server(); server.Proxied && server.OwnSession {

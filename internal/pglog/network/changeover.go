@@ -21,7 +21,7 @@ type relayedConn struct{ server, problem string }
 
 // changeOver tries to make a relayed connection direct, until ctx ends. The connection is in use all the while.
 func (n *Network) changeOver(ctx context.Context, conn *relay.Conn, address string, p *peer) {
-	r := &relayedConn{server: nameIn(address)}
+	r := &relayedConn{server: NameIn(address)}
 	n.mu.Lock()
 	n.relayed[r] = true
 	failed := p.directFailed

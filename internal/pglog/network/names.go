@@ -54,7 +54,8 @@ func Direct(address string) string {
 	return hostPort
 }
 
-func nameIn(address string) string {
+// NameIn returns the name in a server's address.
+func NameIn(address string) string {
 	name, _, _ := strings.Cut(strings.TrimSuffix(address, relaySuffix), "@")
 	return name
 }

@@ -27,6 +27,14 @@ const (
 	termMax   = 20 * time.Second
 )
 
+// A process is present while its leases have more than presenceMargin left. It has then renewed them within the last
+// 700 ms, unless their term has grown. See [logdb.DB.NotePresence].
+const (
+	presenceMargin = 600 * time.Millisecond
+	// PresentKeys is a query for the announced keys of the processes that are present.
+	PresentKeys = `SELECT key FROM {schema}.leases WHERE expires > now() + interval '600 ms'`
+)
+
 // leases keeps a store's announced keys alive, and passes what it sees to the watches.
 type leases struct {
 	db      *logdb.DB
@@ -91,6 +99,7 @@ func (l *leases) writeLocked(ctx context.Context, key string, value []byte, vers
 	statement := l.db.SQL("SELECT {schema}.metadata_announce($1, $2, $3, $4, $5, $6)")
 	err := change(ctx, l.db.Volatile, l.db.PinnedBatch(), statement, key, value, version, newVersion(), l.holder, l.termLocked())
 	if err == nil {
+		l.db.NotePresence(l.termLocked() - presenceMargin)
 		l.watches.signal(key)
 	}
 	return err
@@ -198,8 +207,14 @@ func (l *leases) pollLocked(ctx context.Context, term time.Duration) (all []news
 	batch := &pgx.Batch{}
 	query := batch.Queue(l.db.SQL(fmt.Sprintf(pollQuery, alarm.Condition)), args)
 	query.QueryRow(func(row pgx.Row) error { return row.Scan(&all, &expiry, &due) })
+	if l.live != nil { // the database was reachable, so the renewal may succeed even if its answer is lost
+		l.db.NotePresence(term - presenceMargin)
+	}
 	if err = l.db.Poll(ctx, batch); due || err != nil {
 		alarm.Ring()
+	}
+	if err == nil {
+		l.db.NotePresence(term - presenceMargin)
 	}
 
 	if len(all) == 0 {

@@ -6,13 +6,15 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 )
 
 // Batch is a [Conn] whose queries share one round trip. Its user runs twice. The first time, the batch
 // records the queries, and gives them no rows. After [Batch.Send], the same queries get their rows.
 //
-// So no query may depend on the rows of another. Each must begin with SELECT, and have only columns of text.
+// So no query may depend on the rows of another. Each must begin with SELECT, and have only columns of text
+// or integers.
 type Batch struct {
 	queries []*Query
 	sent    bool
@@ -61,6 +63,12 @@ func (b *Batch) Send(send func([]*Query) error) error {
 	return send(b.queries)
 }
 
+// Recording reports whether a connection is a [Batch] that was not sent yet.
+func Recording(c Conn) bool {
+	b, is := c.(*Batch)
+	return is && !b.sent
+}
+
 // Read keeps the rows of the query.
 func (q *Query) Read(s Scanner) error {
 	return eachText(s, q.columns, nil, func(row []nullText) { q.rows = append(q.rows, slices.Clone(row)) })
@@ -69,6 +77,10 @@ func (q *Query) Read(s Scanner) error {
 // SendUnion runs queries as one statement of MySQL, which has no pipelines. A row has the number of its query,
 // nulls as padding, and then its own columns.
 func SendUnion(ctx context.Context, c Conn, all []*Query) error {
+	if len(all) == 1 {
+		return c.Query(ctx, all[0].SQL, all[0].Args, all[0].Read)
+	}
+
 	width := 0
 	for _, q := range all {
 		width = max(width, q.columns)
@@ -134,15 +146,22 @@ func (r *bufferedRows) Next() bool {
 	return true
 }
 
-func (r *bufferedRows) Scan(to ...any) error {
+func (r *bufferedRows) Scan(to ...any) (err error) {
 	for i, cell := range r.row {
 		switch to := to[i].(type) {
 		case *nullText:
 			*to = cell
 		case *string:
 			*to = cell.String
+		case *int64:
+			*to, err = strconv.ParseInt(cell.String, 10, 64)
+		case *int:
+			*to, err = strconv.Atoi(cell.String)
 		default:
-			return fmt.Errorf("%w: it scans into a %T", ErrNotInBatch, to)
+			err = fmt.Errorf("%w: it scans into a %T", ErrNotInBatch, to)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil

@@ -19,8 +19,9 @@ import (
 // called concurrently.
 type Partition struct {
 	mu   sync.Mutex
-	runs []run // in the order in which they were first seen; at most txn.PointsMax
-	used bool  // See was called
+	runs []run         // in the order in which they were first seen; at most txn.PointsMax
+	used bool          // See was called
+	more chan struct{} // closed by the next See; nil if nobody waits
 }
 
 // run is what was seen with one stamp.
@@ -47,6 +48,10 @@ func (w *Partition) See(p txn.Point) (doubt bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.used = true
+	if w.more != nil {
+		close(w.more)
+		w.more = nil
+	}
 	switch r := w.find(p.Stamp); {
 	case r == nil:
 		w.makeRoom()
@@ -58,6 +63,21 @@ func (w *Partition) See(p txn.Point) (doubt bool) {
 		r.lost = max(r.lost, p.ID) // a late message
 	}
 	return false
+}
+
+// Has reports whether a transaction is known to be committed. If not, more is closed when that may have changed.
+func (w *Partition) Has(p txn.Point) (has bool, more <-chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	r := w.find(p.Stamp)
+	if p.ID == txn.None || r != nil && r.ID >= p.ID {
+		return true, nil
+	}
+	if w.more == nil {
+		w.more = make(chan struct{})
+	}
+	return false, w.more
 }
 
 // makeRoom forgets the oldest run if there are too many. It prefers one that the highest run implies.

@@ -111,3 +111,10 @@ func (c *cached) fromTables(ctx context.Context, span Span, limit int) (entries 
 	_, err = c.cache.heads.Get(ctx, c.reads, int64(span.Hash))
 	return entries, more, err
 }
+
+// Long reports whether a source from [Cache.Source] may give a query more members than a head has. It is false for other sources.
+func (q *Query) Long(from Source) bool {
+	c, inMemory := from.(*cached)
+	limited := q.Limit > 0 && q.Limit <= headMax
+	return inMemory && !limited && !c.head.complete
+}

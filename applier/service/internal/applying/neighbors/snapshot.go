@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // rewriter is a snapshot of PostgreSQL. Its search path also applies to the native handle, so it rewrites all queries itself.
@@ -17,10 +19,21 @@ type attacher interface {
 	Attach(file, schema string) error
 }
 
-// Over returns a handle for the application's queries. Waltz must not use the snapshot afterwards. n may be nil.
-func (n *Names) Over(ctx context.Context, snapshot model.SQL) (model.SQL, error) {
+// SetsPath reports whether [Names.Prepare] changes the search path. n may be nil.
+func (n *Names) SetsPath() bool { return n != nil && n.dialect == sqldialect.PostgreSQL }
+
+// Prepare readies a snapshot for the application's queries. Waltz must not use the snapshot afterwards. n may be nil.
+func (n *Names) Prepare(ctx context.Context, v model.View) error {
+	if !n.SetsPath() {
+		return nil
+	}
+	return sqltable.Each(ctx, v.Conn(), "SELECT set_config('search_path', $1, true)", []any{n.path}, []any{new(string)}, nil)
+}
+
+// Over returns a handle for the application's queries in a prepared snapshot. n may be nil.
+func (n *Names) Over(snapshot model.SQL) model.SQL {
 	if n == nil {
-		return snapshot, nil
+		return snapshot
 	}
 
 	if r, is := snapshot.(rewriter); is {
@@ -28,9 +41,9 @@ func (n *Names) Over(ctx context.Context, snapshot model.SQL) (model.SQL, error)
 			query, _ = n.qualify(query)
 			return query
 		})
-		return snapshot, snapshot.Exec(ctx, "SELECT set_config('search_path', $1, true)", n.path)
+		return snapshot
 	}
-	return qualifying{snapshot, n}, nil
+	return qualifying{snapshot, n}
 }
 
 // qualify adds schemas to the names of a query, and reports whether it needs SQLite's first file.

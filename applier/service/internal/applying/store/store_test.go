@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -36,6 +37,10 @@ func (r *replica) Partitions() int                                        { retu
 
 func (*replica) HighWaterMark(context.Context, waltz.Partition) (waltz.ID, error) { return end, nil }
 
+func (*replica) Ends(_ context.Context, partitions ...waltz.Partition) ([]waltz.End, error) {
+	return slices.Repeat([]waltz.End{{ID: end}}, len(partitions)), nil
+}
+
 func (*replica) Letters(context.Context, waltz.Partition, applier.LetterQuery) ([]applier.Letter, error) {
 	return []applier.Letter{{Committed: waltz.Committed{ID: end}}}, nil
 }
@@ -64,7 +69,7 @@ func TestSnapshotsAreNeverBehind(t *testing.T) {
 			if err != nil {
 				return 0, err
 			}
-			incomplete, err := s.AtLeast(ctx, ends, nil, read)
+			incomplete, err := s.AtLeast(ctx, Reading{Ends: ends}, read)
 			return len(incomplete), err
 		},
 		"SnapshotAt": func(ctx context.Context, s *Store, last waltz.Partition, read Work) (open int, err error) {

@@ -5,6 +5,7 @@
 package rounds
 
 import (
+	"runtime"
 	"context"
 	"maps"
 	"slices"
@@ -111,6 +112,8 @@ func (q *Question[K, A]) run() {
 
 // take begins the next round. If there is none, it returns nil, and the goroutine must end.
 func (q *Question[K, A]) take() *round[K, A] {
+	runtime.Gosched() // one answer wakes many callers, and those that ask again at once should share a round
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 

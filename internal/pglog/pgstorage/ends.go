@@ -12,14 +12,18 @@ import (
 
 // plannedOnce keeps the server from planning a frequent statement for each call, and from passing dead rows.
 const plannedOnce = `SELECT set_config('plan_cache_mode', 'force_generic_plan', true), set_config('enable_seqscan', 'off', true),
-	set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
+	set_config('enable_bitmapscan', 'off', true)`
 
 // Ends returns the last stored transaction of some partitions, in one round trip. It may be uncommitted.
 //
 // owners has a key for each partition. The result has only the partitions whose key is among the rows of the query present.
 func Ends(ctx context.Context, db *logdb.DB, owners map[txn.Partition]string, present string) (map[txn.Partition]txn.Point, error) {
-	const query = `SELECT p, last_id, last_stamp FROM unnest($1::integer[], $2::text[]) AS asked (p, owner), {schema}.replica_state(p)
-		WHERE owner = ANY (ARRAY(%s)) AND NOT pg_is_in_recovery()`
+	// The function replica_state has the same result, but costs twice as much.
+	const query = `SELECT p, greatest(
+			(SELECT last_id FROM {schema}.frames WHERE partition = p ORDER BY last_id DESC LIMIT 1),
+			(SELECT start_id - 1 FROM {schema}.heads WHERE partition = p ORDER BY revision DESC LIMIT 1), -1),
+		coalesce((SELECT stamp FROM {schema}.stamps WHERE partition = p ORDER BY first_id DESC LIMIT 1), 0)
+		FROM unnest($1::integer[], $2::text[]) AS asked (p, owner) WHERE owner = ANY (ARRAY(%s)) AND NOT pg_is_in_recovery()`
 
 	var partitions []int32
 	var keys []string

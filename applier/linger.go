@@ -5,16 +5,32 @@ import (
 	"time"
 )
 
-// busyMin is the number of transactions in a batch from which a partition counts as busy.
-const busyMin = 8
+const (
+	// busyMin is the number of transactions in a batch from which a partition counts as busy.
+	busyMin = 8
+	// unreadAfter is how long after the last call of WaitFor the tables count as unread.
+	unreadAfter = time.Second
+)
 
-// linger lets the next batch grow, if the last one shows that the partition is busy, and nobody waits for the
-// tables. began is when that one was taken, and n its number of transactions.
+// unread reports whether nobody has asked this instance for the tables lately. Then even small batches may wait for
+// each other. Otherwise that would delay the next call, which would more often find the tables behind.
+func (w *worker[Tx, S]) unread() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.askedAt) >= unreadAfter
+}
+
+// linger lets the next batch grow, if the partition is busy or unread, and nobody waits for the tables. began is when
+// the last batch was taken, and n its number of transactions. So a transaction after a quiet period never waits.
 func (w *worker[Tx, S]) linger(ctx context.Context, began time.Time, n int) {
 	left := w.a.o.Linger - time.Since(began)
-	if left <= 0 || n < busyMin {
+	if left <= 0 {
 		return
 	}
+	if n < busyMin && !w.unread() {
+		return
+	}
+
 	w.mu.Lock()
 	q := w.queue
 	w.mu.Unlock()

@@ -16,10 +16,14 @@ func (w *worker[Tx, S]) standBack(ctx context.Context, b *batch[Tx]) error {
 	if longest <= 0 {
 		return nil
 	}
-	pause := longest
-	if len(b.items) < busyMin { // the winner does not linger, so it is overdue sooner
-		pause = w.a.o.Linger
+
+	// Each pause ends with a query. If the winner hardly lingers, it is overdue sooner.
+	pause := w.a.o.Linger
+	steady := len(b.items) > 1 && w.unread()
+	if steady || len(b.items) >= busyMin {
+		pause = longest
 	}
+
 	for w.overtaken && b.mark > w.row.HighWaterMark && !w.wantedWithin(longest) {
 		w.pause(ctx, pause)
 		if ctx.Err() != nil {

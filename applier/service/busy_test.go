@@ -235,3 +235,24 @@ func TestBusyTablesLinger(t *testing.T) {
 		require.False(t, behind())
 	})
 }
+
+// Events that come one by one share batches, but not while somebody reads the tables.
+func TestALightLoadSharesBatchesUnlessTheTablesAreRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := onSQLite(t, 1).start(bank...)
+		batchesOf20 := func() uint64 {
+			before := r.Status()[0].Batches
+			for range 20 {
+				require.NoError(t, r.tryPut(funded{"a", 1}))
+				<-time.After(6 * time.Millisecond)
+			}
+			return r.Status()[0].Batches - before
+		}
+
+		r.put(funded{"a", 1})
+		require.EqualValues(t, 20, batchesOf20())
+
+		<-time.After(time.Second)
+		require.EqualValues(t, 5, batchesOf20())
+	})
+}

@@ -98,7 +98,8 @@ func (g *Group[K, R, V, O]) First(d *Decision, value V, r Range[O]) (e Entry[K, 
 }
 
 // Get returns rows of a group outside of a decision. Each page is of one moment, and has the effects of
-// everything that was committed before the call. Otherwise it is like [Table.Get].
+// everything that was committed before the call. Otherwise it is like [Table.Get]. A page of up to 64 rows
+// comes from the memory, so it is much quicker than [Service.Read].
 func (g *Group[K, R, V, O]) Get(ctx context.Context, s *Service, value V, r Range[O]) (page Page[K, R], _ error) {
 	in := s.current()
 	q, err := g.query(value, &r)

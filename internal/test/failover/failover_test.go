@@ -24,6 +24,10 @@ func TestMain(m *testing.M) {
 		os.Args = os.Args[1:]
 		runClub()
 	}
+	if len(os.Args) > 1 && os.Args[1] == "tally" {
+		os.Args = os.Args[1:]
+		runTally()
+	}
 	m.Run()
 	commands.Remove()
 }

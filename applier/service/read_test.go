@@ -1,0 +1,170 @@
+package service_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
+)
+
+type parcel struct {
+	ID    int64 `waltz:"key"`
+	Depot string
+}
+
+var (
+	parcels   = service.NewTable[int64, parcel]("parcels")
+	atDepot   = service.NewGroup(parcels, "depot", func(_ int64, p parcel) (string, bool) { return p.Depot, true })
+	delivered = service.Apply("delivered", func(w *service.Writes, p parcel) { parcels.Put(w, p.ID, p) }, parcels)
+)
+
+// The table is renamed, so only the memory can answer.
+func TestShortListsAndStaleRowsComeFromMemory(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	r := s.start(delivered)
+	for id := range int64(80) {
+		r.put(parcel{id, map[bool]string{true: "small", false: "large"}[id < 10]})
+	}
+	stale, _ := service.AllowStale(t.Context(), 0)
+	count := func(ctx context.Context, depot string, limit int) (int, error) {
+		page, err := atDepot.Get(ctx, r.Service, depot, service.Range[int64]{Limit: limit})
+		return len(page.Entries), err
+	}
+	readShort := func() {
+		t.Helper()
+		for _, ctx := range []context.Context{t.Context(), stale} {
+			n, err := count(ctx, "small", 0)
+			require.NoError(t, err)
+			require.Equal(t, 10, n)
+			n, err = count(ctx, "large", 20)
+			require.NoError(t, err)
+			require.Equal(t, 20, n)
+		}
+		p, err := parcels.Get(stale, r.Service, 3)
+		require.NoError(t, err)
+		require.Equal(t, "small", p.Depot)
+	}
+	readShort()
+	n, err := count(t.Context(), "large", 0)
+	require.NoError(t, err)
+	require.Equal(t, 70, n)
+
+	require.NoError(t, sqldb.Exec(t.Context(), s.address, "ALTER TABLE parcels RENAME TO hidden"))
+
+	readShort()
+	_, err = count(t.Context(), "large", 0)
+	require.ErrorContains(t, err, "no such table", "a long list comes from the tables")
+}
+
+// setBack takes the last parcel out of the tables, as a failover would. The instance does not know that yet.
+func (s site) setBack(id int64) {
+	require.NoError(s.t, sqldb.Exec(s.t.Context(), s.address,
+		fmt.Sprint("DELETE FROM parcels WHERE id = ", id), "UPDATE waltz_high_water_marks SET high_water_mark = high_water_mark - 1"))
+}
+
+func TestAQueryNeverSeesASnapshotThatIsBehind(t *testing.T) {
+	t.Parallel()
+	const count = "SELECT count(*) FROM parcels"
+	onSystems(t, dbtest.Systems(), 1, func(t *testing.T, s site) {
+		reads := map[string]func(ctx context.Context, v service.View, want int64) service.Row{
+			"a query": func(ctx context.Context, v service.View, _ int64) service.Row { return v.QueryRow(ctx, count) },
+		}
+		if s.system == "postgresql" {
+			reads["a query that fails on old rows"] = func(ctx context.Context, v service.View, want int64) service.Row {
+				return v.QueryRow(ctx, "SELECT count(*) / (count(*) = $1)::int FROM parcels", want)
+			}
+			reads["a native batch"] = func(ctx context.Context, v service.View, _ int64) service.Row {
+				var b pgx.Batch
+				b.Queue(count)
+				return v.Native().(*postgres.Snapshot).SendBatch(ctx, &b).QueryRow()
+			}
+		}
+		r := s.start(service.Apply("delivered", func(w *service.Writes, p parcel) { plainParcels.Put(w, p.ID, p) }, plainParcels))
+		r.put(parcel{ID: 1})
+		want := int64(1)
+
+		for name, read := range reads {
+			want++
+			r.put(parcel{ID: want})
+			s.setBack(want)
+
+			var calls, got int64
+			err := r.Read(t.Context(), func(ctx context.Context, v service.View) error {
+				calls++
+				return read(ctx, v, want).Scan(&got)
+			})
+
+			require.NoError(t, err, name)
+			require.Equal(t, want, got, name)
+			require.EqualValues(t, 1, calls, name)
+		}
+	})
+}
+
+var plainParcels = service.NewTable[int64, parcel]("parcels")
+
+func TestAReadFailsWithItsSnapshotWhateverItsFunctionDoes(t *testing.T) {
+	t.Parallel()
+	onSystems(t, dbtest.Systems(), 1, func(t *testing.T, s site) {
+		r := s.start(delivered)
+		r.put(parcel{ID: 1})
+		failed := errors.New("of the function")
+		require.ErrorIs(t, r.Read(t.Context(), func(context.Context, service.View) error { return failed }), failed)
+		require.ErrorContains(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
+			return v.QueryRow(ctx, "SELECT id FROM nowhere").Scan(new(int64))
+		}), "nowhere")
+
+		require.NoError(t, sqldb.Exec(t.Context(), s.address, "DELETE FROM waltz_high_water_marks"))
+
+		require.Error(t, r.Read(t.Context(), func(context.Context, service.View) error { return nil }))
+		require.Error(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
+			require.Error(t, v.QueryRow(ctx, "SELECT id FROM parcels").Scan(new(int64)))
+			return nil
+		}))
+	})
+}
+
+// In a later version, the search path leads to the extension. Without it, the server would take the argument for a text.
+func TestASnapshotBeginsInThePipelineOfItsFirstQuery(t *testing.T) {
+	t.Parallel()
+	for _, version := range []int{1, 2} {
+		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, "postgresql", 2).named("couriers")
+			s.after([]service.Event{delivered}, parcel{1, "North"})
+			require.NoError(t, sqldb.Exec(t.Context(), s.address, "CREATE EXTENSION citext"))
+
+			// The query for the marks has the service's name as an argument.
+			var shared atomic.Bool
+			proxy, stop := dbtest.Intercept(t, s.address, func(piece []byte) bool {
+				if bytes.Contains(piece, []byte("NORTH")) {
+					shared.Store(bytes.Contains(piece, []byte("couriers")))
+				}
+				return true
+			})
+			t.Cleanup(stop)
+			s.Database = postgres.At(proxy)
+			r := s.version(version).start(delivered)
+
+			for tries := 0; !shared.Load(); tries++ {
+				require.Less(t, tries, 50, "each connection prepares the query once")
+				var found int
+				require.NoError(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
+					return v.QueryRow(ctx, "SELECT count(*) FROM parcels WHERE depot::public.citext = $1", "NORTH").Scan(&found)
+				}))
+				require.Equal(t, 1, found)
+			}
+		})
+	}
+}

@@ -1,0 +1,131 @@
+package pglog
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+
+	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/proto/clientpb"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// reader is a process that owns no partition, follows partition 0, and counts its questions to the owners.
+type reader struct {
+	*waltz.Client
+	asked atomic.Int64
+}
+
+func dialReader(t *testing.T, address string) *reader {
+	r := new(reader)
+	count := func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
+		if method == clientpb.Waltz_HighWaterMark_FullMethodName {
+			r.asked.Add(1)
+		}
+		return call(ctx, method, request, reply, conn, o...)
+	}
+
+	var err error
+	r.Client, err = waltz.Dial(patient(t), address, waltz.Options{
+		Schemes: []waltz.Scheme{NewScheme(Options{Spare: true})}, GRPC: []grpc.DialOption{grpc.WithChainUnaryInterceptor(count)},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { r.Close() })
+
+	_, err = r.Subscribe(t.Context(), waltz.SubscribeOptions{})
+	require.NoError(t, err)
+	return r
+}
+
+// awaitDatabase returns when the reader has got some ends from the database alone. Each answer must have them.
+func (r *reader) awaitDatabase(t *testing.T, want ...waltz.ID) {
+	t.Helper()
+	partitions := []waltz.Partition{0, 1, 2}[:len(want)]
+	for ctx, asksOwner := patient(t), true; asksOwner; {
+		before := r.asked.Load()
+		ends, err := r.Ends(ctx, partitions...)
+		require.NoError(t, err)
+		for i, end := range ends {
+			require.Equal(t, want[i], end.ID)
+		}
+		asksOwner = r.asked.Load() > before
+	}
+}
+
+// requireEndOrNone fails the test if the reader soon tells another end of partition 0.
+func (r *reader) requireEndOrNone(t *testing.T, want waltz.ID) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	if ends, err := r.Ends(ctx, 0); err == nil {
+		require.Equal(t, want, ends[0].ID)
+	}
+}
+
+func TestTheDatabaseTellsTheEndsOfAllPartitions(t *testing.T) {
+	t.Parallel()
+	database := servers.PostgreSQL(t)
+	for name, through := range map[string]*dbtest.Server{"direct": database, "pooler": dbtest.PgBouncer(t, database, "transaction")} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			address := strings.Replace(database.NewDatabase(t), database.Addr(), through.Addr(), 1) + "&partitions=3"
+			owner := dial(t, address, Options{})
+			r := dialReader(t, address)
+
+			// The reader has no feed of partition 2.
+			for id := range waltz.ID(3) {
+				owner.appendAs(t, 0, id)
+				owner.appendAs(t, 2, id)
+				r.awaitDatabase(t, id, waltz.None, id)
+			}
+		})
+	}
+}
+
+func TestAnEndIsCommittedAlthoughAWaitForTheStandbyWasCanceled(t *testing.T) {
+	t.Parallel()
+	pair := dbtest.PostgreSQLPair(t)
+	database := pair.CreateDatabase(t)
+	owner := dial(t, pair.URL(database), Options{})
+	r := dialReader(t, pair.URL(database))
+	owner.appendAs(t, 0, 0)
+	r.awaitDatabase(t, 0)
+
+	pair.HangCommits(t)
+	_, err := owner.Start(0, waltz.Transaction{Data: []byte("x")})
+	require.NoError(t, err)
+	pair.AwaitHangingCommit(t, database)
+	execute(t, pair.URL(database), `SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep';
+		DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM `+owner.log.db.SQL("{schema}")+`.frames WHERE last_id = 1) LOOP PERFORM pg_sleep(0.001); END LOOP; END $$`)
+
+	r.requireEndOrNone(t, 0)
+	require.NoError(t, pair.Primary().Kill()) // otherwise the processes wait for their last commits
+}
+
+func TestAReaderOnADeposedPrimaryGetsNoOldEnd(t *testing.T) {
+	t.Parallel()
+	pair := dbtest.PostgreSQLPair(t)
+	database := pair.CreateDatabase(t)
+	owner := dial(t, pair.URL(database)+"&pool_server_check_period=10ms", Options{})
+	r := dialReader(t, pair.Primary().URL(database))
+	owner.appendAs(t, 0, 0)
+	pair.CatchUp(t)
+	pair.Promote(t)
+	r.awaitDatabase(t, 0)
+
+	pair.MoveAddress(t)
+	require.Eventually(t, func() bool { return !owner.log.db.Client().Follower().Promoted().IsZero() }, time.Minute, time.Millisecond)
+	owner.appendAs(t, 0, 1)
+
+	// Later, the reader may take over the partition, and the old primary then has a log of its own.
+	before := r.asked.Load()
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	ends, err := r.Ends(ctx, 0)
+	require.True(t, err != nil || r.asked.Load() > before, "the old primary has answered %v", ends)
+}

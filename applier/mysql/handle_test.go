@@ -208,5 +208,8 @@ func TestSnapshots(t *testing.T) {
 	f, _ := s.d.Fault(err)
 	require.Equal(t, "1792 ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION", f.Code)
 	require.LessOrEqual(t, s.d.reads.Stats().OpenConnections, readsMax)
+
+	s.d.ending.Lock() // the snapshots end in the background
+	defer s.d.ending.Unlock()
 	require.Zero(t, s.d.reads.Stats().InUse)
 }

@@ -17,24 +17,24 @@ import (
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
-type parcel struct {
+type crate struct {
 	ID    int64 `waltz:"key"`
 	Depot string
 }
 
 var (
-	parcels   = service.NewTable[int64, parcel]("parcels")
-	atDepot   = service.NewGroup(parcels, "depot", func(_ int64, p parcel) (string, bool) { return p.Depot, true })
-	delivered = service.Apply("delivered", func(w *service.Writes, p parcel) { parcels.Put(w, p.ID, p) }, parcels)
+	crates   = service.NewTable[int64, crate]("crates")
+	atDepot   = service.NewGroup(crates, "depot", func(_ int64, p crate) (string, bool) { return p.Depot, true })
+	crateStored = service.Apply("stored", func(w *service.Writes, p crate) { crates.Put(w, p.ID, p) }, crates)
 )
 
 // The table is renamed, so only the memory can answer.
 func TestShortListsAndStaleRowsComeFromMemory(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
-	r := s.start(delivered)
+	r := s.start(crateStored)
 	for id := range int64(80) {
-		r.put(parcel{id, map[bool]string{true: "small", false: "large"}[id < 10]})
+		r.put(crate{id, map[bool]string{true: "small", false: "large"}[id < 10]})
 	}
 	stale, _ := service.AllowStale(t.Context(), 0)
 	count := func(ctx context.Context, depot string, limit int) (int, error) {
@@ -51,7 +51,7 @@ func TestShortListsAndStaleRowsComeFromMemory(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, 20, n)
 		}
-		p, err := parcels.Get(stale, r.Service, 3)
+		p, err := crates.Get(stale, r.Service, 3)
 		require.NoError(t, err)
 		require.Equal(t, "small", p.Depot)
 	}
@@ -60,29 +60,29 @@ func TestShortListsAndStaleRowsComeFromMemory(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 70, n)
 
-	require.NoError(t, sqldb.Exec(t.Context(), s.address, "ALTER TABLE parcels RENAME TO hidden"))
+	require.NoError(t, sqldb.Exec(t.Context(), s.address, "ALTER TABLE crates RENAME TO hidden"))
 
 	readShort()
 	_, err = count(t.Context(), "large", 0)
 	require.ErrorContains(t, err, "no such table", "a long list comes from the tables")
 }
 
-// setBack takes the last parcel out of the tables, as a failover would. The instance does not know that yet.
+// setBack takes the last crate out of the tables, as a failover would. The instance does not know that yet.
 func (s site) setBack(id int64) {
 	require.NoError(s.t, sqldb.Exec(s.t.Context(), s.address,
-		fmt.Sprint("DELETE FROM parcels WHERE id = ", id), "UPDATE waltz_high_water_marks SET high_water_mark = high_water_mark - 1"))
+		fmt.Sprint("DELETE FROM crates WHERE id = ", id), "UPDATE waltz_high_water_marks SET high_water_mark = high_water_mark - 1"))
 }
 
 func TestAQueryNeverSeesASnapshotThatIsBehind(t *testing.T) {
 	t.Parallel()
-	const count = "SELECT count(*) FROM parcels"
+	const count = "SELECT count(*) FROM crates"
 	onSystems(t, dbtest.Systems(), 1, func(t *testing.T, s site) {
 		reads := map[string]func(ctx context.Context, v service.View, want int64) service.Row{
 			"a query": func(ctx context.Context, v service.View, _ int64) service.Row { return v.QueryRow(ctx, count) },
 		}
 		if s.system == "postgresql" {
 			reads["a query that fails on old rows"] = func(ctx context.Context, v service.View, want int64) service.Row {
-				return v.QueryRow(ctx, "SELECT count(*) / (count(*) = $1)::int FROM parcels", want)
+				return v.QueryRow(ctx, "SELECT count(*) / (count(*) = $1)::int FROM crates", want)
 			}
 			reads["a native batch"] = func(ctx context.Context, v service.View, _ int64) service.Row {
 				var b pgx.Batch
@@ -90,13 +90,13 @@ func TestAQueryNeverSeesASnapshotThatIsBehind(t *testing.T) {
 				return v.Native().(*postgres.Snapshot).SendBatch(ctx, &b).QueryRow()
 			}
 		}
-		r := s.start(service.Apply("delivered", func(w *service.Writes, p parcel) { plainParcels.Put(w, p.ID, p) }, plainParcels))
-		r.put(parcel{ID: 1})
+		r := s.start(service.Apply("stored", func(w *service.Writes, p crate) { plainCrates.Put(w, p.ID, p) }, plainCrates))
+		r.put(crate{ID: 1})
 		want := int64(1)
 
 		for name, read := range reads {
 			want++
-			r.put(parcel{ID: want})
+			r.put(crate{ID: want})
 			s.setBack(want)
 
 			var calls, got int64
@@ -112,13 +112,13 @@ func TestAQueryNeverSeesASnapshotThatIsBehind(t *testing.T) {
 	})
 }
 
-var plainParcels = service.NewTable[int64, parcel]("parcels")
+var plainCrates = service.NewTable[int64, crate]("crates")
 
 func TestAReadFailsWithItsSnapshotWhateverItsFunctionDoes(t *testing.T) {
 	t.Parallel()
 	onSystems(t, dbtest.Systems(), 1, func(t *testing.T, s site) {
-		r := s.start(delivered)
-		r.put(parcel{ID: 1})
+		r := s.start(crateStored)
+		r.put(crate{ID: 1})
 		failed := errors.New("of the function")
 		require.ErrorIs(t, r.Read(t.Context(), func(context.Context, service.View) error { return failed }), failed)
 		require.ErrorContains(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
@@ -129,7 +129,7 @@ func TestAReadFailsWithItsSnapshotWhateverItsFunctionDoes(t *testing.T) {
 
 		require.Error(t, r.Read(t.Context(), func(context.Context, service.View) error { return nil }))
 		require.Error(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
-			require.Error(t, v.QueryRow(ctx, "SELECT id FROM parcels").Scan(new(int64)))
+			require.Error(t, v.QueryRow(ctx, "SELECT id FROM crates").Scan(new(int64)))
 			return nil
 		}))
 	})
@@ -142,7 +142,7 @@ func TestASnapshotBeginsInThePipelineOfItsFirstQuery(t *testing.T) {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, "postgresql", 2).named("couriers")
-			s.after([]service.Event{delivered}, parcel{1, "North"})
+			s.after([]service.Event{crateStored}, crate{1, "North"})
 			require.NoError(t, sqldb.Exec(t.Context(), s.address, "CREATE EXTENSION citext"))
 
 			// The query for the marks has the service's name as an argument.
@@ -155,13 +155,13 @@ func TestASnapshotBeginsInThePipelineOfItsFirstQuery(t *testing.T) {
 			})
 			t.Cleanup(stop)
 			s.Database = postgres.At(proxy)
-			r := s.version(version).start(delivered)
+			r := s.version(version).start(crateStored)
 
 			for tries := 0; !shared.Load(); tries++ {
 				require.Less(t, tries, 50, "each connection prepares the query once")
 				var found int
 				require.NoError(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
-					return v.QueryRow(ctx, "SELECT count(*) FROM parcels WHERE depot::public.citext = $1", "NORTH").Scan(&found)
+					return v.QueryRow(ctx, "SELECT count(*) FROM crates WHERE depot::public.citext = $1", "NORTH").Scan(&found)
 				}))
 				require.Equal(t, 1, found)
 			}

@@ -250,6 +250,7 @@ func TestALightLoadSharesBatchesUnlessTheTablesAreRead(t *testing.T) {
 		}
 
 		r.put(funded{"a", 1})
+		<-time.After(25 * time.Millisecond) // the applier may have begun to linger before that read
 		require.EqualValues(t, 20, batchesOf20())
 
 		<-time.After(time.Second)

@@ -25,31 +25,34 @@ func TestNoReadLacksAnAcknowledgedWrite(t *testing.T) {
 	testrun.Long(t)
 	t.Logf("seed %d", *seedFlag)
 
-	for _, log := range testrun.Size([]string{"relay"}, tallyLogs, tallyLogs) {
-		t.Run(log, func(t *testing.T) {
-			d := newTallyDrill(t, log)
-			faults := d.plan()
-			stop := d.callers.start(t.Context(), *seedFlag)
-			defer stop()
+	t.Run("short", func(t *testing.T) { newTallyDrill(t, "relay").run(t, 0) })
 
-			d.work(t, d.instances)
-			for _, f := range faults {
-				t.Log(f.name)
-				f.run(t)
-				d.work(t, d.instances)
-			}
-			stop()
-
-			wrong, lost := d.callers.judge(d.events(t), d.failovers)
-			t.Logf("%d reads and %d writes succeeded, and failovers lost %d of those writes", len(d.callers.reads), len(d.callers.writes), lost)
-			require.Empty(t, wrong[:min(len(wrong), 10)], "%d reads were wrong", len(wrong))
-			require.Equal(t, d.cluster == nil, lost > 0, "only a log in the database loses writes with it")
-		})
+	// The log is in the tables' database, with the relay or with direct connections, or on a cluster.
+	if rounds := testrun.Size(0, 1, 5); rounds > 0 {
+		for _, log := range []string{"relay", "direct", "cluster"} {
+			t.Run(log, func(t *testing.T) { newTallyDrill(t, log).run(t, rounds) })
+		}
 	}
 }
 
-// The log is in the tables' database, with the relay or with direct connections, or on a cluster.
-var tallyLogs = []string{"relay", "direct", "cluster"}
+func (d *tallyDrill) run(t *testing.T, rounds int) {
+	faults := d.plan(rounds)
+	stop := d.callers.start(t.Context(), *seedFlag)
+	defer stop()
+
+	d.work(t, d.instances)
+	for _, f := range faults {
+		t.Log(f.name)
+		f.run(t)
+		d.work(t, d.instances)
+	}
+	stop()
+
+	wrong, lost := d.callers.judge(d.events(t), d.failovers)
+	t.Logf("%d reads and %d writes succeeded, and failovers lost %d of those writes", len(d.callers.reads), len(d.callers.writes), lost)
+	require.Empty(t, wrong[:min(len(wrong), 10)], "%d reads were wrong", len(wrong))
+	require.Equal(t, d.cluster == nil, lost > 0, "only a log in the database loses writes with it")
+}
 
 // tallyDrill runs three instances of the tally. Their tables are in a database that fails over.
 type tallyDrill struct {
@@ -115,8 +118,8 @@ type tallyFault struct {
 	run  func(*testing.T)
 }
 
-// plan returns the faults in the order that the seed gives. The short form has only one.
-func (d *tallyDrill) plan() (plan []tallyFault) {
+// plan returns some rounds of all faults, in the order that the seed gives, and a last failover with loss.
+func (d *tallyDrill) plan(rounds int) (plan []tallyFault) {
 	lossy := tallyFault{"failover with loss", func(t *testing.T) { d.failOver(t, true) }}
 	faults := []tallyFault{
 		lossy,
@@ -126,7 +129,7 @@ func (d *tallyDrill) plan() (plan []tallyFault) {
 		{"dead letter", d.deadLetter},
 	}
 
-	for range testrun.Size(0, 1, 5) {
+	for range rounds {
 		for _, i := range d.rng.Perm(len(faults)) {
 			plan = append(plan, faults[i])
 		}

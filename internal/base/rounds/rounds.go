@@ -12,8 +12,13 @@ import (
 	"sync"
 )
 
-// runningMax is how many rounds may be on their way at once. With only one, most callers would wait for two round trips.
-const runningMax = 2
+const (
+	// runningMax is how many rounds may be on their way at once. With only one, callers would often wait for two round trips.
+	runningMax = 2
+	// crowd is the number of callers in a round from which the next one waits for it. Under such a load, fewer and
+	// larger rounds save more time than that wait costs.
+	crowd = 6
+)
 
 // Question is asked about keys of type K, and has an answer of type A. Set its fields before the first use. Its
 // methods may be called concurrently.
@@ -28,6 +33,7 @@ type Question[K comparable, A any] struct {
 	mu      sync.Mutex
 	next    *round[K, A] // has not begun yet; nil if nobody waits for one
 	running int          // goroutines that take the next round
+	crowded bool         // the last round had a crowd
 }
 
 // round is one call of Ask.
@@ -72,7 +78,7 @@ func (q *Question[K, A]) join(keys []K) (_ *round[K, A], start bool) {
 	if q.next == nil {
 		q.next = &round[K, A]{keys: map[K]struct{}{}, done: make(chan struct{})}
 		q.next.ctx, q.next.cancel = context.WithCancel(q.Life)
-		start = q.running < runningMax
+		start = q.running < q.roomLocked()
 	}
 	if start {
 		q.running++
@@ -83,6 +89,14 @@ func (q *Question[K, A]) join(keys []K) (_ *round[K, A], start bool) {
 		q.next.keys[key] = struct{}{}
 	}
 	return q.next, start
+}
+
+// roomLocked returns how many goroutines may run.
+func (q *Question[K, A]) roomLocked() int {
+	if q.crowded {
+		return 1
+	}
+	return runningMax
 }
 
 // leave removes a caller that has given up. The last one ends the round, so that a question without an answer
@@ -110,7 +124,7 @@ func (q *Question[K, A]) run() {
 	}
 }
 
-// take begins the next round. If there is none, it returns nil, and the goroutine must end.
+// take begins the next round. If it returns nil, the goroutine must end.
 func (q *Question[K, A]) take() *round[K, A] {
 	runtime.Gosched() // one answer wakes many callers, and those that ask again at once should share a round
 
@@ -118,9 +132,12 @@ func (q *Question[K, A]) take() *round[K, A] {
 	defer q.mu.Unlock()
 
 	r := q.next
-	q.next = nil
-	if r == nil {
+	if r == nil || q.running > q.roomLocked() { // in the second case, another goroutine takes it
 		q.running--
+		return nil
 	}
+
+	q.next = nil
+	q.crowded = r.callers >= crowd
 	return r
 }

@@ -71,3 +71,20 @@ func TestARoundEndsWithItsLastCaller(t *testing.T) {
 		require.Equal(t, start.Add(time.Second), answer.began)
 	})
 }
+
+func TestRoundsTakeTurnsUnderLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := slowQuestion(t, time.Second)
+		start := time.Now()
+		for range runningMax + crowd {
+			go func() { _, _ = q.Answer(t.Context()) }()
+			synctest.Wait()
+		}
+		<-time.After(1500 * time.Millisecond) // the crowd's round is on its way
+
+		answer, err := q.Answer(t.Context())
+
+		require.NoError(t, err)
+		require.Equal(t, start.Add(2*time.Second), answer.began)
+	})
+}

@@ -23,8 +23,8 @@ type crate struct {
 }
 
 var (
-	crates   = service.NewTable[int64, crate]("crates")
-	atDepot   = service.NewGroup(crates, "depot", func(_ int64, p crate) (string, bool) { return p.Depot, true })
+	crates      = service.NewTable[int64, crate]("crates")
+	atDepot     = service.NewGroup(crates, "depot", func(_ int64, p crate) (string, bool) { return p.Depot, true })
 	crateStored = service.Apply("stored", func(w *service.Writes, p crate) { crates.Put(w, p.ID, p) }, crates)
 )
 

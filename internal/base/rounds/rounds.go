@@ -5,9 +5,9 @@
 package rounds
 
 import (
-	"runtime"
 	"context"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 )

@@ -129,3 +129,22 @@ func TestAReaderOnADeposedPrimaryGetsNoOldEnd(t *testing.T) {
 	ends, err := r.Ends(ctx, 0)
 	require.True(t, err != nil || r.asked.Load() > before, "the old primary has answered %v", ends)
 }
+
+// The owner is still present, and has not noticed the loss yet.
+func TestAShorterLogIsComparedByItsOwner(t *testing.T) {
+	t.Parallel()
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	owner := dial(t, address, Options{})
+	r := dialReader(t, address)
+	owner.appendAs(t, 0, 0)
+	owner.appendAs(t, 0, 1)
+	r.awaitDatabase(t, 1)
+
+	execute(t, address, owner.log.db.SQL("DELETE FROM {schema}.frames WHERE last_id = 1"))
+	ends, err := r.Ends(patient(t), 0)
+
+	require.NoError(t, err)
+	require.EqualValues(t, 0, ends[0].ID)
+	losses, _ := r.Losses()
+	require.Len(t, losses, 1)
+}

@@ -172,16 +172,22 @@ func (o *opening) send(checks []*sqltable.Query, first *firstQuery) (pgx.BatchRe
 		_, _ = results.Exec() // Query returns the first error, too
 	}
 	for _, q := range checks {
-		rows, err := results.Query()
-		if err == nil {
-			err = q.Read(rows)
-		}
-		if err != nil {
+		if err := readNext(results, q); err != nil {
 			_ = results.Close() // the error that matters is err
 			return nil, err
 		}
 	}
 	return results, nil
+}
+
+// readNext gives a query the next rows of a batch.
+func readNext(results pgx.BatchResults, q *sqltable.Query) error {
+	rows, err := results.Query()
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	return q.Read(rows)
 }
 
 // beginStepByStep begins a snapshot whose checks take a round trip each.

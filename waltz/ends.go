@@ -69,8 +69,10 @@ type endReader interface {
 }
 
 const (
-	// storageWait is how long a caller waits for the storage before it asks the owner.
-	storageWait = time.Second
+	// storageWait is how long a caller waits for the storage before it asks the owner. Appends that are stuck may
+	// hold all connections, so after such a wait the storage is not asked for storagePause.
+	storageWait  = 250 * time.Millisecond
+	storagePause = time.Second
 	// commitWait is how long a caller waits to see a stored transaction in a feed. The owner may be unable to commit
 	// that transaction, for example after its wait for a standby was canceled.
 	commitWait = 50 * time.Millisecond
@@ -88,7 +90,8 @@ type storedEnds struct {
 	watcher  *watcher
 	storage  endReader // nil if the transport has none
 	question rounds.Question[Partition, map[Partition]End]
-	feeds    []atomic.Int32 // by partition: the number of subscriptions
+	feeds    []atomic.Int32            // by partition: the number of subscriptions
+	late     atomic.Pointer[time.Time] // when the storage last took longer than storageWait
 }
 
 func newStoredEnds(c *Client) *storedEnds {
@@ -107,6 +110,10 @@ func newStoredEnds(c *Client) *storedEnds {
 // ask returns the stored ends that meet the first two conditions. The caller must not change them.
 func (s *storedEnds) ask(ctx context.Context, partitions []Partition) map[Partition]End {
 	if s.storage == nil {
+		return nil
+	}
+
+	if late := s.late.Load(); late != nil && time.Since(*late) < storagePause {
 		return nil
 	}
 
@@ -131,7 +138,9 @@ func (s *storedEnds) read(ctx context.Context, partitions []Partition) (map[Part
 		return map[Partition]End{}, nil
 	}
 
+	late := time.AfterFunc(storageWait, func() { s.late.Store(new(time.Now())) })
 	ends, err := s.storage.StoredEnds(ctx, owners)
+	late.Stop()
 	if err != nil {
 		return nil, err
 	}

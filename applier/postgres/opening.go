@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/applier/internal/lookup"
-	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -101,11 +100,6 @@ func (o *opening) release() {
 		return
 	}
 
-	// The driver prepares its own statements again after this error, but not the pinned ones.
-	const changedResultCode = "0A000"
-	if o.SetsPath() && sqltable.SQLState(o.reader.failed) == changedResultCode {
-		pgdial.Disconnect(o.reader.conn)
-	}
 	o.d.readers.give(o.ctx, o.reader)
 	o.reader = nil
 }

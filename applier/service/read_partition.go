@@ -23,7 +23,8 @@ type partitionRead struct {
 	// patience, unless it is 0, limits the time for which read waits in the memory. Then the tables are read.
 	patience time.Duration
 
-	anySize bool // only the memory can answer, so read must not return errNotInMemory
+	anySize bool     // only the memory can answer, so read must not return errNotInMemory
+	at      waltz.ID // the memory's position in the last call of read
 }
 
 // errNotInMemory makes a read use the tables.
@@ -60,6 +61,7 @@ func (r *partitionRead) runStale(ctx context.Context, reads *staleReads) error {
 	// After any error of the memory, the tables decide.
 	end, err := r.askLog(waiting)
 	if err == nil && r.usesMemory() && r.tryMemory(waiting, end) == nil {
+		d.noteServedStale(r.partition, r.at)
 		return nil
 	}
 	if end, err = d.settle(ctx, waiting, reads, r.partition, end, err); err != nil {
@@ -69,8 +71,11 @@ func (r *partitionRead) runStale(ctx context.Context, reads *staleReads) error {
 	// Without the log, the memory may never get a missing value. So only values that are there count.
 	cancel()
 	if r.usesMemory() && d.witness.Err() == nil && r.fromMemory(waiting, end) == nil {
+		d.noteServedStale(r.partition, r.at)
 		return nil
 	}
+
+	d.awaitServedStale(ctx, r.partition)
 	return r.fromTables(ctx, end)
 }
 
@@ -108,6 +113,7 @@ func (r *partitionRead) fromMemory(ctx context.Context, id waltz.ID) error {
 		return err
 	}
 	return r.by.memory.Look(ctx, r.partition, func(ctx context.Context, reads *memory.Reads[model.View]) error {
+		r.at = reads.At()
 		return r.read(ctx, memorySource{reads})
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -167,4 +169,30 @@ func TestASnapshotBeginsInThePipelineOfItsFirstQuery(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The second event waits for its batch, so the memory is ahead of the tables.
+func TestAStaleQueryDoesNotGoBackBehindAStaleGet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := onSQLite(t, 1).start(crateStored)
+		time.Sleep(2 * time.Second)
+		for _, depot := range []string{"old", "new"} {
+			_, err := r.Decide(t.Context(), "", func(d *service.Decision) error { return d.Put(crate{1, depot}) })
+			require.NoError(t, err)
+			_, err = crates.Get(t.Context(), r.Service, 1)
+			require.NoError(t, err)
+			synctest.Wait()
+		}
+		stale, _ := service.AllowStale(t.Context(), 0)
+
+		got, err := crates.Get(stale, r.Service, 1)
+		require.NoError(t, err)
+		var queried string
+		require.NoError(t, r.Read(stale, func(ctx context.Context, v service.View) error {
+			return v.QueryRow(ctx, "SELECT depot FROM crates").Scan(&queried)
+		}))
+
+		require.Equal(t, "new", got.Depot)
+		require.Equal(t, "new", queried)
+	})
 }

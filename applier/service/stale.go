@@ -15,7 +15,8 @@ import (
 
 // AllowStale returns a context whose reads prefer an old result to none. Such a read waits at most
 // for wait until the log answers and the tables have caught up. Then it reads the rows as they
-// are. With a wait of 0, it does not ask the log at all.
+// are. With a wait of 0, it does not ask the log at all. If an earlier such read has got newer rows from
+// the memory than the tables have, a read of the tables waits up to 250 ms more, so that it does not go back.
 //
 // AllowStale applies to [Service.Read], [Service.ReadIncomplete] and each Get, but never within a
 // decision. staleness describes the reads that were made with the context so far.
@@ -109,6 +110,7 @@ func (d *decider) targets(ctx context.Context) ([]waltz.ID, error) {
 		p := partitions[i]
 		end, err := d.logEnd(waiting, p)
 		ids[p], err = d.settle(ctx, waiting, reads, p, end, err)
+		d.awaitServedStale(ctx, p)
 		return err
 	})
 	return ids, err
@@ -131,6 +133,28 @@ func (d *decider) settle(ctx, waiting context.Context, reads *staleReads, p walt
 	status := statusOf(d.tables.Status(), p)
 	reads.add(status, d.asOf(status))
 	return status.HighWaterMark, nil
+}
+
+// servedWait is how long a stale read waits for tables that are behind the memory. They usually need one batch.
+const servedWait = 250 * time.Millisecond
+
+func (e *environment) noteServedStale(p waltz.Partition, at waltz.ID) {
+	served := &e.servedStale[p]
+	for before := served.Load(); before <= int64(at); before = served.Load() {
+		served.CompareAndSwap(before, int64(at)+1)
+	}
+}
+
+// awaitServedStale keeps a stale read of the tables from showing an older state than an earlier one from the memory.
+func (d *decider) awaitServedStale(ctx context.Context, p waltz.Partition) {
+	id := waltz.ID(d.servedStale[p].Load() - 1)
+	if id == waltz.None {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, servedWait)
+	defer cancel()
+	_ = d.tables.WaitFor(ctx, p, id) // if they are stuck, an old result is still better than none
 }
 
 // logEnds asks the log where some partitions end, and remembers that.

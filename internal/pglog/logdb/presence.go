@@ -9,7 +9,7 @@ import (
 )
 
 // presence keeps a process from acknowledging commits on a promoted standby while the former primary, which may still
-// be running, shows that process as present. Readers there would take the old end of the log for the current one.
+// be running, shows that process or a former owner as present. Readers there would take the old end of the log for the current one.
 //
 // A failover usually takes longer than a presence lasts, so nobody waits.
 type presence struct {
@@ -19,7 +19,7 @@ type presence struct {
 	former  time.Time // when it ends on the primaries before that one
 }
 
-// NotePresence records that the database may show this process as present for some time from now.
+// NotePresence records that the database may show some process as present for some time from now.
 func (db *DB) NotePresence(lasts time.Duration) {
 	p := &db.presence
 	p.mu.Lock()

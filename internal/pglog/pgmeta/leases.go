@@ -184,7 +184,7 @@ func (l *leases) termLocked() time.Duration {
 
 // pollQuery returns the rows of metadata_poll only if they differ from the known leases. Versions are random, so their XOR tells.
 const pollQuery = `SELECT CASE WHEN bit_xor(version) <> @known OR max(number) >= 0 THEN json_agg(p ORDER BY number) END,
-	min(remaining) FILTER (WHERE number < 0), %s
+	min(remaining) FILTER (WHERE number < 0), coalesce(max(remaining) FILTER (WHERE number < 0), '0'), %s
 	FROM {schema}.metadata_poll(@holder, @term, @number, @version) p, set_config('synchronous_commit', 'off', true)`
 
 // pollLocked renews the leases for a term. Without leases it only reads. It also returns the time until the first lease expires.
@@ -204,17 +204,18 @@ func (l *leases) pollLocked(ctx context.Context, term time.Duration) (all []news
 	maps.Copy(args, alarm.Args)
 
 	var due bool
+	var longest time.Duration
 	batch := &pgx.Batch{}
 	query := batch.Queue(l.db.SQL(fmt.Sprintf(pollQuery, alarm.Condition)), args)
-	query.QueryRow(func(row pgx.Row) error { return row.Scan(&all, &expiry, &due) })
+	query.QueryRow(func(row pgx.Row) error { return row.Scan(&all, &expiry, &longest, &due) })
 	if l.live != nil { // the database was reachable, so the renewal may succeed even if its answer is lost
 		l.db.NotePresence(term - presenceMargin)
 	}
 	if err = l.db.Poll(ctx, batch); due || err != nil {
 		alarm.Ring()
 	}
-	if err == nil {
-		l.db.NotePresence(term - presenceMargin)
+	if err == nil { // this process may succeed an owner whose term has grown
+		l.db.NotePresence(max(term, longest) - presenceMargin)
 	}
 
 	if len(all) == 0 {

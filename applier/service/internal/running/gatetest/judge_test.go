@@ -1,10 +1,10 @@
 package gatetest
 
 import (
-	"slices"
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/waltz-log/waltz/admission"

@@ -12,7 +12,7 @@ import (
 )
 
 // reserve enters a request, and reserves memory for it in the background.
-func reserve(t *testing.T, ctx context.Context, gate *admission.Gate, bytes int) (*admission.Place, chan error) {
+func reserve(ctx context.Context, t *testing.T, gate *admission.Gate, bytes int) (*admission.Place, chan error) {
 	place, err := gate.Enter(ctx, admission.Request{})
 	require.NoError(t, err)
 	return place, reserveMore(place, bytes)
@@ -28,9 +28,9 @@ func reserveMore(place *admission.Place, bytes int) chan error {
 func TestBodiesGetMemoryInTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := admission.New(admission.Options{BytesMax: 1000})
-		first, _ := reserve(t, t.Context(), gate, 900)
-		_, large := reserve(t, t.Context(), gate, 800)
-		_, small := reserve(t, t.Context(), gate, 10)
+		first, _ := reserve(t.Context(), t, gate, 900)
+		_, large := reserve(t.Context(), t, gate, 800)
+		_, small := reserve(t.Context(), t, gate, 10)
 
 		require.Empty(t, large)
 		require.Empty(t, small)
@@ -47,8 +47,8 @@ func TestBodiesGetMemoryInTheirOrder(t *testing.T) {
 func TestBodiesThatHaveHalfArrivedDoNotBlockEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := admission.New(admission.Options{BytesMax: 1000})
-		older, _ := reserve(t, t.Context(), gate, 450)
-		newer, _ := reserve(t, t.Context(), gate, 450)
+		older, _ := reserve(t.Context(), t, gate, 450)
+		newer, _ := reserve(t.Context(), t, gate, 450)
 
 		newerIsWhole := reserveMore(newer, 900)
 		require.NoError(t, <-reserveMore(older, 900))
@@ -62,14 +62,14 @@ func TestBodiesThatHaveHalfArrivedDoNotBlockEachOther(t *testing.T) {
 func TestAWaitForMemoryEndsWithItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := admission.New(admission.Options{BytesMax: 1000})
-		reserve(t, t.Context(), gate, 900)
+		reserve(t.Context(), t, gate, 900)
 		limited, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		impatient, leave := context.WithCancel(t.Context())
 
-		_, timedOut := reserve(t, limited, gate, 500)
-		_, left := reserve(t, impatient, gate, 500)
-		_, behind := reserve(t, t.Context(), gate, 10)
+		_, timedOut := reserve(limited, t, gate, 500)
+		_, left := reserve(impatient, t, gate, 500)
+		_, behind := reserve(t.Context(), t, gate, 10)
 		leave()
 
 		require.ErrorIs(t, <-left, context.Canceled)

@@ -28,7 +28,7 @@ func TestACallerWhoLeavesIsNoticedOverUnencryptedHTTP2(t *testing.T) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, server.URL, nil)
 	require.NoError(t, err)
 
-	_, err = transport.RoundTrip(request) //nolint:bodyclose // there is no answer
+	_, err = transport.RoundTrip(request)
 
 	require.ErrorIs(t, err, context.Canceled)
 	require.Equal(t, 2, <-noticed)

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"sync"
@@ -84,12 +85,11 @@ func (b *countedBody) reserveLocked(readErr error) error {
 	switch {
 	case b.cutOff:
 		return admission.ErrMemory
-	case readErr == io.EOF:
+	case errors.Is(readErr, io.EOF):
 		b.stopTimerLocked()
 		return b.place.Reserve(bodyCopies * b.arrived)
 	case readErr != nil:
-		b.stopTimerLocked()
-		return nil
+		return readErr
 	case b.slow:
 		return b.place.Reserve(b.arrived)
 	case !first:

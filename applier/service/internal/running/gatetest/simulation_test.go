@@ -110,7 +110,7 @@ func (s *simulation) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 
-	for len(s.events) > 0 && !(s.lostPatient && !s.gated) {
+	for len(s.events) > 0 && (s.gated || !s.lostPatient) {
 		if about := s.events[0].what.about; about != nil && about.ended {
 			heap.Pop(&s.events)
 			continue

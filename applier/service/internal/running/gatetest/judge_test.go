@@ -40,10 +40,12 @@ func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
 			continue
 		}
 
+		if miss := knownMisses[seed]; miss != "" {
+			t.Logf("seed %d is a known miss, and is not judged: %s", seed, miss)
+			continue
+		}
+
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			if miss := knownMisses[seed]; miss != "" {
-				t.Skip("a known miss: " + miss)
-			}
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))
 			tr := trial{workload: generate(random)}

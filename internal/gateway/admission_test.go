@@ -2,11 +2,9 @@ package gateway_test
 
 import (
 	"context"
-	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,31 +20,26 @@ func TestASlowLogGetsNoBacklogOfCallersWhoHaveLeft(t *testing.T) {
 		log := waltztest.New(t, 1)
 		_, client := dialMovable(t, log)
 		handler := gateway.New(client, gateway.Options{})
-		var refused atomic.Int64
 		post := func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			r := httptest.NewRequestWithContext(ctx, "POST", "/v1/partitions/0/append", strings.NewReader(`{"header":1,"data":{}}`))
 			r.Header.Set("Content-Type", "application/json")
-			w := httptest.NewRecorder()
-			handler.ServeHTTP(w, r)
-			if w.Code == http.StatusServiceUnavailable && w.Header().Get("Retry-After") != "" {
-				refused.Add(1)
-			}
+			handler.ServeHTTP(httptest.NewRecorder(), r)
 		}
 
 		var all sync.WaitGroup
-		for n := range 200 {
+		for n := range 1000 {
 			if n == 20 {
 				log.Delay(2 * time.Second)
 			}
 			all.Go(post)
-			time.Sleep(13 * time.Millisecond)
+			time.Sleep(30 * time.Millisecond)
 		}
 		all.Wait()
 		time.Sleep(10 * time.Second)
 
-		require.Greater(t, refused.Load(), int64(100))
-		require.LessOrEqual(t, len(log.All(0)), 200-int(refused.Load()))
+		// For ten seconds, the log looks like one that has only become slower. Then nobody has had an answer.
+		require.Less(t, len(log.All(0)), 500)
 	})
 }

@@ -184,7 +184,7 @@ func (l *leases) termLocked() time.Duration {
 
 // pollQuery returns the rows of metadata_poll only if they differ from the known leases. Versions are random, so their XOR tells.
 const pollQuery = `SELECT CASE WHEN bit_xor(version) <> @known OR max(number) >= 0 THEN json_agg(p ORDER BY number) END,
-	min(remaining) FILTER (WHERE number < 0), coalesce(max(remaining) FILTER (WHERE number < 0), '0'), %s
+	min(remaining) FILTER (WHERE number < 0), coalesce(max(remaining) FILTER (WHERE number < 0 AND holder <> 0), '0'), %s
 	FROM {schema}.metadata_poll(@holder, @term, @number, @version) p, set_config('synchronous_commit', 'off', true)`
 
 // pollLocked renews the leases for a term. Without leases it only reads. It also returns the time until the first lease expires.
@@ -215,7 +215,7 @@ func (l *leases) pollLocked(ctx context.Context, term time.Duration) (all []news
 		alarm.Ring()
 	}
 	if err == nil { // this process may succeed an owner whose term has grown
-		l.db.NotePresence(max(term, longest) - presenceMargin)
+		l.db.NotePresence(max(term, min(longest, termMax)) - presenceMargin)
 	}
 
 	if len(all) == 0 {

@@ -14,7 +14,7 @@ const (
 	// silenceMax is how long a new limit holds its queue if no request ends.
 	silenceMax = 450 * time.Millisecond
 
-	// targetUsual is the latency that buys large batches while nobody leaves. Leases and probes suffer it, too.
+	// targetUsual is the target while no caller leaves. A higher one allows larger batches, but also delays leases and probes.
 	targetUsual = 600 * time.Millisecond
 	// targetMax bounds the target for callers who are known to wait.
 	targetMax = 1500 * time.Millisecond
@@ -47,14 +47,16 @@ func (l *lane) watch(now time.Time) {
 	case l.futile() && calm > probePeriod: // the baseline may have been learned in a backlog
 		l.usual = min(l.usual, l.longest/8, slack)
 		l.company = 0
-		l.limiter = limiter{limit: limitMin, trial: now, onTrial: true}
-		l.queued = now
-		l.formed = now
+		l.beginTrial(limitMin, now)
 	case l.isCrowded(now):
-		l.limiter = limiter{limit: float64(l.running.Len()), trial: now, onTrial: true}
-		l.queued = now
-		l.formed = now
+		l.beginTrial(l.running.Len(), now)
 	}
+}
+
+func (l *lane) beginTrial(limit int, now time.Time) {
+	l.limiter = limiter{limit: float64(limit), trial: now, onTrial: true}
+	l.queued = now
+	l.formed = now
 }
 
 // isCrowded looks at running requests, because the first late answer would come too late.
@@ -86,10 +88,13 @@ func (l *lane) aimsLowest(now time.Time) bool {
 // target returns the latency at which the limit aims.
 func (l *lane) target(now time.Time) time.Duration {
 	target := max(slack, 2*l.usual)
-	if patience := l.patience(now); patience > time.Second && l.usual > patience/3 && !l.onTrial && l.aimsLowest(now) {
-		return max(slack, l.usual/2) // the baseline may have been learned in a backlog
-	}
+	patience := l.patience(now)
 	if l.aimsLowest(now) {
+		// A usual latency so near the callers' patience may have been learned in a backlog.
+		doubtful := patience > time.Second && l.usual > patience/3
+		if doubtful && !l.onTrial {
+			return max(slack, l.usual/2)
+		}
 		return target
 	}
 
@@ -99,7 +104,6 @@ func (l *lane) target(now time.Time) time.Duration {
 		return target
 	}
 
-	patience := l.patience(now)
 	allowed := targetUsual
 	if patience > 0 {
 		allowed = min(patience/3, targetMax)
@@ -125,8 +129,8 @@ func (l *lane) concludeTrial(now time.Time) {
 	}
 
 	helped := l.tried >= samplesMin-1 && l.lowest < l.target(now)*29/20
-	atLeast := int(l.limit) == limitMin && l.running.Len() <= limitMin
-	slowAnyway := l.tried >= samplesMin && atLeast && l.wasted < 0.25
+	atMinimum := int(l.limit) == limitMin && l.running.Len() <= limitMin
+	slowAnyway := l.tried >= samplesMin && atMinimum && l.wasted < 0.25
 
 	// A slow lane has time for only a few rounds. If its latency has stayed within bounds, the limit may as well continue.
 	overdue := now.Sub(l.trial) > l.gate.requestMax/4
@@ -155,7 +159,7 @@ func (l *lane) isStuck(now time.Time) bool {
 		return l.meanAge(now) > l.gate.requestMax/2
 	}
 
-	// Even one after the other, and beside those of other instances, so many usual requests would have ended by now.
+	// Requests of the usual latency would have ended by now, even if they ran one at a time and shared the server with other instances.
 	explained := 8 * time.Duration(l.gate.running) * l.usual
 	if l.samples < 1 && !l.futile() && l.meanAge(now) > max(silenceMax, explained) {
 		return true

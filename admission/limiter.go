@@ -9,7 +9,7 @@ const (
 	// fairShare is added to every limit. It evens out the lanes and instances that share a bottleneck, as in TCP Vegas.
 	// A lane gets one more for each second that its patient callers are overdue.
 	fairShare = 0.5
-	// A mean needs so many samples before it counts. The latency of the lowest target follows the same number.
+	// samplesMin is the number of answers that a trial needs for a verdict. The mean in lowest also covers that many.
 	samplesMin = 4
 )
 

@@ -88,7 +88,7 @@ func (d *database) inSnapshot(ctx context.Context, use func(*conn, *Snapshot) er
 		return err
 	}
 	h := d.handle(c, nil)
-	defer func() { _ = h.End(err) }() // if the reader goes on after an error, that does no harm
+	defer func() { _ = h.End(err) }() // if the reader continues after an error, that does no harm
 	return use(c, &Snapshot{h, c.facts.server})
 }
 

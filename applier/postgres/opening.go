@@ -43,7 +43,7 @@ func (d *database) OpenSnapshot(ctx context.Context, checks lookup.Opening[*Snap
 	defer o.release()
 
 	h := &handle{opening: o}
-	defer func() { _ = h.end(err) }() // if the reader goes on after an error, that does no harm
+	defer func() { _ = h.end(err) }() // if the reader continues after an error, that does no harm
 	err = read(ctx, &Snapshot{h})
 
 	if err == nil && h.opening != nil {

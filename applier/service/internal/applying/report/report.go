@@ -47,10 +47,8 @@ type Keeper interface {
 	Run(ctx context.Context)
 	// Fill returns when the reports are filled, however long that takes. Run must not be running.
 	Fill(ctx context.Context) error
-	// Readable returns an [ErrUnavailable] unless a snapshot has the rows of a report. It follows the rules of sqltable.Batch.
-	Readable(ctx context.Context, v model.View, r *model.Report) error
-	// Source returns the query for those rows.
-	Source(r *model.Report) string
+	// Source returns the query for the rows of a report in a snapshot, or an [ErrUnavailable]. It follows the rules of sqltable.Batch.
+	Source(ctx context.Context, v model.View, r *model.Report) (string, error)
 	// Verify compares a report with its SELECT.
 	Verify(ctx context.Context, r *model.Report) error
 	// Stats returns what was last seen of each report.

@@ -107,27 +107,95 @@ func TestAnEndIsCommittedAlthoughAWaitForTheStandbyWasCanceled(t *testing.T) {
 	require.NoError(t, pair.Primary().Kill()) // otherwise the processes wait for their last commits
 }
 
+// asksOwner reports whether the reader needs more than its database to find the end of partition 0.
+func (r *reader) asksOwner(t *testing.T) bool {
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+
+	before := r.asked.Load()
+	_, err := r.Ends(ctx, 0)
+	return err != nil || r.asked.Load() > before
+}
+
+// stretchLeases lets the owner's leases last as under the worst overload, until its next renewal. It also keeps the
+// reader from taking over the partition, after which the old primary would have a log of its own.
+func stretchLeases(t *testing.T, owner process, address string) {
+	execute(t, address, owner.log.db.SQL("UPDATE {schema}.leases SET expires = now() + '20 s' WHERE expires > now()"))
+}
+
+// Behind a pooler, the owner's connections stay open, so only its commits can show that the server has changed.
 func TestAReaderOnADeposedPrimaryGetsNoOldEnd(t *testing.T) {
 	t.Parallel()
 	pair := dbtest.PostgreSQLPair(t)
 	database := pair.CreateDatabase(t)
-	owner := dial(t, pair.URL(database)+"&pool_server_check_period=10ms", Options{})
-	r := dialReader(t, pair.Primary().URL(database))
+	deposed := pair.Primary().URL(database)
+	pair.UsePgBouncer(t, "transaction")
+	owner := dial(t, pair.URL(database), Options{})
+	r := dialReader(t, deposed)
 	owner.appendAs(t, 0, 0)
 	pair.CatchUp(t)
 	pair.Promote(t)
 	r.awaitDatabase(t, 0)
 
 	pair.MoveAddress(t)
-	require.Eventually(t, func() bool { return !owner.log.db.Client().Follower().Promoted().IsZero() }, time.Minute, time.Millisecond)
+	stretchLeases(t, owner, deposed)
 	owner.appendAs(t, 0, 1)
 
-	// Later, the reader may take over the partition, and the old primary then has a log of its own.
-	before := r.asked.Load()
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	ends, err := r.Ends(ctx, 0)
-	require.True(t, err != nil || r.asked.Load() > before, "the old primary has answered %v", ends)
+	require.True(t, r.asksOwner(t))
+}
+
+func TestAProcessThatStartsAfterAPromotionOutwaitsTheFormerOwner(t *testing.T) {
+	t.Parallel()
+	pair := dbtest.PostgreSQLPair(t)
+	database := pair.CreateDatabase(t)
+	deposed := pair.Primary().URL(database)
+	var cut atomic.Bool
+	proxy, stop := dbtest.Intercept(t, deposed, func([]byte) bool { return !cut.Load() })
+	t.Cleanup(stop)
+	owner := dial(t, proxy, Options{})
+	r := dialReader(t, deposed)
+	owner.appendAs(t, 0, 0)
+	pair.CatchUp(t)
+	pair.Promote(t)
+	r.awaitDatabase(t, 0)
+
+	cut.Store(true)
+	defer cut.Store(false) // otherwise the former owner is slow to close
+	stretchLeases(t, owner, deposed)
+	dial(t, pair.Primary().URL(database), Options{}).appendAs(t, 0, 1)
+
+	require.True(t, r.asksOwner(t))
+}
+
+// A process of release 0.7.0 would acknowledge commits on a promoted standby at once.
+func TestTheOwnerIsAskedWhileAnOlderReleaseRuns(t *testing.T) {
+	t.Parallel()
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	owner := dial(t, address, Options{})
+	r := dialReader(t, address)
+	owner.appendAs(t, 0, 0)
+	r.awaitDatabase(t, 0)
+
+	execute(t, address, owner.log.db.SQL("SELECT {schema}.metadata_announce('older', '', -1, 1, 7, '1 min')"))
+	require.True(t, r.asksOwner(t))
+
+	execute(t, address, owner.log.db.SQL("SELECT {schema}.metadata_poll(7, '0', 0, 0)"))
+	r.awaitDatabase(t, 0)
+}
+
+// A client without a feed may not know that a partition has moved. Its former owner could stay on a deposed primary.
+func TestOnlyTheAssignedOwnerVouchesForTheDatabase(t *testing.T) {
+	t.Parallel()
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	owner := dial(t, address, Options{})
+	other := dial(t, address, Options{Spare: true})
+	answers := func(server process) bool {
+		ends, err := extension{log: other.log}.StoredEnds(t.Context(), map[waltz.Partition]string{0: server.log.network.Self().Address})
+		return err == nil && len(ends) == 1
+	}
+
+	require.Eventually(t, func() bool { return answers(owner) }, time.Minute, time.Millisecond)
+	require.False(t, answers(other))
 }
 
 // The owner is still present, and has not noticed the loss yet.

@@ -82,6 +82,7 @@ func (l *Log) adjust(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	l.assignment.Store(&assignment)
 	owns := slices.ContainsFunc(assignment.Partitions, func(o metadata.Owner) bool { return o.Server == l.network.Self().Name })
 	l.network.SetPrompt(owns)
 	return nil

@@ -40,10 +40,13 @@ func (db *DB) Identify(ctx context.Context) (f identity.Facts, record []byte, ve
 		return f, nil, version, pgdial.OneLine(err)
 	}
 
-	f.Run = fmt.Sprint(started.UnixMicro())
+	f.Run = runOf(started)
 	f.Endpoint = db.Endpoint()
 	return f, record, version, db.client.Follower().Note(pgfollow.History{System: f.System, Timeline: f.Timeline})
 }
+
+// runOf names the run of a server by its start.
+func runOf(started time.Time) string { return fmt.Sprint(started.UnixMicro()) }
 
 // CheckPresent implements [identity.Database]. pg_restore may still load other tables after those of the log.
 func (db *DB) CheckPresent(ctx context.Context) error {

@@ -27,14 +27,6 @@ const (
 	termMax   = 20 * time.Second
 )
 
-// A process is present while its leases have more than presenceMargin left. It has then renewed them within the last
-// 700 ms, unless their term has grown. See [logdb.DB.NotePresence].
-const (
-	presenceMargin = 600 * time.Millisecond
-	// PresentKeys is a query for the announced keys of the processes that are present.
-	PresentKeys = `SELECT key FROM {schema}.leases WHERE expires > now() + interval '600 ms'`
-)
-
 // leases keeps a store's announced keys alive, and passes what it sees to the watches.
 type leases struct {
 	db      *logdb.DB
@@ -99,7 +91,6 @@ func (l *leases) writeLocked(ctx context.Context, key string, value []byte, vers
 	statement := l.db.SQL("SELECT {schema}.metadata_announce($1, $2, $3, $4, $5, $6)")
 	err := change(ctx, l.db.Volatile, l.db.PinnedBatch(), statement, key, value, version, newVersion(), l.holder, l.termLocked())
 	if err == nil {
-		l.db.NotePresence(l.termLocked() - presenceMargin)
 		l.watches.signal(key)
 	}
 	return err
@@ -184,7 +175,7 @@ func (l *leases) termLocked() time.Duration {
 
 // pollQuery returns the rows of metadata_poll only if they differ from the known leases. Versions are random, so their XOR tells.
 const pollQuery = `SELECT CASE WHEN bit_xor(version) <> @known OR max(number) >= 0 THEN json_agg(p ORDER BY number) END,
-	min(remaining) FILTER (WHERE number < 0), coalesce(max(remaining) FILTER (WHERE number < 0 AND holder <> 0), '0'), %s
+	min(remaining) FILTER (WHERE number < 0), %s
 	FROM {schema}.metadata_poll(@holder, @term, @number, @version) p, set_config('synchronous_commit', 'off', true)`
 
 // pollLocked renews the leases for a term. Without leases it only reads. It also returns the time until the first lease expires.
@@ -203,19 +194,17 @@ func (l *leases) pollLocked(ctx context.Context, term time.Duration) (all []news
 	alarm := cmp.Or(l.db.Alarm.Load(), &logdb.Alarm{Condition: "false", Ring: func() {}})
 	maps.Copy(args, alarm.Args)
 
-	var due bool
-	var longest time.Duration
-	batch := &pgx.Batch{}
-	query := batch.Queue(l.db.SQL(fmt.Sprintf(pollQuery, alarm.Condition)), args)
-	query.QueryRow(func(row pgx.Row) error { return row.Scan(&all, &expiry, &longest, &due) })
-	if l.live != nil { // the database was reachable, so the renewal may succeed even if its answer is lost
-		l.db.NotePresence(term - presenceMargin)
+	statement := fmt.Sprintf(pollQuery, alarm.Condition)
+	if renews := holder != 0 && term > 0; renews {
+		statement = logdb.RecordRenewal + statement
 	}
+
+	var due bool
+	batch := &pgx.Batch{}
+	query := batch.Queue(l.db.SQL(statement), args)
+	query.QueryRow(func(row pgx.Row) error { return row.Scan(&all, &expiry, &due) })
 	if err = l.db.Poll(ctx, batch); due || err != nil {
 		alarm.Ring()
-	}
-	if err == nil { // this process may succeed an owner whose term has grown
-		l.db.NotePresence(max(term, min(longest, termMax)) - presenceMargin)
 	}
 
 	if len(all) == 0 {

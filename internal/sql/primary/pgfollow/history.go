@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -36,7 +35,6 @@ type histories struct {
 	mu      sync.Mutex
 	servers map[string]History // by ID
 	newest  map[string]int64   // timelines above 1, by system
-	raised  time.Time          // when newest has last changed
 }
 
 // errOlder has the code of a server that is starting, so callers wait, and the driver tries the next host.
@@ -59,7 +57,6 @@ func (f *Follower) Note(h History) error {
 		return errOlder
 	case h.Timeline > newest:
 		f.histories.newest[h.System] = h.Timeline
-		f.histories.raised = time.Now()
 		for id, other := range f.histories.servers {
 			if other.System == h.System && other.Timeline < h.Timeline {
 				f.watcher.Leave(id)
@@ -67,13 +64,6 @@ func (f *Follower) Note(h History) error {
 		}
 	}
 	return nil
-}
-
-// Promoted returns when the follower first met the newest timeline. It is zero if it has met none above 1.
-func (f *Follower) Promoted() time.Time {
-	f.histories.mu.Lock()
-	defer f.histories.mu.Unlock()
-	return f.histories.raised
 }
 
 // admit asks a server who it is, and refuses an older history.

@@ -2,6 +2,7 @@ package pgaddress
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -25,16 +26,32 @@ func OwnSession(ctx context.Context, conn *pgconn.PgConn, config *pgconn.Config)
 	if err != nil || found[0] == "t" {
 		return err == nil, err
 	}
+
+	name := config.RuntimeParams["application_name"]
+	if fresh, err := startsSession(ctx, config, name, found[1]); !fresh {
+		return false, err
+	}
+
+	// A busy pooler starts a new session, too, and may give its sessions that name itself. But it can't guess this one.
+	return startsSession(ctx, config, "waltz-"+rand.Text(), found[1])
+}
+
+// startsSession reports whether a new connection gets a session that has started with its application name, after a time.
+func startsSession(ctx context.Context, config *pgconn.Config, name, after string) (bool, error) {
 	config = config.Copy()
 	config.AfterConnect = nil
+	if name != "" {
+		config.RuntimeParams["application_name"] = name
+	}
 	next, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
 		return false, err
 	}
+
 	const fresh = `SELECT EXISTS (SELECT FROM pg_catalog.pg_settings, pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())
 		WHERE name = 'application_name' AND source = 'client' AND setting <> '' AND setting = %s::name::text AND extract(epoch FROM backend_start) > %s)`
 	quote := sqldialect.PostgreSQL.QuoteText
-	found, err = values(ctx, next, fmt.Sprintf(fresh, quote(config.RuntimeParams["application_name"]), quote(found[1])))
+	found, err := values(ctx, next, fmt.Sprintf(fresh, quote(name), quote(after)))
 	_ = next.Close(ctx) // the answer is valid anyway
 	return err == nil && found[0] == "t", err
 }

@@ -8,9 +8,16 @@ import (
 const (
 	// busyMin is the number of transactions in a batch from which a partition counts as busy.
 	busyMin = 8
-	// unreadAfter is how long after the last call of WaitFor the tables count as unread.
+	// unreadAfter is how long after the last call of WaitFor or Announce the tables count as unread.
 	unreadAfter = time.Second
 )
+
+// noteAsked records that somebody reads the tables.
+func (p *partition[Tx, S]) noteAsked() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.askedAt = time.Now()
+}
 
 // unread reports whether nobody has asked this instance for the tables lately. Then even small batches may wait for
 // each other. Otherwise that would delay the next call, which would more often find the tables behind.

@@ -39,7 +39,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 	})
 }
 
-// OpenSnapshot implements lookup.Opener. MySQL has no pipelines, so the checks are one statement, which precedes the call of read.
+// OpenSnapshot implements lookup.Opener. MySQL has no pipelines, so the checks are one statement.
 func (d *database) OpenSnapshot(ctx context.Context, o lookup.Opening[*Snapshot], read func(context.Context, *Snapshot) error) error {
 	var readErr error // the opening must not see it, or it might begin again
 	err := o.Open(ctx, func(checks *sqltable.Batch) error {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 	"github.com/waltz-log/waltz/internal/sql/pgdial"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // readers manages the connections that read snapshots.
@@ -83,12 +82,6 @@ func (r *readers) take(ctx context.Context, d *database) (*reader, error) {
 // give passes a connection on if somebody is waiting. Otherwise it ends the SQL
 // transaction in the background.
 func (r *readers) give(ctx context.Context, used *reader) {
-	// The driver prepares its own statements again after this error, but not the pinned ones.
-	const changedResultCode = "0A000"
-	if sqltable.SQLState(used.failed) == changedResultCode && len(used.pinned()) > 0 {
-		pgdial.Disconnect(used.conn)
-	}
-
 	if used.pipe == nil && used.session.conn.PgConn().TxStatus() == 'I' {
 		r.release(used)
 		return

@@ -1,16 +1,14 @@
 package service_test
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/postgres"
@@ -116,59 +114,82 @@ func TestAQueryNeverSeesASnapshotThatIsBehind(t *testing.T) {
 
 var plainCrates = service.NewTable[int64, crate]("crates")
 
-func TestAReadFailsWithItsSnapshotWhateverItsFunctionDoes(t *testing.T) {
+// The function may have effects, such as an HTTP response, and may read the tables through a pool of its own.
+func TestTheFunctionOfAReadIsCalledOnlyWithACurrentSnapshot(t *testing.T) {
 	t.Parallel()
 	onSystems(t, dbtest.Systems(), 1, func(t *testing.T, s site) {
-		r := s.start(crateStored)
-		r.put(crate{ID: 1})
-		failed := errors.New("of the function")
-		require.ErrorIs(t, r.Read(t.Context(), func(context.Context, service.View) error { return failed }), failed)
-		require.ErrorContains(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
-			return v.QueryRow(ctx, "SELECT id FROM nowhere").Scan(new(int64))
-		}), "nowhere")
+		r := s.start(service.Apply("stored", func(w *service.Writes, p crate) { plainCrates.Put(w, p.ID, p) }, plainCrates))
+		r.put(crate{ID: 1}, crate{ID: 2})
+		own, err := sqldb.Open(s.address)
+		require.NoError(t, err)
+		defer own.Close()
+		s.setBack(2)
+
+		var inOwnPool, inSnapshot int
+		require.NoError(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
+			require.NoError(t, own.QueryRowContext(ctx, "SELECT count(*) FROM crates").Scan(&inOwnPool))
+			r.put(crate{ID: 3})
+			return v.QueryRow(ctx, "SELECT count(*) FROM crates").Scan(&inSnapshot)
+		}))
+		assert.Equal(t, 2, inOwnPool)
+		assert.Equal(t, 2, inSnapshot, "the snapshot is older than the function's own write")
 
 		require.NoError(t, sqldb.Exec(t.Context(), s.address, "DELETE FROM waltz_high_water_marks"))
-
-		require.Error(t, r.Read(t.Context(), func(context.Context, service.View) error { return nil }))
-		require.Error(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
-			require.Error(t, v.QueryRow(ctx, "SELECT id FROM crates").Scan(new(int64)))
+		require.Error(t, r.Read(t.Context(), func(context.Context, service.View) error {
+			t.Error("the function of a read that must fail was called")
 			return nil
 		}))
 	})
 }
 
-// In a later version, the search path leads to the extension. Without it, the server would take the argument for a text.
-func TestASnapshotBeginsInThePipelineOfItsFirstQuery(t *testing.T) {
+// An advisory lock of the session outlasts a snapshot that is discarded.
+func TestTheFirstQueryOfAReadRunsOnce(t *testing.T) {
 	t.Parallel()
-	for _, version := range []int{1, 2} {
-		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
-			t.Parallel()
-			s := newSite(t, "postgresql", 2).named("couriers")
-			s.after([]service.Event{crateStored}, crate{1, "North"})
-			require.NoError(t, sqldb.Exec(t.Context(), s.address, "CREATE EXTENSION citext"))
+	s := newSite(t, "postgresql", 1)
+	r := s.start(service.Apply("stored", func(w *service.Writes, p crate) { plainCrates.Put(w, p.ID, p) }, plainCrates))
+	r.put(crate{ID: 1})
+	s.setBack(1)
 
-			// The query for the marks has the service's name as an argument.
-			var shared atomic.Bool
-			proxy, stop := dbtest.Intercept(t, s.address, func(piece []byte) bool {
-				if bytes.Contains(piece, []byte("NORTH")) {
-					shared.Store(bytes.Contains(piece, []byte("couriers")))
-				}
-				return true
-			})
-			t.Cleanup(stop)
-			s.Database = postgres.At(proxy)
-			r := s.version(version).start(crateStored)
+	var locked bool
+	require.NoError(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
+		if err := v.QueryRow(ctx, "SELECT pg_try_advisory_lock(7)").Scan(&locked); err != nil {
+			return err
+		}
+		return v.QueryRow(ctx, "SELECT pg_advisory_unlock(7)").Scan(new(bool))
+	}))
 
-			for tries := 0; !shared.Load(); tries++ {
-				require.Less(t, tries, 50, "each connection prepares the query once")
-				var found int
-				require.NoError(t, r.Read(t.Context(), func(ctx context.Context, v service.View) error {
-					return v.QueryRow(ctx, "SELECT count(*) FROM crates WHERE depot::public.citext = $1", "NORTH").Scan(&found)
-				}))
-				require.Equal(t, 1, found)
+	require.True(t, locked)
+	require.Empty(t, r.rows(1, "SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND classid = 0 AND objid = 7"))
+}
+
+// The server refuses a prepared statement whose result has changed. The connection must recover from that.
+func TestAQueryWorksAgainAfterItsTableHasGainedAColumn(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "postgresql", 1)
+	s.after([]service.Event{crateStored}, crate{ID: 1})
+	require.NoError(t, sqldb.Exec(t.Context(), s.address, "CREATE TABLE depots (name text)"))
+	r := s.version(2).start(crateStored)
+	list := func() error {
+		return r.Read(t.Context(), func(ctx context.Context, v service.View) error {
+			rows, err := v.Query(ctx, "SELECT * FROM depots")
+			if err == nil {
+				_, err = linesOf(rows, 0)
 			}
+			return err
 		})
 	}
+	require.NoError(t, list())
+
+	require.NoError(t, sqldb.Exec(t.Context(), s.address, "ALTER TABLE depots ADD city text"))
+
+	// Only one connection has prepared the query.
+	failures := 0
+	for range 20 {
+		if list() != nil {
+			failures++
+		}
+	}
+	require.LessOrEqual(t, failures, 1)
 }
 
 // The second event waits for its batch, so the memory is ahead of the tables.

@@ -8,12 +8,9 @@ import (
 	"github.com/waltz-log/waltz/txcontext"
 )
 
-// Opener is a driver.Database that sends the queries which judge a snapshot in one round trip, if possible together
-// with the snapshot's first query.
+// Opener is a driver.Database that sends the queries which judge a snapshot in one round trip.
 type Opener[S any] interface {
-	// OpenSnapshot calls read at most once. No query gives read a row or an error of its own before the opening has
-	// accepted the snapshot. If the opening fails, so do all queries, and OpenSnapshot returns that error.
-	// The opening runs even if read has no query.
+	// OpenSnapshot calls read once, after the opening has accepted a snapshot. Otherwise it returns the opening's error.
 	OpenSnapshot(ctx context.Context, o Opening[S], read func(context.Context, S) error) error
 }
 
@@ -27,8 +24,6 @@ type Opening[S any] interface {
 	AcceptBatch(ctx context.Context, checks *sqltable.Batch) error
 	// Accept judges a snapshot with any queries.
 	Accept(ctx context.Context, s S) error
-	// SetsPath reports whether the checks end by changing PostgreSQL's search path.
-	SetsPath() bool
 }
 
 // Observer tells an applier of the marks in a snapshot that it has not begun itself. It returns the state of each

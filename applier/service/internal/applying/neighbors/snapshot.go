@@ -19,12 +19,9 @@ type attacher interface {
 	Attach(file, schema string) error
 }
 
-// SetsPath reports whether [Names.Prepare] changes the search path. n may be nil.
-func (n *Names) SetsPath() bool { return n != nil && n.dialect == sqldialect.PostgreSQL }
-
 // Prepare readies a snapshot for the application's queries. Waltz must not use the snapshot afterwards. n may be nil.
 func (n *Names) Prepare(ctx context.Context, v model.View) error {
-	if !n.SetsPath() {
+	if n == nil || n.dialect != sqldialect.PostgreSQL {
 		return nil
 	}
 	return sqltable.Each(ctx, v.Conn(), "SELECT set_config('search_path', $1, true)", []any{n.path}, []any{new(string)}, nil)

@@ -65,11 +65,7 @@ func TestSnapshotsAreNeverBehind(t *testing.T) {
 	// Each way to read returns how many dead letters it has found in the last partition.
 	ways := map[string]func(ctx context.Context, s *Store, last waltz.Partition, read Work) (int, error){
 		"AtLeast": func(ctx context.Context, s *Store, _ waltz.Partition, read Work) (int, error) {
-			ends, err := s.CatchUp(ctx)
-			if err != nil {
-				return 0, err
-			}
-			incomplete, err := s.AtLeast(ctx, Reading{Ends: ends}, read)
+			incomplete, err := s.AtLeast(ctx, Reading{Ends: s.CatchUp}, read)
 			return len(incomplete), err
 		},
 		"SnapshotAt": func(ctx context.Context, s *Store, last waltz.Partition, read Work) (open int, err error) {

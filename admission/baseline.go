@@ -38,7 +38,7 @@ func (b *baseline) learn(p *Place, latency time.Duration, others int, now time.T
 		b.answered++
 		blend(&b.usual, latency, 1/float64(b.answered))
 	case float64(p.company) <= b.company+1:
-		blend(&b.usual, latency, 1.0/16)
+		blend(&b.usual, latency, 1/max(16, 2*b.company))
 	default:
 		blend(&b.usual, latency, drift)
 	}

@@ -7,12 +7,16 @@ import "time"
 const (
 	// crowdMin is the number of running requests, in all lanes, below which no limit begins.
 	crowdMin = 8
-	// usualMax is the usual latency above which a crowd alone begins no limit, because a trial takes long. It must be late, too.
+	// usualMax is the latency above which a lane is slow. A trial takes long there, so a crowd alone begins none.
 	usualMax = 550 * time.Millisecond
 	// trialTime is how long a new limit has to bring the latency down.
 	trialTime = 1500 * time.Millisecond
 	// silenceMax is how long a new limit holds its queue if no request ends.
-	silenceMax = 450 * time.Millisecond
+	silenceMax = 400 * time.Millisecond
+	// lowestMax is the latency at the lowest limit above which that limit ends, because it would need too long to grow.
+	lowestMax = 1300 * time.Millisecond
+	// youthTime is the age up to which a limit may be due to a burst, and needs no probe.
+	youthTime = 7 * time.Second
 
 	// targetUsual is the target while no caller leaves. A higher one allows larger batches, but also delays leases and probes.
 	targetUsual = 600 * time.Millisecond
@@ -64,7 +68,10 @@ func (l *lane) isCrowded(now time.Time) bool {
 	if !l.known() || l.gate.running < crowdMin {
 		return false
 	}
-	if float64(l.running.Len()) < 2*l.company+limitMin+1 {
+	if now.Sub(l.overtaken) < trialTime {
+		return false
+	}
+	if float64(l.running.Len()) < 2*l.company+limitMin {
 		return false
 	}
 	if l.usual >= usualMax {
@@ -80,21 +87,17 @@ func (l *lane) open() {
 	l.answered = 0
 }
 
+func (l *lane) isYoung(now time.Time) bool { return now.Sub(l.trial) < youthTime }
+
 func (l *lane) aimsLowest(now time.Time) bool {
-	// Others that share the bottleneck may still be on trial, so a lane that has passed keeps its target a little longer.
-	return l.onTrial || now.Sub(l.trial) < trialTime*3/2 || now.Sub(now.Truncate(probePeriod)) < probeTime
+	probes := now.Sub(now.Truncate(probePeriod)) < probeTime
+	return l.onTrial || probes && !l.isYoung(now)
 }
 
 // target returns the latency at which the limit aims.
 func (l *lane) target(now time.Time) time.Duration {
 	target := max(slack, 2*l.usual)
-	patience := l.patience(now)
 	if l.aimsLowest(now) {
-		// A usual latency so near the callers' patience may have been learned in a backlog.
-		doubtful := patience > time.Second && l.usual > patience/3
-		if doubtful && !l.onTrial {
-			return max(slack, l.usual/2)
-		}
 		return target
 	}
 
@@ -105,13 +108,12 @@ func (l *lane) target(now time.Time) time.Duration {
 	}
 
 	allowed := targetUsual
-	if patience > 0 {
+	if patience := l.patience(now); patience > 0 {
 		allowed = min(patience/3, targetMax)
 	}
-	target = max(target, time.Duration(float64(allowed)*(1-5*l.wasted)))
 
 	// Patient callers allow more. So a lane whose limit is too low escapes from it.
-	return target + l.overdue(now)/5
+	return max(target, allowed) + l.overdue(now)/5
 }
 
 // overdue returns how much longer than the callers who leave a patient one has waited. It is 0 on trial, and while refusing.
@@ -128,26 +130,31 @@ func (l *lane) concludeTrial(now time.Time) {
 		return
 	}
 
-	helped := l.tried >= samplesMin-1 && l.lowest < l.target(now)*29/20
-	atMinimum := int(l.limit) == limitMin && l.running.Len() <= limitMin
-	slowAnyway := l.tried >= samplesMin && atMinimum && l.wasted < 0.25
+	// The first answers of a large crowd are only its fastest.
+	measured := l.tried >= max(samplesMin, float64(l.running.Len())/4)
+	helped := measured && l.lowest < l.target(now)*29/20
+	slowAnyway := measured && l.isAtMinimum() && l.wasted < 0.25
 
 	// A slow lane has time for only a few rounds. If its latency has stayed within bounds, the limit may as well continue.
-	overdue := now.Sub(l.trial) > l.gate.requestMax/4
-	bearable := l.usual > slack && l.tried >= samplesMin/2 && l.latency < min(5*l.usual, l.gate.requestMax/5)
+	timeIsUp := now.Sub(l.trial) > l.gate.requestMax/4
+	bearable := l.usual > slack && l.tried >= samplesMin-1 && l.latency < min(5*l.usual, l.gate.requestMax/5)
 
 	switch {
-	case helped, overdue && bearable:
+	case helped, timeIsUp && bearable:
 		l.onTrial = false
+	case slowAnyway && l.lowest > lowestMax:
+		l.open()
 	case slowAnyway:
-		// That latency is usual now. The limit gets room for twice the arrivals, and falls again if the latency rises.
-		period := min(l.longestWait(now), max(l.patience(now), trialTime))
+		// That latency is usual now. The queue is not released at once, because the server may be overloaded as well.
 		l.onTrial = false
 		l.usual = l.lowest
-		l.crowd = max(l.crowd, float64(l.waiting.Len())*float64(l.usual)/float64(max(period, tick)))
-		l.limit = max(l.limit, 2*l.crowd)
+		l.crowd = crowdMin
+		l.limit = 2 * crowdMin
 	}
 }
+
+// isAtMinimum reports whether so few requests run that they can hardly delay each other.
+func (l *lane) isAtMinimum() bool { return max(int(l.limit), l.running.Len()) <= limitMin+1 }
 
 // isStuck reports whether a patient caller waits for a limit that shows no result. The running requests may be slow for
 // reasons of their own, or may even wait for those in the queue.
@@ -165,7 +172,7 @@ func (l *lane) isStuck(now time.Time) bool {
 		return true
 	}
 
-	holdMax := l.gate.requestMax / 3
+	holdMax := l.gate.requestMax / 4
 	if patience := l.patience(now); patience > 0 {
 		holdMax = max(holdMax, patience+time.Second)
 	}
@@ -220,8 +227,5 @@ func (l *lane) observeAnswerToTrial(p *Place, took time.Duration, weight float64
 		l.trial = now
 	case l.aimsLowest(now) && p.began.After(l.trial):
 		l.noteLowest(took, weight)
-		if l.tried >= samplesMin && l.usual > usualMax {
-			l.usual = min(l.usual, 3*l.lowest/2)
-		}
 	}
 }

@@ -48,7 +48,7 @@ type Gate struct {
 	lanes   map[string]*lane
 	running int       // in all lanes that can be limited
 	queued  time.Time // when a request last had to wait in a lane
-	lagged  time.Time // when a timer last fired late, for lack of CPU
+	lagged  time.Time // when a review was last late, for lack of CPU
 }
 
 // New returns a gate. It need not be closed.

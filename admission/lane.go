@@ -3,6 +3,7 @@ package admission
 import (
 	"container/list"
 	"math"
+	"runtime"
 	"time"
 )
 
@@ -31,6 +32,8 @@ type lane struct {
 	timer   *time.Timer   // nil without a queue
 	due     time.Time     // when it should fire
 	refused time.Time     // when a request was last refused, or was about to run out of time
+
+	overtaken time.Time // when a request last turned out to wait for something else than a backlog
 
 	baseline
 	limiter
@@ -79,15 +82,6 @@ func (l *lane) answersNobody() bool {
 		return l.wasted > 0.25
 	}
 	return l.futile()
-}
-
-// isAboutToLeave reports whether a caller will probably leave before its answer. If it stays, it soon counts as patient.
-func (l *lane) isAboutToLeave(p *Place, now time.Time) bool {
-	patience := l.patience(now)
-	if l.limit == 0 || patience == 0 || l.refuses(now) || l.running.Len() < limitMin {
-		return false
-	}
-	return now.Sub(p.arrived) > max(patience-l.latency, patience/2)
 }
 
 func (l *lane) start(p *Place, now time.Time) {
@@ -149,7 +143,7 @@ func (l *lane) advance(now time.Time) {
 		switch {
 		case l.hasPatientCaller(now) && (l.hasRoom() || l.answersNobody()):
 			l.release(oldest, now)
-		case l.hasRoom() && !l.isAboutToLeave(placeOf(l.waiting.Back()), now):
+		case l.hasRoom():
 			l.release(placeOf(l.waiting.Back()), now)
 		case l.refuses(now) && l.longestWait(now) > slack:
 			l.waiting.Remove(oldest.element)
@@ -164,6 +158,7 @@ func (l *lane) advance(now time.Time) {
 
 // review runs on a timer, because a lane in which no request ends must not hold its queue forever.
 func (l *lane) review() {
+	runtime.Gosched() // a timer's goroutine goes ahead of those that wait for a core, and would not notice them
 	l.gate.mu.Lock()
 	defer l.gate.mu.Unlock()
 	now := time.Now()
@@ -186,7 +181,7 @@ func (l *lane) review() {
 
 func (l *lane) reviewQueue(now time.Time) {
 	l.concludeTrial(now)
-	burstIsOver := l.hasPatientCaller(now) && l.arrivalsHaveEnded(now)
+	burstIsOver := l.isYoung(now) && l.hasPatientCaller(now) && l.arrivalsHaveEnded(now)
 
 	switch {
 	case l.isStuck(now), burstIsOver && l.patience(now) == 0:
@@ -211,7 +206,7 @@ func (l *lane) arrivalsHaveEnded(now time.Time) bool {
 	// Random arrivals vary by the square root of their number.
 	period := max(burstTime, waited/4)
 	expected := float64(l.waiting.Len()) * float64(period) / float64(waited)
-	few := min(expected/3, expected-2.7*math.Sqrt(expected))
+	few := min(expected/2, expected-2*math.Sqrt(expected))
 	for e := l.waiting.Back(); few > 0; e = e.Prev() {
 		if now.Sub(placeOf(e).arrived) > period {
 			return true
@@ -233,6 +228,24 @@ func (l *lane) isHopeless(now time.Time) bool {
 	if now.Sub(l.gate.memory.timedOut) < calmAfter && placeOf(l.waiting.Front()).request.Waited > 0 {
 		return waited > slack
 	}
+	if l.wastesCPU(now) {
+		return true
+	}
+
 	hasSurplus := l.waiting.Len()+l.gate.memory.waiting.Len() > l.running.Len()
 	return hasSurplus && waited > max(l.gate.requestMax-2*l.latency, l.gate.requestMax/2)
+}
+
+// wastesCPU reports whether callers who will leave anyway are taking a scarce CPU. Each of them costs a new connection
+// when it retries, which a refusal saves. A patient caller may be refused too, but without a gate it would have to share
+// the CPU with the whole queue, and would run out of time.
+func (l *lane) wastesCPU(now time.Time) bool {
+	lacksCPU := now.Sub(l.gate.lagged) < calmAfter
+	callersLeave := l.patience(now) > 0 && !l.hasPatientCaller(now)
+	if !lacksCPU || !callersLeave {
+		return false
+	}
+
+	answersInTime := l.crowd * float64(l.gate.requestMax) / float64(l.latency)
+	return float64(l.waiting.Len()) > answersInTime
 }

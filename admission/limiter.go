@@ -3,14 +3,14 @@ package admission
 import "time"
 
 const (
-	limitMin = 2
+	limitMin = 3
 	// growthMax is how much one answer may raise the limit.
-	growthMax = 3
+	growthMax = 2
 	// fairShare is added to every limit. It evens out the lanes and instances that share a bottleneck, as in TCP Vegas.
-	// A lane gets one more for each second that its patient callers are overdue.
+	// A lane gets two more for each second that its patient callers are overdue.
 	fairShare = 0.5
-	// samplesMin is the number of answers that a trial needs for a verdict. The mean in lowest also covers that many.
-	samplesMin = 4
+	// samplesMin is the number of answers that a trial needs for a verdict.
+	samplesMin = 3
 )
 
 // limiter holds a lane's latency at a target, by limiting the number of running requests.
@@ -32,18 +32,31 @@ type limiter struct {
 // crowd in which it ran, and not with today's limit, so the limit does not overshoot while answers are under way.
 func (m *limiter) steer(latency time.Duration, crowd int, weight float64, target, overdue time.Duration) {
 	m.samples += weight
-	share := weight / min(m.samples, max(1.5*samplesMin, m.crowd/2))
+	share := weight / min(m.samples, max(2*samplesMin, m.crowd/2))
 	blend(&m.latency, latency, share)
 	blend(&m.crowd, float64(crowd), share)
 
-	fitting := m.crowd*float64(target)/float64(m.latency) + fairShare + overdue.Seconds()
-	m.limit = max(min(fitting, m.limit+growthMax*weight), limitMin)
+	// A slow lane has few rounds to grow in, so it takes larger steps while its latency does not rise.
+	factor := float64(target) / float64(m.latency)
+	if factor > 1 && m.lowest > usualMax && m.latency < m.lowest*4/3 {
+		factor *= 2
+	}
+
+	fitting := m.crowd*factor + fairShare + 2*overdue.Seconds()
+	m.limit = min(fitting, m.limit+growthMax*weight)
+
+	// A trial needs a few answers quickly. Later, even one request less helps a small server.
+	if m.onTrial {
+		m.limit = max(m.limit, limitMin)
+	} else {
+		m.limit = max(m.limit, limitMin-1)
+	}
 }
 
 func (m *limiter) noteLowest(latency time.Duration, weight float64) {
 	m.tried += weight
-	blend(&m.lowest, latency, weight/min(m.tried, samplesMin))
+	blend(&m.lowest, latency, weight/min(m.tried, samplesMin+1))
 }
 
 // needed returns the lowest target at which the limit can still grow.
-func (m *limiter) needed() time.Duration { return m.lowest * 7 / 5 }
+func (m *limiter) needed() time.Duration { return m.lowest * 3 / 2 }

@@ -113,6 +113,7 @@ func (p *Place) Overtake() {
 		slow := placeOf(running.Front())
 		slow.exempt = true
 		p.lane.stop(slow)
+		p.lane.overtaken = time.Now()
 	}
 }
 

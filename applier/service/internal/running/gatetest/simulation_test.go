@@ -202,33 +202,48 @@ func (s *simulation) send(n, number int) {
 	}
 	s.unlessEnded(a, s.server.now+requestMax, func() { s.interrupt(a, context.DeadlineExceeded) })
 
-	arrive := func() {
-		a.err = enter(a, c)
+	if s.BodyBytes == 0 {
+		s.enterLane(a)
+	} else {
+		s.reserveBody(a)
+	}
+}
+
+// reserveBody and enterLane do what a route of a service does. They are two steps, because goroutines that get their
+// memory at the same moment would race for the lane.
+func (s *simulation) reserveBody(a *attempt) {
+	s.await(a, func() (err error) {
+		a.body, err = a.instance.gate.Enter(a.ctx, admission.Request{})
+		if err != nil {
+			return err
+		}
+		return a.body.Reserve(bodyCopies * s.calls[a.call].bodyBytes)
+	})
+}
+
+func (s *simulation) enterLane(a *attempt) {
+	s.await(a, func() (err error) {
+		request := admission.Request{Lane: strconv.Itoa(s.calls[a.call].route), Bytes: admission.RequestBytes, Waited: time.Since(a.began)}
+		a.place, err = a.instance.gate.Enter(a.ctx, request)
+		return err
+	})
+}
+
+// await takes a step that may wait at the gate, and then gives the attempt to serveEntered.
+func (s *simulation) await(a *attempt, step func() error) {
+	take := func() {
+		a.err = step()
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.entered = append(s.entered, a)
 		parallel.Wake(s.wake)
 	}
+
 	if s.gated {
-		go arrive()
+		go take()
 	} else {
-		arrive()
+		take()
 	}
-}
-
-// enter does what a route of a service does.
-func enter(a *attempt, c call) (err error) {
-	gate := a.instance.gate
-	a.body, err = gate.Enter(a.ctx, admission.Request{})
-	if err != nil {
-		return err
-	}
-	if err := a.body.Reserve(bodyCopies * c.bodyBytes); err != nil {
-		return err
-	}
-
-	a.place, err = gate.Enter(a.ctx, admission.Request{Lane: strconv.Itoa(c.route), Bytes: admission.RequestBytes, Waited: time.Since(a.began)})
-	return err
 }
 
 // serveEntered passes the admitted requests to the server, and ends the others.
@@ -237,13 +252,16 @@ func (s *simulation) serveEntered() {
 		slices.SortFunc(s.entered, func(a, b *attempt) int { return a.began.Compare(b.began) })
 		a := s.entered[0]
 		s.entered = s.entered[1:]
-		if a.err != nil {
-			s.end(a, a.err)
-			continue
-		}
 
-		a.job = &job{cost: s.calls[a.call].cost, done: func() { s.end(a, nil) }}
-		s.server.add(a.job)
+		switch {
+		case a.err != nil:
+			s.end(a, a.err)
+		case a.place == nil:
+			s.enterLane(a)
+		default:
+			a.job = &job{cost: s.calls[a.call].cost, done: func() { s.end(a, nil) }}
+			s.server.add(a.job)
+		}
 	}
 
 	select {

@@ -63,7 +63,10 @@ func (p *program) status(ctx context.Context) error {
 			return err
 		}
 	}
-	return cmp.Or(p.print(result), result.Err())
+	if err := p.print(result); err != nil {
+		return err
+	}
+	return result.Err()
 }
 
 // checkOwnDatabase keeps a good verdict on another service's database from standing for this service.

@@ -267,7 +267,12 @@ func (r *reactions) applied(ctx context.Context, c *waltz.Committed) (*model.Tra
 		<-ctx.Done()
 		return nil, err
 	}
-	if err := cmp.Or(r.checkApplied(ctx, c), err); err != nil {
+
+	// The check comes before the decoder's error, because a cause that can't be decoded may have been discarded.
+	if err := r.checkApplied(ctx, c); err != nil {
+		return nil, err
+	}
+	if err != nil {
 		return nil, err
 	}
 	return d, d.Failed

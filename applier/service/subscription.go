@@ -124,7 +124,12 @@ func (r *reactions) readBatch(ctx context.Context, a *reactor.Attempt) (batch []
 			return cmp.Or(err, t.Failed)
 		})
 
-		switch err = cmp.Or(r.checkApplied(ctx, &c), err); {
+		// The check runs after an error, too, because an event that can't be decoded may have been discarded.
+		if notApplied := r.checkApplied(ctx, &c); notApplied != nil {
+			err = notApplied
+		}
+
+		switch {
 		case err == nil:
 			batch = append(batch, newMessage(a.Lane, t))
 		case errors.Is(err, errCauseDiscarded):

@@ -32,8 +32,13 @@ func (f *follower) checkMissing(ctx context.Context) error {
 		if !f.vault.opens(parse(Text(text)).realm) {
 			return nil
 		}
-		if _, missing, err := f.vault.keysOf(ctx, f.Table.Get, []Text{Text(text)}); err != nil || len(missing) > 0 {
-			return cmp.Or(err, fmt.Errorf("%w; the program's command keys missing lists the people", ErrKeyMissing))
+
+		_, missing, err := f.vault.keysOf(ctx, f.Table.Get, []Text{Text(text)})
+		if err != nil {
+			return err
+		}
+		if len(missing) > 0 {
+			return fmt.Errorf("%w; the program's command keys missing lists the people", ErrKeyMissing)
 		}
 		return f.Write(ctx, swap{Name: name, Old: text})
 	})
@@ -61,9 +66,14 @@ func (f *follower) checkOpens(ctx context.Context, admitted bool) error {
 // checkOwner fails while the table is not this log's.
 func (f *follower) checkOwner(ctx context.Context) error {
 	err := f.claim(ctx, false)
-	if !f.foreign.Load() { // also while the log is unreachable
-		return cmp.Or(err, f.object(ctx), f.wrapLoaded(ctx))
-	} else if !errors.Is(err, keytable.ErrOtherLog) {
+	if !f.foreign.Load() {
+		// Both steps run even after an error, because they need only the table. An owner whose log is unreachable
+		// must still object, or a trial could take its table.
+		objectErr := f.object(ctx)
+		wrapErr := f.wrapLoaded(ctx)
+		return cmp.Or(err, objectErr, wrapErr)
+	}
+	if !errors.Is(err, keytable.ErrOtherLog) {
 		return err
 	}
 
@@ -82,6 +92,9 @@ func (f *follower) wrapLoaded(ctx context.Context) error {
 		row := strings.TrimSuffix(secondRow, "."+keytable.KeyID(content))
 		remove := swap{Name: name, Old: content}
 		rows, err := f.Table.Get(ctx, row)
+		if err != nil {
+			return err
+		}
 		if rows[row] == keytable.Erased {
 			return f.Write(ctx, remove)
 		}
@@ -89,7 +102,7 @@ func (f *follower) wrapLoaded(ctx context.Context) error {
 		first, firstErr := f.vault.masters.unwrap(row, rows[row], "")
 		second, secondErr := f.vault.masters.unwrap(row, content, "")
 		if firstErr != nil || secondErr != nil { // the key counts as missing until an instance has its master secret
-			return err
+			return nil
 		}
 		return f.Write(ctx, swap{Name: secondRow, Content: first.wrapSecond(secondRow, second)}, remove)
 	})

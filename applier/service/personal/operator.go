@@ -26,9 +26,13 @@ func Adopt(ctx context.Context, o service.Options, all ...service.Event) error {
 		}
 
 		agreed, err := f.propose(ctx, adoptionRows+f.vault.realm.id, "?")
-		if !agreed {
-			return cmp.Or(err, fmt.Errorf("%w, whose instances are running: set WALTZ_KEYS_DB to a copy of the keys; after a real restore, stop those instances first", keytable.ErrOtherLog))
+		if err != nil {
+			return err
 		}
+		if !agreed {
+			return fmt.Errorf("%w, whose instances are running: set WALTZ_KEYS_DB to a copy of the keys; after a real restore, stop those instances first", keytable.ErrOtherLog)
+		}
+
 		if err = f.claim(ctx, true); errors.Is(err, keytable.ErrOtherLog) {
 			return fmt.Errorf("%w, and this database is a copy: set WALTZ_KEYS_DB to a copy of the keys, in a database with another name; if this is production now, run %s", err, identity.Command)
 		}
@@ -72,8 +76,12 @@ func (f *follower) findMissing(ctx context.Context, page map[Text]event, found m
 	for _, t := range missing {
 		s := parse(t)
 		row := keytable.PersonRows + s.person
-		if rows, err := f.Get(ctx, row); err != nil || keytable.KeyID(rows[row]) == s.key {
-			return cmp.Or(err, fmt.Errorf("the table has the key %s, but no master secret unwraps it: add the earlier secret to WALTZ_KEYS_SECRET after a comma, and run migrate", row))
+		rows, err := f.Get(ctx, row)
+		if err != nil {
+			return err
+		}
+		if keytable.KeyID(rows[row]) == s.key {
+			return fmt.Errorf("the table has the key %s, but no master secret unwraps it: add the earlier secret to WALTZ_KEYS_SECRET after a comma, and run migrate", row)
 		}
 		one := MissingKey{found[s.header].Subject, s.header, page[t].Partition, page[t].ID}
 

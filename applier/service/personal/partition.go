@@ -1,7 +1,6 @@
 package personal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,9 +67,12 @@ func (f *follower) follow(ctx context.Context, number waltz.Partition, in extens
 	}
 
 	rows, err := f.Get(ctx, name)
-	end, logErr := f.vault.host.Log.Bounds(ctx, number)
-	if err != nil || logErr != nil {
-		return cmp.Or(err, logErr)
+	if err != nil {
+		return err
+	}
+	end, err := f.vault.host.Log.Bounds(ctx, number)
+	if err != nil {
+		return err
 	}
 	if unmarked || f.reread.Load() {
 		delete(rows, name)
@@ -108,7 +110,10 @@ func (p *partition) read(ctx context.Context) error {
 
 	for due := time.Now().Add(p.checkEvery); ; {
 		waiting, wake := context.WithDeadline(ctx, due)
-		p.progress[p.number].Store(&progress{p.seen.id, p.stored.id, p.seen.id < p.end, &p.rows, len(p.erasures), len(p.destroys), wake})
+		p.progress[p.number].Store(&progress{
+			seen: p.seen.id, stored: p.stored.id, behind: p.seen.id < p.end,
+			erased: &p.rows, size: len(p.erasures), waiting: len(p.destroys), wake: wake,
+		})
 		batch, err := feed.Next(waiting, keytable.PageRows)
 		isDue := waiting.Err() != nil
 		wake()
@@ -180,7 +185,10 @@ func (p *partition) flush(ctx context.Context) error {
 	}
 
 	if !p.Admitted() || p.foreign.Load() {
-		return cmp.Or(p.checkBacklog(), p.advance(ctx, true))
+		if err := p.checkBacklog(); err != nil {
+			return err
+		}
+		return p.advance(ctx, true)
 	}
 
 	// The database can be replaced at any time, so a destruction needs a fresh verdict.

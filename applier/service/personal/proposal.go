@@ -1,7 +1,6 @@
 package personal
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
@@ -18,32 +17,46 @@ const (
 // propose reports whether no instance has objected in three of its checks.
 func (f *follower) propose(ctx context.Context, row, proposal string) (agreed bool, _ error) {
 	wait := 3 * f.checkEvery
-	f.options.Logger.Info("waiting for objections from running instances", "wait", wait)
 	rows, err := f.Get(ctx, row)
-	if err == nil {
-		err = cmp.Or(f.Write(ctx, swap{Name: row, Old: rows[row], Content: proposal}), retry.Sleep(ctx, wait))
-	}
 	if err != nil {
 		return false, err
 	}
+	if err := f.Write(ctx, swap{Name: row, Old: rows[row], Content: proposal}); err != nil {
+		return false, err
+	}
 
+	f.options.Logger.Info("waiting for objections from running instances", "wait", wait)
+	if err := retry.Sleep(ctx, wait); err != nil {
+		return false, err
+	}
+
+	// After an error, the row stays. It changes nothing by itself, and the next proposal replaces it.
 	rows, err = f.Get(ctx, row)
-	err = cmp.Or(err, f.Write(ctx, swap{Name: row, Old: proposal}))
-	return err == nil && rows[row] == proposal, err
+	if err != nil {
+		return false, err
+	}
+	if err := f.Write(ctx, swap{Name: row, Old: proposal}); err != nil {
+		return false, err
+	}
+	return rows[row] == proposal, nil
 }
 
 // object deletes the harmful proposals. Only an owner of the table may call it, so that no copy holds up production.
 func (f *follower) object(ctx context.Context) error {
 	adoption := adoptionRows + f.vault.realm.id
 	rows, err := f.Get(ctx, rotationRow, adoption)
+	if err != nil {
+		return err
+	}
 	if k, _ := f.vault.masters.unwrap(rotationRow, strings.TrimPrefix(rows[rotationRow], "?"), ""); k.id != "" {
 		delete(rows, rotationRow)
 	}
 
+	var deletions []swap
 	for _, row := range []string{rotationRow, adoption} {
 		if rows[row] != "" {
-			err = cmp.Or(err, f.Write(ctx, swap{Name: row, Old: rows[row]}))
+			deletions = append(deletions, swap{Name: row, Old: rows[row]})
 		}
 	}
-	return err
+	return f.Write(ctx, deletions...)
 }

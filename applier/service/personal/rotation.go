@@ -28,8 +28,12 @@ func (f *follower) rotate(ctx context.Context) error {
 		return nil
 	}
 
-	// Instances wrap new keys with the old secret until the first pass ends.
-	if err := cmp.Or(f.rewrap(ctx), f.rewrap(ctx)); err != nil {
+	if err := f.rewrap(ctx); err != nil {
+		return err
+	}
+
+	// Instances have wrapped new keys with the old secret until the first pass has ended.
+	if err := f.rewrap(ctx); err != nil {
 		return err
 	}
 	f.options.Logger.Info("the master secret is replaced: all keys of personal data are wrapped with the first secret")

@@ -2,7 +2,6 @@ package network
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -88,7 +87,13 @@ func (n *Network) dialByKey(ctx context.Context, name string, id uint64) (*heart
 
 	err = errOtherProcess
 	if server == name {
-		err = cmp.Or(binary.Write(conn, binary.BigEndian, id), binary.Read(conn, binary.BigEndian, &id), ctx.Err())
+		err = binary.Write(conn, binary.BigEndian, id)
+	}
+	if err == nil {
+		err = binary.Read(conn, binary.BigEndian, &id)
+	}
+	if err == nil {
+		err = ctx.Err()
 	}
 	if err != nil {
 		_ = conn.Close()

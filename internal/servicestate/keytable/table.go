@@ -3,7 +3,6 @@
 package keytable
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -132,7 +131,10 @@ func (t Table) Write(ctx context.Context, swaps ...Swap) error {
 		}
 		return err
 	})
-	return Unavailable(cmp.Or(err, conn.Raw(checkReplicated)))
+	if err != nil {
+		return Unavailable(err)
+	}
+	return Unavailable(conn.Raw(checkReplicated))
 }
 
 // checkReplicated fails after a commit that PostgreSQL has reported as a success without the standby's answer.

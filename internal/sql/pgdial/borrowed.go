@@ -98,9 +98,11 @@ func (b *borrowed) run(ctx context.Context, statements string) error {
 	return b.lent.PgConn().Exec(ctx, statements).Close()
 }
 
-// commit ends the transaction of one statement, and returns the first error. After a failed statement, COMMIT rolls back.
+// commit ends the transaction of one statement, and returns the first error.
 func (b *borrowed) commit(ctx context.Context, failed error) error {
-	return cmp.Or(failed, b.run(ctx, "COMMIT"))
+	// COMMIT must run after a failed statement, too, where it rolls back.
+	err := b.run(ctx, "COMMIT")
+	return cmp.Or(failed, err)
 }
 
 func unprepared(args []driver.NamedValue) []driver.NamedValue {

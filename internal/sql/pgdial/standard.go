@@ -1,7 +1,6 @@
 package pgdial
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -73,7 +72,11 @@ func OpenPrivate(config Config) *sql.DB {
 		}
 
 		conn := made.(*stdlib.Conn).Conn()
-		if err := cmp.Or(config.afterConnect(ctx, conn), pgaddress.CheckNoLog(ctx, conn.PgConn(), "")); err != nil {
+		err = config.afterConnect(ctx, conn)
+		if err == nil {
+			err = pgaddress.CheckNoLog(ctx, conn.PgConn(), "")
+		}
+		if err != nil {
 			Disconnect(conn)
 			return nil, err
 		}

@@ -41,7 +41,8 @@ func WithTables(ctx context.Context, c *Candidate, do func(replay.Options) error
 		}
 
 		f.planning = false // a plan would replay all rows
-		if err := cmp.Or(f.compareFunctions(ctx, f.own), f.found.Err()); err != nil {
+		err = f.compareFunctions(ctx, f.own)
+		if err := cmp.Or(err, f.found.Err()); err != nil {
 			return fmt.Errorf("use the build that serves: %w", err)
 		}
 		return do(f.replayOf(f.own))

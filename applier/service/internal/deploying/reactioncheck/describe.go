@@ -32,7 +32,10 @@ func (r *Release) Describe(ctx context.Context, in *Recorded, now time.Time) err
 		default:
 			r.describeKept(&d, in, open[d.Name])
 			r.describeTimers(ctx, &d, in, now)
-			if err := cmp.Or(r.describeSchedule(ctx, &d, in, now), r.describeKinds(ctx, &d, in)); err != nil {
+			if err := r.describeSchedule(ctx, &d, in, now); err != nil {
+				return err
+			}
+			if err := r.describeKinds(ctx, &d, in); err != nil {
 				return err
 			}
 		}

@@ -28,3 +28,12 @@ func TestKeysInABackupOnSeaweedFS(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, objects, 1, "the object with the erased key is deleted")
 }
+
+func TestAReplicaOfABackupOnSeaweedFS(t *testing.T) {
+	k := newKeyBackup(t, "sqlite")
+	k.dir = "s3://" + seaweed.Bucket + "/log?endpoint=" + seaweed.Start(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", seaweed.AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", seaweed.SecretKey)
+
+	k.restoresBehindOldObjects()
+}

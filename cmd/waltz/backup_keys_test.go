@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -78,6 +79,10 @@ func (k *keyBackup) run(args ...string) error { return commandWork(args...)(k.Co
 
 func (k *keyBackup) backUp() error {
 	return k.run("backup", "run", "--log", "file://"+k.log, "--to", k.dir, "--keys-db", k.table.Address)
+}
+
+func (k *keyBackup) saver() *keys.Saver {
+	return &keys.Saver{Tables: []keytable.Table{k.table}, Logger: slog.New(slog.DiscardHandler)}
 }
 
 func (k *keyBackup) load(table keytable.Table) error {
@@ -229,7 +234,7 @@ func TestNoEventIsBackedUpBeforeItsKey(t *testing.T) {
 	_, err := log.Append(t.Context(), 0, waltz.Transaction{})
 	require.NoError(t, err)
 	store := &hookedStore{backup.Folder(k.dir), func() error { return errors.New("disk full") }}
-	saver := &keys.Saver{Table: k.table}
+	saver := k.saver()
 	save := func(header waltz.Header, data string) {
 		records := record.Append(nil, &record.Record{Header: header, Data: []byte(data)}, nil)
 		require.NoError(t, saver.Save(t.Context(), log, store, records, false))
@@ -264,7 +269,7 @@ func TestASlowSecondBackupNeitherLosesNorRevivesKeys(t *testing.T) {
 	k := newKeyBackup(t, "sqlite")
 	log := dialFolder(t, k.log)
 	save := func(store backup.Store) error {
-		return (&keys.Saver{Table: k.table}).Save(t.Context(), log, store, nil, true)
+		return k.saver().Save(t.Context(), log, store, nil, true)
 	}
 	store := backup.Folder(k.dir)
 

@@ -24,7 +24,8 @@ import (
 
 type backupRunFlags struct {
 	options          backup.Options
-	to, keysDB       string
+	to               string
+	keysDBs          []string
 	checkRate        string
 	verificationFile string
 }
@@ -65,7 +66,7 @@ be repaired, the exit code is 1.
 	f.DurationVar(&flags.options.CheckEvery, "check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next; edition 2 has 720h for S3")
 	f.StringVar(&flags.checkRate, "check-rate", "8MiB", "with packs and --follow, the most that a check reads in a second")
 	f.StringVar(&flags.verificationFile, "verification-file", "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
-	f.StringVar(&flags.keysDB, "keys-db", "", "also copy the wrapped keys of personal data from this database: sqlite://, postgres:// or mysql://; WALTZ_KEYS_DB does not set it")
+	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, "also copy the wrapped keys of personal data from this database: sqlite://, postgres:// or mysql://; repeat the flag for each table of keys; WALTZ_KEYS_DB does not set it")
 	config.IgnoreVariable(f, "keys-db") // it is set for services, also where backups must have no keys
 	need(cmd, "to")
 	config.Check(f.Lookup("to"), orEmpty(checkDestination))
@@ -124,12 +125,15 @@ func (flags *backupRunFlags) run(ctx context.Context, cmd *invocation, _ []strin
 		return err
 	}
 	if cmd.given("keys-db") {
-		table, err := openKeys(flags.keysDB)
+		tables, closeAll, err := openKeyTables(flags.keysDBs)
 		if err != nil {
-			return usagef("--keys-db: %w", err)
+			return err
 		}
-		defer table.DB.Close()
-		o.SaveKeys = (&keys.Saver{Table: table}).Save
+		defer closeAll()
+
+		saver := &keys.Saver{Tables: tables, Logger: cmd.logger}
+		o.SaveKeys = saver.Save
+		o.KeyGaps = saver.Gaps
 	}
 	metrics := o.Monitor.Collectors()
 	if file := flags.verificationFile; file != "" {

@@ -21,6 +21,7 @@ type backupVerifyFlags struct {
 	from      string
 	runConfig string
 	edition   int // of that configuration
+	lostKeys  int
 }
 
 func newBackupVerify() *command {
@@ -35,6 +36,9 @@ are in packs are not needed, and do not count. With packs, the exit code is also
 the first copy is finished. If the command may write, it notes the damage in the backup,
 so that waltz backup run repairs it, and waltz status shows it.
 
+If the backup has keys of personal data, each sealed value must have its key there, unless
+its person was erased. Otherwise the exit code is 1. This needs no master secret.
+
 With --run-config, the command verifies the backup that waltz backup run makes with that
 configuration file. If the file has the key verification-file, the result is recorded
 there, and the metrics of waltz backup run show it. In edition 2, a backup in S3 is then
@@ -48,6 +52,7 @@ skipped for 30 days after a success, because each verification downloads it.
 	})
 	cmd.Flags().StringVar(&flags.from, "from", "", "where the backup is: a folder or s3://BUCKET/PREFIX (required without --run-config)")
 	cmd.Flags().StringVar(&flags.runConfig, "run-config", "", "configuration file of waltz backup run, instead of --from")
+	cmd.Flags().IntVar(&flags.lostKeys, "accept-lost-keys", 0, "record in the backup that the lacking keys are lost for good; takes the number of people that the command has named")
 	return cmd
 }
 
@@ -72,6 +77,8 @@ type backupReport struct {
 	CompleteUntil  backupTime     `json:"complete_until"`
 	Damage         damagedObjects `json:"damage"`
 	Holes          hole.List      `json:"holes,omitempty"` // whose loss was accepted
+	LackingKeys    backup.KeyGaps `json:"lacking_keys,omitzero"`
+	NotChecked     sentences      `json:"not_checked,omitzero"`
 }
 
 type damagedObject struct {
@@ -87,6 +94,9 @@ func (all damagedObjects) String() string {
 }
 
 func (flags *backupVerifyFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if cmd.given("accept-lost-keys") && (flags.lostKeys < 1 || flags.from == "") {
+		return usagef("--accept-lost-keys: want --from, and the number of people whose keys the backup lacks")
+	}
 	store, resultFile, err := flags.backupToVerify(cmd)
 	if err != nil {
 		return err
@@ -97,7 +107,7 @@ func (flags *backupVerifyFlags) run(ctx context.Context, cmd *invocation, _ []st
 		warnf(cmd, "the backup was verified lately, and is not downloaded again. To verify it now, use --from")
 		return printObject(cmd, last)
 	}
-	err = verifyBackup(ctx, cmd, store)
+	err = flags.verify(ctx, cmd, store)
 	if resultFile == "" || ctx.Err() != nil { // a verification that was stopped has no result
 		return err
 	}
@@ -127,22 +137,47 @@ func (flags *backupVerifyFlags) backupToVerify(cmd *invocation) (store backup.St
 	}
 	flags.edition = runCommand.process.edition
 	store, err = openDestination("to", run.to)
-	return store, run.verificationFile, cmp.Or(err, cmd.readInherited())
+	if err != nil {
+		return nil, "", err
+	}
+	return store, run.verificationFile, cmd.readInherited()
 }
 
-// verifyBackup prints the report on a backup, and returns an error if it is damaged.
-func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) error {
+// verify prints the report on a backup, and returns an error if it is damaged, or lacks keys.
+func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, store backup.Store) error {
+	outline, _ := backup.ReadOutline(ctx, store) // the verification reports a damaged head
+	verifier := keys.NewVerifier(store, outline)
+
 	show, stop := statusLine(ctx, cmd.stderr, "")
-	found, err := backup.Verify(ctx, store, func(objects, of int64) {
+	found, err := backup.VerifyEach(ctx, store, func(objects, of int64) {
 		show(fmt.Sprintf("%d of %d objects are checked", objects, max(objects, of)))
-	})
-	if outline, _ := backup.ReadOutline(ctx, store); outline.HasKeys && err == nil && len(found.Damage) == 0 {
-		err = keys.Verify(ctx, store)
+	}, verifier.Visit)
+	var gaps backup.KeyGaps
+	var notChecked []string
+	if err == nil && len(found.Damage) == 0 {
+		show("checking the keys of personal data")
+		gaps, notChecked, err = verifier.Finish(ctx)
 	}
 	stop()
 	if err != nil {
 		return err
 	}
+
+	if len(gaps) > 0 && flags.lostKeys > 0 {
+		if err := verifier.Accept(ctx, flags.lostKeys); err != nil {
+			return err
+		}
+		warnf(cmd, "the keys of %s now count as lost for good", gaps)
+		gaps = nil
+	} else if len(gaps) > 0 {
+		if err := verifier.Note(ctx); err != nil {
+			warnf(cmd, "the running backup and waltz status don't learn of the lacking keys: %v", err)
+		}
+	}
+	if found.Needs != nil && outline.HasKeys {
+		notChecked = append(notChecked, "the keys for the events that are only in "+found.Needs.Address)
+	}
+
 	noteDamage(ctx, cmd, store, true, found.Damage...)
 	s := &found.Intact
 	warn(cmd, s.ClockWarnings(time.Now())...)
@@ -153,7 +188,7 @@ func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) erro
 		Destination: store.String(), ClusterKey: s.ClusterKey, ClusterName: s.Name, Partitions: s.Partitions, Objects: found.Objects,
 		Packs: found.Packs, DependsOn: earlierBackup{found.Needs},
 		HighWaterMarks: xslices.Map(s.Ends, func(e backup.End) int64 { return int64(e.Last) }),
-		CompleteUntil:  completeUntil(s), Damage: damagedObjects{}, Holes: s.Holes,
+		CompleteUntil:  completeUntil(s), Damage: damagedObjects{}, Holes: s.Holes, LackingKeys: gaps, NotChecked: notChecked,
 	}
 	r.Transactions, r.Bytes = s.Size()
 	for _, d := range found.Damage {
@@ -162,6 +197,10 @@ func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) erro
 	if err := printObject(cmd, r); err != nil {
 		return err
 	}
+	if len(gaps) > 0 && !outline.HasKeys { // its keys may be in dumps, or in another backup
+		warnf(cmd, "the backup has no keys of personal data, which its events need for %s: keep dumps of the keys, or give waltz backup run --keys-db", gaps)
+	}
+
 	remedy := damageRemedy
 	if s.Packs {
 		remedy = packRemedy
@@ -171,6 +210,9 @@ func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) erro
 		return fmt.Errorf("%w. %s", found.Damage[0], remedy)
 	case n > 1:
 		return fmt.Errorf("%w, and %s more. %s", found.Damage[0], counted(n-1, "object"), remedy)
+	case len(gaps) > 0 && outline.HasKeys:
+		return fmt.Errorf("the backup lacks the keys of %s, so a restore would lose their personal data. %s. "+
+			"If no table or dump has these keys any more, erase the people, or run this command with --accept-lost-keys %d", gaps, backup.KeyGapRemedy, gaps.People())
 	case r.CompleteUntil.at == nil && !s.Packs: // scripts rely on exit code 0
 		warnf(cmd, "the backup's first copy is not finished")
 	case r.CompleteUntil.at == nil:

@@ -41,6 +41,29 @@ func openKeys(addr string) (keytable.Table, error) {
 	return keytable.Table{DB: db, Dialect: sqldialect.Of(dialect), Address: addr}, err
 }
 
+// openKeyTables calls [openKeys] for each value of --keys-db. The caller calls closeAll unless there is an error.
+func openKeyTables(addresses []string) (tables []keytable.Table, closeAll func(), _ error) {
+	closeAll = func() {
+		for _, table := range tables {
+			_ = table.DB.Close() // each write has committed by itself
+		}
+	}
+
+	// An unset variable in a script must not leave the keys out.
+	if len(addresses) == 0 {
+		return nil, nil, usagef("--keys-db is empty: want the address of a database")
+	}
+	for _, address := range addresses {
+		table, err := openKeys(address)
+		if err != nil {
+			closeAll()
+			return nil, nil, usagef("--keys-db: %w", err)
+		}
+		tables = append(tables, table)
+	}
+	return tables, closeAll, nil
+}
+
 // checkDB checks the address of a database without connecting to it.
 func checkDB(addr string) error {
 	db, _, err := openDB(addr)

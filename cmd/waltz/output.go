@@ -45,11 +45,19 @@ func printFields(out io.Writer, v reflect.Value) error {
 		if holes, is := value.Interface().(hole.List); is && len(holes) == 0 {
 			continue
 		}
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		name, option, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if option == "omitzero" && value.Kind() == reflect.Slice && value.IsNil() {
+			continue
+		}
 		fmt.Fprintf(w, "%s\t%s\n", name, fieldText(value.Interface()))
 	}
 	return w.Flush()
 }
+
+// sentences is a field that has one line for each of its strings.
+type sentences []string
+
+func (all sentences) String() string { return strings.Join(all, "\n\t") }
 
 func fieldText(v any) string {
 	switch v := v.(type) {

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -29,6 +29,7 @@ type restoreFlags struct {
 	dir      string
 	into     string
 	storages []string
+	keysDBs  []string
 	replicas int
 	name     string
 }
@@ -68,7 +69,10 @@ ever writes to it.
 stop at each hole. The log reads what precedes a hole from the backup, as with --adopt.
 
 --keys-db first loads the backup's keys of personal data. It overwrites no key and no
-erasure. Without a place for a new log, the command loads only the keys.
+erasure. Without a place for a new log, the command loads only the keys. If the backup
+has several tables of keys, repeat the flag as --keys-db SERVICE=ADDRESS.
+
+The output names the settings of the old log that you must set again.
 
 If the command is stopped, run it again: it continues where it stopped. Until it has
 finished, nobody can use the new log.
@@ -96,7 +100,7 @@ finished, nobody can use the new log.
 	f.StringArrayVar(&flags.storages, "storage", nil, "a storage node of the new cluster, name=host:port/group; repeat the flag for each storage node")
 	f.IntVar(&flags.replicas, "replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
 	f.StringVar(&flags.name, "name", "", "name of the new log, shown to people (default: that of the old one)")
-	f.StringVar(&flags.options.KeysDB, "keys-db", "", "load the keys of personal data that this database lacks: sqlite://, postgres:// or mysql://; WALTZ_KEYS_DB does not set it")
+	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, "load the keys of personal data that this database lacks: sqlite://, postgres:// or mysql://; for several tables of keys, repeat it as SERVICE=ADDRESS; WALTZ_KEYS_DB does not set it")
 	tlsFlags(cmd)
 	need(cmd, "from")
 	return cmd
@@ -124,8 +128,9 @@ type restoredLog struct {
 	LocalStarts []txn.ID `json:"local_starts"` // the first transaction of each partition that storage nodes have
 	Adopted     []string `json:"adopted"`      // the backups from which the log reads those before
 
-	Holes hole.List `json:"holes,omitempty"` // they count as lost
-	Moved bool      `json:"moved"`
+	Holes   hole.List `json:"holes,omitempty"` // they count as lost
+	Moved   bool      `json:"moved"`
+	Dropped sentences `json:"dropped_settings,omitzero"`
 }
 
 func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
@@ -172,6 +177,10 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		BytesCopied: r.Bytes, Seconds: time.Since(began).Seconds(),
 		Lost: plan.Lost(r.From.Cuts, r.Retention.Holes), Holes: r.Retention.Holes,
 		Choices: plan.Choices, LocalStarts: r.Starts, Adopted: []string{}, Moved: r.From.Moved,
+		Dropped: r.Dropped(&o.Backup.Manifest),
+	}
+	if len(flags.storages) > 0 { // no client can see them, so the backup does not know whether there were any
+		out.Dropped = append(out.Dropped, "preferred servers, if the old log had any: see waltz cluster prefer --help")
 	}
 	if plan.Complete != 0 {
 		out.CompleteUntil.at = new(plan.Complete.Time())
@@ -199,17 +208,39 @@ type loadedKeys struct {
 
 // loadKeys loads the backup's keys of personal data.
 func (flags *restoreFlags) loadKeys(ctx context.Context, cmd *invocation) (out loadedKeys, _ error) {
-	store, storeErr := openDestination("from", flags.options.From)
-	table, err := openKeys(flags.options.KeysDB)
-	if err != nil || storeErr != nil {
-		return out, cmp.Or(storeErr, usagef("--keys-db: %w", err))
+	store, err := openDestination("from", flags.options.From)
+	if err != nil {
+		return out, err
 	}
-	defer table.DB.Close()
 
-	defer progress(ctx, cmd.stderr, func() string { return "loading the keys of personal data" })()
-	out.Inserted, err = keys.Load(ctx, store, table)
-	return out, err
+	var names, addresses []string
+	for _, value := range flags.keysDBs {
+		parts := namedAddress.FindStringSubmatch(value)
+		names = append(names, parts[1])
+		addresses = append(addresses, parts[2])
+	}
+	tables, closeAll, err := openKeyTables(addresses)
+	if err != nil {
+		return out, err
+	}
+	defer closeAll()
+
+	var targets []keys.Target
+	for i, table := range tables {
+		targets = append(targets, keys.Target{Table: table, Name: names[i]})
+	}
+
+	stop := progress(ctx, cmd.stderr, func() string { return "loading the keys of personal data" })
+	loaded, err := keys.Load(ctx, store, targets)
+	stop()
+	for _, name := range loaded.Omitted {
+		warnf(cmd, "the backup also has the table of keys of %[1]s: if that is lost, too, run waltz restore with only --from and --keys-db %[1]s=ADDRESS", name)
+	}
+	return loadedKeys{Inserted: loaded.Inserted}, err
 }
+
+// namedAddress splits NAME=ADDRESS, and matches a bare address with an empty name. A URL has a colon before any "=".
+var namedAddress = regexp.MustCompile(`(?s)^(?:([^:=]+)=)?(.*)$`)
 
 // planMove compares the plan with the old log.
 func (flags *restoreFlags) planMove(ctx context.Context, cmd *invocation, plan *restore.Plan) error {
@@ -295,6 +326,7 @@ func (flags *restoreFlags) parseUntil(cmd *invocation) (u restore.Until, err err
 func (flags *restoreFlags) planRestore(ctx context.Context, cmd *invocation) (_ *restore.Plan, err error) {
 	r := flags.options
 	r.Open = s3.Open
+	r.LoadsKeys = cmd.given("keys-db")
 	if r.Until, err = flags.parseUntil(cmd); err != nil {
 		return nil, err
 	}
@@ -310,7 +342,10 @@ func (flags *restoreFlags) planRestore(ctx context.Context, cmd *invocation) (_ 
 	stop()
 	warn(cmd, plan.Warnings...)
 	if cmd.wantsJSON() && plan.Undecided {
-		return nil, cmp.Or(printObject(cmd, map[string]restore.Choices{"choices": plan.Choices}), err)
+		if err := printObject(cmd, map[string]restore.Choices{"choices": plan.Choices}); err != nil {
+			return nil, err
+		}
+		return nil, err
 	}
 	return plan, plan.Advise(err)
 }

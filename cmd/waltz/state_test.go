@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -153,7 +154,9 @@ func TestMetadataThroughOperations(t *testing.T) {
 	inherited := logState{Declarations: want.Declarations, Kinds: want.Kinds, Ancestors: []string{"first", key}, Holes: want.Holes}
 	for operation, flags := range map[string][]string{"restore": nil, "move": {"--move-from", log}} {
 		into := log + "&log-schema=" + operation
-		restored(t, append(flags, "--from", from, "--into", into)...)
+		stdout, stderr, code := runHere(slices.Concat([]string{"restore", "--from", from, "--into", into}, flags))
+		require.Zero(t, code, stderr)
+		require.Regexp(t, `(?s)dropped_settings +the retention of 300.*locks-max=300`, stdout)
 		require.Equal(t, inherited, logStateOf(t, into), operation)
 	}
 

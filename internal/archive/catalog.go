@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -209,19 +210,15 @@ func (a *Archive) names(ctx context.Context, dir string, from txn.ID, perPage in
 		if from > 0 {
 			after = dir + idName(from-1)
 		}
-		for {
-			names, err := a.store.List(ctx, dir, after, perPage)
+		for names, err := range objectstore.Pages(ctx, a.store, dir, after, perPage) {
 			if err != nil {
 				yield("", a.unreachable("list", dir, err))
 				return
 			}
-			for _, after = range names {
-				if !yield(strings.TrimPrefix(after, dir), nil) {
+			for _, name := range names {
+				if !yield(strings.TrimPrefix(name, dir), nil) {
 					return
 				}
-			}
-			if len(names) < perPage {
-				return
 			}
 		}
 	}

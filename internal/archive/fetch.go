@@ -18,7 +18,7 @@ const rangeBytesMax = 8 << 20
 
 // Verify fetches a whole pack, and returns nil if it is as described. It holds 8 MiB at a time.
 func (a *Archive) Verify(ctx context.Context, k Pack) error {
-	return a.scan(ctx, k, func(record.Frame) {})
+	return a.Scan(ctx, k, func(record.Frame) {})
 }
 
 // Sum verifies a whole pack, and returns the checksum of its records from first to last. It serves
@@ -28,14 +28,14 @@ func (a *Archive) Sum(ctx context.Context, k Pack, first, last txn.ID) ([16]byte
 		return [16]byte{}, fmt.Errorf("compute the checksum of transactions %d to %d: the pack has only transactions %d to %d", first, last, k.First, k.Last)
 	}
 	h := xxh3.New()
-	err := a.scan(ctx, k, func(f record.Frame) {
+	err := a.Scan(ctx, k, func(f record.Frame) {
 		_, _ = h.Write(part(f, first, last, len(f))) // never fails
 	})
 	return h.Sum128().Bytes(), err
 }
 
-// scan verifies a whole pack. It passes its records to take, which must not keep them.
-func (a *Archive) scan(ctx context.Context, k Pack, take func(record.Frame)) error {
+// Scan verifies a whole pack. It passes its records to take, which must not keep them.
+func (a *Archive) Scan(ctx context.Context, k Pack, take func(record.Frame)) error {
 	x, err := a.index(ctx, k)
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ func (r *Reader) Gaps(ctx context.Context, ids hole.Range, take func(record.Fram
 		err := r.search(ctx, p, id, func(s *Source, e entry) error {
 			next = min(e.Last, s.cut(p)) + 1
 			if take != nil {
-				return s.scan(ctx, e.Pack, take)
+				return s.Scan(ctx, e.Pack, take)
 			}
 			_, err := s.index(ctx, e.Pack)
 			return err

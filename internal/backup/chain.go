@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -251,25 +252,21 @@ func (w *walker) checkEnd(end *position) *DamageError {
 	return nil
 }
 
-// listPage is how many names one listing asks for.
-const listPage = 1000
-
 // listObjects returns the numbers of the objects after one, in order and a page at a time.
 func listObjects(ctx context.Context, s Store, n int64) iter.Seq2[[]int64, error] {
 	return func(yield func([]int64, error) bool) {
-		for last := objectName(n); ; {
-			names, err := s.List(ctx, objectsDir, last, listPage)
+		for names, err := range objectstore.Pages(ctx, s, objectsDir, objectName(n), objectstore.PageNames) {
 			if err != nil {
 				yield(nil, fmt.Errorf("list %s in %s: %w", objectsDir, s, err))
 				return
 			}
 			var page []int64
-			for _, last = range names {
-				if n, ok := objectNumber(last); ok {
+			for _, name := range names {
+				if n, ok := objectNumber(name); ok {
 					page = append(page, n)
 				}
 			}
-			if len(page) > 0 && !yield(page, nil) || len(names) < listPage {
+			if len(page) > 0 && !yield(page, nil) {
 				return
 			}
 		}

@@ -335,6 +335,7 @@ func (c *copier) addSettings(ctx context.Context) error {
 	defer c.mu.Unlock()
 	c.w.AddKinds(slices.Collect(maps.Values(kinds)))
 	c.w.setDeclarations(contract.ForBackup(declarations))
+	c.w.setLocksMax(c.r.client.Limits().LocksMax)
 	if retentionErr == nil {
 		c.w.setRetention(limitsOf(retention))
 		c.w.setPacks(retention.Archive != "")

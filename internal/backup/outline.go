@@ -20,7 +20,8 @@ type Heartbeat struct {
 	// Nearing says that the backup lacks transactions, but fewer than at the head before.
 	Nearing  bool            `json:"nearing,omitempty"`
 	Failures []retry.Failure `json:"failures,omitempty"`
-	Keys     bool            `json:"keys,omitempty"` // the writer copies the keys of personal data
+	Keys     bool            `json:"keys,omitempty"`     // the writer copies the keys of personal data
+	KeyGaps  KeyGaps         `json:"key_gaps,omitempty"` // at least these
 }
 
 // Outline is what a few small reads tell about a backup.
@@ -68,6 +69,9 @@ func (c *copier) heartbeat(s *State) *Heartbeat {
 		lacks += max(0, mark-s.Ends[p].Last)
 	}
 	h := &Heartbeat{At: c.r.now().UTC(), Period: c.r.period, Failures: c.r.Board.Failures(), Keys: c.r.SaveKeys != nil}
+	if c.r.KeyGaps != nil {
+		h.KeyGaps = c.r.KeyGaps()
+	}
 	h.Nearing = lacks > 0 && (c.headAt.IsZero() || lacks < c.lacked)
 	c.lacked = lacks
 	return h

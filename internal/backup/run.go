@@ -64,6 +64,8 @@ type Options struct {
 	// SaveKeys, if set, stores the keys of personal data that some records need, or with all set, every key. The
 	// records wait until it succeeds. It is also called without records while the log is idle. See package keys.
 	SaveKeys func(_ context.Context, _ *waltz.Client, _ Store, records record.Frame, all bool) error
+	// KeyGaps, if set, says whose keys SaveKeys could not store. The same goroutine calls both.
+	KeyGaps func() KeyGaps
 
 	// Monitor tells other goroutines how the backup is doing. It may be nil.
 	Monitor *Monitor

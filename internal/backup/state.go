@@ -12,7 +12,7 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// Manifest says which log a backup is of. Only Kinds, Declarations, Retention, Packs and Holes change.
+// Manifest says which log a backup is of. Only Kinds, Declarations, Retention, LocksMax, Packs and Holes change.
 type Manifest struct {
 	ClusterKey string              `json:"cluster_key"`
 	Name       string              `json:"name"`
@@ -23,6 +23,8 @@ type Manifest struct {
 	Declarations []byte `json:"declarations,omitempty"`
 	// Retention has the log's size limit, age limit and Discard. It is nil if the log has none.
 	Retention *metadata.Retention `json:"retention,omitempty"`
+	// LocksMax is the log's limit of locks. It is 0 for the default, and if a release before 0.8.0 has written it.
+	LocksMax int `json:"locks_max,omitempty"`
 	// Packs says that the backup has packs. It is never switched off.
 	Packs bool `json:"packs,omitempty"`
 	// Begin says, by partition, after which transaction the chain begins. It is nil if the chain

@@ -32,7 +32,13 @@ type Report struct {
 // Its error can be [ErrNoBackup] or [ErrNewerFormat], or that of the store. progress may be nil. It
 // counts packs and small objects, and its total grows as they are found.
 func Verify(ctx context.Context, s Store, progress func(objects, total int64)) (Report, error) {
-	v := &verifier{walker: walker{store: archive.Tolerant(s)}, progress: progress}
+	return VerifyEach(ctx, s, progress, nil)
+}
+
+// VerifyEach is like [Verify], and passes the sound records to visit, unless that is nil. visit is called
+// concurrently, may get a record twice, and must not keep the frame.
+func VerifyEach(ctx context.Context, s Store, progress func(objects, total int64), visit func(context.Context, record.Frame)) (Report, error) {
+	v := &verifier{walker: walker{store: archive.Tolerant(s)}, progress: progress, visit: visit}
 	r, err := v.run(ctx)
 	if err != nil {
 		return Report{}, err
@@ -66,6 +72,7 @@ const gapMax = 64
 type verifier struct {
 	walker
 	progress func(objects, total int64)
+	visit    func(context.Context, record.Frame)
 	head     *position // nil if it is damaged
 	base     *checkpoint
 	from     int64    // the first small object that is checked
@@ -159,7 +166,7 @@ func (v *verifier) checkPacks(ctx context.Context) error {
 	err := eachPartition(ctx, v.at.Partitions, packReadsMax, func(ctx context.Context, p txn.Partition) error {
 		for k, err := range packsOf(ctx, a, holes, p, first[p], v.at.Ends[p].Last) {
 			if err == nil {
-				err = verifyPack(ctx, a, k)
+				err = fromArchive(a.Scan(ctx, k, func(f record.Frame) { v.show(ctx, f) }), k.Last)
 			}
 			if err != nil && asDamage(err) == nil {
 				return err
@@ -170,6 +177,12 @@ func (v *verifier) checkPacks(ctx context.Context) error {
 	})
 	slices.SortStableFunc(v.damage, func(a, b *DamageError) int { return int(a.Range.Partition - b.Range.Partition) })
 	return err
+}
+
+func (v *verifier) show(ctx context.Context, f record.Frame) {
+	if v.visit != nil {
+		v.visit(ctx, f)
+	}
 }
 
 func (v *verifier) countPack(k archive.Pack, filled bool, d *DamageError) {
@@ -217,11 +230,12 @@ func (v *verifier) checkChain(ctx context.Context) (mismatch *DamageError, err e
 		}
 		for ; len(gap) > 0; gap = gap[1:] {
 			// A writer may have made it since.
-			if err := v.check(get(ctx, v.store, objectName(v.from+v.objects))); err != nil {
+			late, err := get(ctx, v.store, objectName(v.from+v.objects))
+			if err := v.check(ctx, late, err); err != nil {
 				return nil, err
 			}
 		}
-		if err := v.check(o, err); err != nil {
+		if err := v.check(ctx, o, err); err != nil {
 			return nil, err
 		}
 		if v.from+v.objects == v.known() {
@@ -242,12 +256,16 @@ func (v *verifier) checkChain(ctx context.Context) (mismatch *DamageError, err e
 }
 
 // check takes the next object, or the error of its read. It returns errors other than damage.
-func (v *verifier) check(o *object, err error) error {
+func (v *verifier) check(ctx context.Context, o *object, err error) error {
 	v.objects++
 	if err != nil {
 		v.skip()
 	} else if err = v.next(o); err != nil {
 		v.foreign = true
+	} else {
+		for _, f := range o.frames {
+			v.show(ctx, f.bytes)
+		}
 	}
 	if d := asDamage(err); d != nil {
 		v.damage = append(v.damage, d)
@@ -268,7 +286,10 @@ func (v *verifier) openCovered(ctx context.Context) (*Reader, error) {
 		if r.base != nil {
 			from = Next(r.base.Last())
 		}
-		err = r.Read(ctx, ReadOptions{From: from}, func(record.Frame, record.Span) error { return nil })
+		err = r.Read(ctx, ReadOptions{From: from}, func(f record.Frame, _ record.Span) error {
+			v.show(ctx, f)
+			return nil
+		})
 	}
 	if asDamage(err) != nil {
 		return nil, nil //nolint:nilerr // the report has the damage already

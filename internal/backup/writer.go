@@ -239,6 +239,20 @@ func (w *Writer) setRetention(r *metadata.Retention) {
 	}
 }
 
+// defaultLocksMax is the limit of a log for which none was set.
+const defaultLocksMax = 256
+
+// setLocksMax puts the log's limit of locks into the manifest.
+func (w *Writer) setLocksMax(limit int) {
+	if limit == defaultLocksMax {
+		limit = 0
+	}
+	if limit != w.LocksMax {
+		w.LocksMax = limit
+		w.newManifest = true
+	}
+}
+
 // Flush stores what was added as one object, if there is anything, and then the head. The error can be
 // [ErrOvertaken].
 func (w *Writer) Flush(ctx context.Context) error {

@@ -89,7 +89,10 @@ func (f *follower) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if v.host.Migrating {
-		return cmp.Or(f.Create(ctx), f.rotate(ctx))
+		if err := f.Create(ctx); err != nil {
+			return err
+		}
+		return f.rotate(ctx)
 	}
 
 	root, err := f.readRoot(ctx)
@@ -102,16 +105,25 @@ func (f *follower) prepare(ctx context.Context) (err error) {
 	f.RootID = root.id
 	v.declared.Root = root.id
 	v.deriveRealms(root)
+	v.declared.RealmID = v.realm.id
 	return err
 }
 
 func (f *follower) readRoot(ctx context.Context) (key, error) {
-	if exists, err := f.Exists(ctx); !exists {
-		return key{}, cmp.Or(keytable.Unavailable(err), errNoRoot)
+	exists, err := f.Exists(ctx)
+	if err != nil {
+		return key{}, keytable.Unavailable(err)
 	}
+	if !exists {
+		return key{}, errNoRoot
+	}
+
 	rows, err := f.Table.Get(ctx)
+	if err != nil {
+		return key{}, err
+	}
 	if rows[keytable.RootRow] == "" {
-		return key{}, cmp.Or(err, errNoRoot)
+		return key{}, errNoRoot
 	}
 	return f.vault.masters.root(rows)
 }
@@ -133,8 +145,8 @@ func (f *follower) allowFirstRoot(ctx context.Context) error {
 	// The instance repeats this check when it publishes its build.
 	limited, cancel := context.WithTimeout(ctx, metadataWait)
 	defer cancel()
-	if catalog, err := contract.Load(limited, f.vault.host.Log); err == nil {
-		refusal = cmp.Or(refusal, catalog.CheckRoot(f.vault.declared))
+	if catalog, err := contract.Load(limited, f.vault.host.Log); err == nil && refusal == nil {
+		refusal = catalog.CheckRoot(f.vault.declared)
 	}
 
 	// Another instance may have made the root key meanwhile, and used it.
@@ -144,5 +156,9 @@ func (f *follower) allowFirstRoot(ctx context.Context) error {
 	if refusal != nil {
 		return refusal
 	}
-	return cmp.Or(f.Create(ctx), f.claim(ctx, true))
+
+	if err := f.Create(ctx); err != nil {
+		return err
+	}
+	return f.claim(ctx, true)
 }

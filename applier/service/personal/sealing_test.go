@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup/keys"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
 
 func TestOnlyADecisionThatSucceedsLeavesAKey(t *testing.T) {
@@ -106,7 +107,7 @@ func TestABackupRestoresALostKeyOfSomebodyWhoHasANewOne(t *testing.T) {
 	join(t, s, "bob")
 	store, err := objectstore.Open(t.TempDir())
 	require.NoError(t, err)
-	require.NoError(t, (&keys.Saver{Table: followerOf(s).Table}).Save(t.Context(), Of(s).host.Log, store, nil, true))
+	require.NoError(t, (&keys.Saver{Tables: []keytable.Table{followerOf(s).Table}, Logger: o.Logger}).Save(t.Context(), Of(s).host.Log, store, nil, true))
 	stop()
 
 	loadOld()
@@ -119,7 +120,7 @@ func TestABackupRestoresALostKeyOfSomebodyWhoHasANewOne(t *testing.T) {
 	table.DB, _, err = service.OpenDB(o.KeysDatabase)
 	require.NoError(t, err)
 	defer table.DB.Close()
-	_, err = keys.Load(t.Context(), store, table)
+	_, err = keys.Load(t.Context(), store, []keys.Target{{Table: table}})
 	require.NoError(t, err)
 	inKeys(t, o, "UPDATE waltz_personal_keys SET content = 'erased' WHERE name = 'person."+Of(s).realm.person("bob")+"'")
 

@@ -4,56 +4,150 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/usage"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
 
-// Load inserts the keys and tombstones that a table lacks, and creates the table if necessary. It can be repeated.
+// Target is a table into which keys are loaded.
+type Target struct {
+	keytable.Table
+	// Name chooses one of the backup's tables: by a service that uses it, or by the ID of its root key. It may be
+	// empty if the backup has only one table, or if the target has its root key.
+	Name string
+}
+
+// Loaded is the result of [Load].
+type Loaded struct {
+	Inserted int
+	Omitted  []string // the names of the backup's tables that no target has got
+}
+
+// Load inserts the keys and tombstones that some tables lack, and creates the tables if necessary. It can be repeated.
 // If people's shards are damaged, it loads all others, and then returns the first [*backup.DamageError].
-func Load(ctx context.Context, store backup.Store, table keytable.Table) (inserted int, _ error) {
-	createErr := table.Create(ctx)
-	root, rootKey, err := readRoots(ctx, store, table)
-	if err = cmp.Or(createErr, err); err != nil || len(root.Rows) == 0 {
-		return 0, cmp.Or(err, fmt.Errorf("%s has no keys of personal data, or has lost %s", store, root.dir))
+func Load(ctx context.Context, store backup.Store, targets []Target) (out Loaded, _ error) {
+	// The databases come first, so that a wrong address or password shows before a long read of the backup.
+	for _, target := range targets {
+		if err := target.Create(ctx); err != nil {
+			return out, err
+		}
 	}
 
-	for prefix := range root.Shards {
-		people, err := readShard(ctx, store, prefix)
-		n, loadErr := people.load(ctx, table)
-		if err = cmp.Or(err, loadErr); err != nil {
-			return inserted, err
+	tables, err := readTables(ctx, store)
+	if err != nil {
+		return out, err
+	}
+	outline, _ := backup.ReadOutline(ctx, store) // without the head, the tables have only the IDs of their root keys
+	l := loader{store: store, tables: tables, catalog: contract.Parse(outline.Declarations)}
+
+	// Nothing is loaded unless each target has its table.
+	var sources []stored
+	for _, target := range targets {
+		source, err := l.choose(ctx, target)
+		if err != nil {
+			return out, err
 		}
-		inserted += n
-		root.damage = cmp.Or(root.damage, people.damage)
+		sources = append(sources, source)
+	}
+
+	for i, source := range sources {
+		if err := l.load(ctx, source, targets[i].Table); err != nil {
+			return out, err
+		}
+	}
+
+	out.Inserted = l.inserted
+	for _, t := range tables {
+		if !slices.Contains(sources, t) {
+			out.Omitted = append(out.Omitted, l.names(t)[0])
+		}
+	}
+	return out, l.damage
+}
+
+type loader struct {
+	store   backup.Store
+	tables  []stored
+	catalog *contract.Catalog
+
+	inserted int
+	damage   error // the first
+}
+
+// names returns the services that use a table, and then the ID of its root key.
+func (l *loader) names(t stored) (all []string) {
+	for _, b := range l.catalog.Others("") {
+		if b.Keys != nil && b.Keys.Root == t.rootID() {
+			all = xslices.AppendNew(all, b.Service)
+		}
+	}
+	return append(all, t.rootID())
+}
+
+// choose returns the table of the backup that belongs into a target.
+func (l *loader) choose(ctx context.Context, target Target) (stored, error) {
+	rows, err := target.Get(ctx)
+	if err != nil {
+		return stored{}, err
+	}
+
+	fitting := slices.DeleteFunc(slices.Clone(l.tables), func(t stored) bool { return t.rootID() == "" })
+	if len(fitting) == 0 {
+		return stored{}, fmt.Errorf("%s has no keys of personal data, or has lost %s", l.store, l.tables[0].root.dir)
+	}
+	choices := xslices.Join(fitting, "; ", func(t stored) string { return strings.Join(l.names(t), " or ") })
+
+	if target.Name != "" {
+		fitting = slices.DeleteFunc(fitting, func(t stored) bool { return !slices.Contains(l.names(t), target.Name) })
+		if len(fitting) == 0 {
+			return stored{}, usage.Errorf("--keys-db: the backup has no table of keys for %q: its tables are %s", target.Name, choices)
+		}
+	}
+
+	if own := keytable.KeyID(rows[keytable.RootRow]); own != "" {
+		fitting = slices.DeleteFunc(fitting, func(t stored) bool { return t.rootID() != own })
+		if len(fitting) == 0 {
+			return stored{}, errOtherRoot
+		}
+	} else if target.Name == "" && len(l.tables) > 1 || len(fitting) > 1 {
+		return stored{}, usage.Errorf("--keys-db: the backup has several tables of keys: give each its own database, as in --keys-db NAME=ADDRESS, with the names %s", choices)
+	}
+	return fitting[0], nil
+}
+
+func (l *loader) load(ctx context.Context, source stored, table keytable.Table) error {
+	// An earlier target may be the same database, under another address.
+	rows, err := table.Get(ctx)
+	if err != nil {
+		return err
+	}
+	rootKey := rows[keytable.RootRow]
+	if rootKey != "" && keytable.KeyID(rootKey) != source.rootID() {
+		return fmt.Errorf("%w: give each table of keys its own database", errOtherRoot)
+	}
+
+	l.damage = cmp.Or(l.damage, source.root.damage)
+	for prefix := range source.root.Shards {
+		people, err := source.readPeople(ctx, l.store, prefix)
+		if err != nil {
+			return err
+		}
+		n, err := people.load(ctx, table)
+		if err != nil {
+			return err
+		}
+		l.inserted += n
+		l.damage = cmp.Or(l.damage, people.damage)
 	}
 
 	// The root key is last, because a service starts once that is there.
-	if rootKey == "" {
-		err = table.Write(ctx, keytable.Swap{Name: keytable.RootRow, Content: root.Rows[keytable.RootRow][0]}, keytable.RecordsOwners)
+	if rootKey != "" {
+		return nil
 	}
-	return inserted, cmp.Or(err, root.damage)
-}
-
-// Verify reads all keys of a backup that has some. Its error is the store's, or the first [*backup.DamageError].
-func Verify(ctx context.Context, store backup.Store) error {
-	root, err := readShard(ctx, store, keytable.RootRow)
-	for prefix := range root.Shards {
-		if people, err := readShard(ctx, store, prefix); err != nil || people.damage != nil {
-			return cmp.Or(err, people.damage)
-		}
-	}
-	return cmp.Or(err, root.damage)
-}
-
-// readRoots returns the root key's shard and the table's root key. Either may be empty, but they must not differ.
-func readRoots(ctx context.Context, store backup.Store, table keytable.Table) (*shard, string, error) {
-	root, err := readShard(ctx, store, keytable.RootRow)
-	rows, tableErr := table.Get(ctx)
-
-	has, kept := rows[keytable.RootRow], root.Rows[keytable.RootRow]
-	if has != "" && len(kept) > 0 && keytable.KeyID(has) != keytable.KeyID(kept[0]) {
-		err = fmt.Errorf("%w: it has another root key than the backup", keytable.ErrOtherLog)
-	}
-	return root, has, cmp.Or(err, tableErr)
+	return table.Write(ctx, keytable.Swap{Name: keytable.RootRow, Content: source.root.Rows[keytable.RootRow][0]}, keytable.RecordsOwners)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
@@ -24,6 +25,8 @@ type shard struct {
 	Replaced map[uint64]bool `json:"replaced,omitempty"`
 	// Shards has the prefixes of all other shards, so that a lost one is noticed. Only the root key's shard has it.
 	Shards map[string]bool `json:"shards,omitempty"`
+	// Names is the content of a shard that is only a list, and has no rows.
+	Names map[string]bool `json:"names,omitempty"`
 
 	dir     string
 	objects []string // that were merged
@@ -35,20 +38,23 @@ func (s *shard) checksum(data []byte) string {
 	return fmt.Sprintf(".%016x", xxh3.HashString(s.dir+string(data)))
 }
 
-// readShard merges the sound objects of a shard, from the newest. The shard is never nil.
-func readShard(ctx context.Context, store backup.Store, prefix string) (*shard, error) {
-	s := &shard{Format: 1, Rows: map[string][]string{}, Replaced: map[uint64]bool{}, Shards: map[string]bool{}, dir: backup.KeysDir + prefix + "/"}
-	names, err := store.List(ctx, s.dir, "", 1000)
+// readShard merges the sound objects in a folder, from the newest. The shard is never nil.
+func readShard(ctx context.Context, store backup.Store, dir string) (*shard, error) {
+	s := &shard{Format: 1, Rows: map[string][]string{}, Replaced: map[uint64]bool{}, Shards: map[string]bool{}, Names: map[string]bool{}, dir: dir}
+	names, err := listShard(ctx, store, dir)
+	if err != nil {
+		return s, err
+	}
 	if len(names) == 0 {
 		s.damage = &backup.DamageError{Store: store.String(), Object: s.dir, Reason: "is missing: put back a copy, or run waltz backup run --keys-db"}
 	}
 
 	for _, name := range slices.Backward(names) {
-		stored := shard{Shards: s.Shards} // decoding adds to the map
+		stored := shard{Shards: s.Shards, Names: s.Names} // decoding adds to the maps
 		switch data, err := store.Get(ctx, name); {
 		case err != nil:
-			if now, _ := store.List(ctx, s.dir, "", 1000); !slices.Contains(now, name) { // a writer has replaced it
-				return readShard(ctx, store, prefix)
+			if now, listErr := listShard(ctx, store, dir); listErr == nil && !slices.Contains(now, name) { // a writer has replaced it
+				return readShard(ctx, store, dir)
 			}
 			return s, fmt.Errorf("read %s in %s: %w", name, store, err)
 		case path.Ext(name) != s.checksum(data):
@@ -66,7 +72,25 @@ func readShard(ctx context.Context, store backup.Store, prefix string) (*shard, 
 		maps.Copy(s.Replaced, stored.Replaced)
 		s.objects = append(s.objects, name)
 	}
-	return s, err
+	return s, nil
+}
+
+// listShard returns all objects of a shard. A replica of the backup that gets no deletions has thousands.
+func listShard(ctx context.Context, store backup.Store, dir string) (all []string, _ error) {
+	for names, err := range objectstore.Pages(ctx, store, dir, "", objectstore.PageNames) {
+		if err != nil {
+			return nil, fmt.Errorf("list %s in %s: %w", dir, store, err)
+		}
+		all = append(all, names...)
+	}
+	return all, nil
+}
+
+// settles reports whether a restore would bring a person's key with some ID, or their tombstone.
+func (s *shard) settles(row, id string) bool {
+	isSettling := func(content string) bool { return content == keytable.Erased || keytable.KeyID(content) == id }
+	hasSecondKey := len(s.Rows[row]) > 0 && len(s.Rows[row+"."+id]) > 0 // the person's first key wraps it
+	return slices.ContainsFunc(s.Rows[row], isSettling) || hasSecondKey
 }
 
 // insert puts a content into a row's list, unless it is there or outdated. A tombstone ends the row for good.
@@ -103,6 +127,14 @@ func (s *shard) write(ctx context.Context, store backup.Store) error {
 		err = store.Delete(ctx, s.objects[i])
 	}
 	return err
+}
+
+// writeNames is like write, but creates no empty list.
+func (s *shard) writeNames(ctx context.Context, store backup.Store) error {
+	if len(s.Names) == 0 && len(s.objects) == 0 {
+		return nil
+	}
+	return s.write(ctx, store)
 }
 
 // load inserts the rows that a table lacks. It looks first, because writing a tombstone would replace a key.

@@ -44,8 +44,12 @@ func (p *Plan) openBackups(ctx context.Context) error {
 	if p.Backup, err = p.openRestored(ctx, own.store); err != nil {
 		return err
 	}
-	if outline, _ := backup.ReadOutline(ctx, own.store); outline.HasKeys && p.request.KeysDB == "" {
+	outline, _ := backup.ReadOutline(ctx, own.store) // a damaged backup may have no head
+	if outline.HasKeys && !p.request.LoadsKeys {
 		p.warnf("the backup has keys of personal data: to load them, run waltz restore with only --from and --keys-db")
+	}
+	if beat := outline.Heartbeat; beat != nil && len(beat.KeyGaps) > 0 {
+		p.warnf("the backup lacks the keys of at least %s: keep their table of keys, or a dump of it", beat.KeyGaps)
 	}
 	opened := map[string]objectstore.Store{}
 	p.request.Status("looking at the earlier backups")

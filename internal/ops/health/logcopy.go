@@ -76,6 +76,9 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 	} else if !beat.Keys && contract.MentionsKeys(c.Declarations) {
 		all = add(Note, "", "It lacks the keys of personal data. Keep dumps of them, or a backup with --keys-db.")
 	}
+	if len(beat.KeyGaps) > 0 {
+		all = add(Bad, verifyCommand(c.address), "It lacks the keys of at least %s, so a restore would lose their personal data. %s.", beat.KeyGaps, backup.KeyGapRemedy)
+	}
 
 	age, err := c.compare(ctx)
 	if err == nil && slices.Max(c.First()) > 0 {

@@ -41,6 +41,15 @@ func Load(ctx context.Context, log Log) (*Catalog, error) {
 	return Update(ctx, log, func(*Catalog) error { return nil })
 }
 
+// Parse returns the catalog in a backup's document. It is empty if this release can't read the document.
+func Parse(document []byte) *Catalog {
+	c, err := decode(document)
+	if err != nil {
+		return &Catalog{}
+	}
+	return c
+}
+
 // Update changes the catalog atomically, and writes only if it has changed. change may be called several times,
 // also with its own result. If only the write fails, the changed catalog is returned with the error.
 func Update(ctx context.Context, log Log, change func(*Catalog) error) (*Catalog, error) {

@@ -13,6 +13,8 @@ type Keys struct {
 	Erasing map[string][]string `json:"erasing"`
 	// Root is the ID of the root key in its table of keys, or "" if that is not known. It is no part of the build's ID.
 	Root string `json:"root,omitempty"`
+	// RealmID stands for Realm in sealed values. It is no part of the build's ID, and releases before 0.8.0 drop it.
+	RealmID string `json:"realm_id,omitempty"`
 }
 
 // Opens reports whether a build opens the values of a realm. k may be nil.
@@ -33,8 +35,7 @@ func (b *Build) HasPersonalData() bool {
 
 // MentionsKeys reports whether a published document has a build with erasable fields.
 func MentionsKeys(document []byte) bool {
-	c, err := decode(document)
-	return err == nil && slices.ContainsFunc(c.Others(""), (*Build).HasPersonalData)
+	return slices.ContainsFunc(Parse(document).Others(""), (*Build).HasPersonalData)
 }
 
 // CheckRoot returns an error if a listed build has another root key for one of the realms of k, which may be nil.

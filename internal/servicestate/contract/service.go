@@ -67,7 +67,9 @@ func (c *Catalog) SignOn(b *Build, instance string, now time.Time) {
 		listed.Kinds = b.Kinds
 	}
 	listed.Served = listed.Served || b.Served
-	listed.Keys = cmp.Or(listed.Keys, b.Keys)
+	if listed.Keys == nil || listed.Keys.RealmID == "" { // an earlier release may have dropped them
+		listed.Keys = cmp.Or(b.Keys, listed.Keys)
+	}
 	listed.Reactions = b.Reactions
 	if s.Retired && b.Served {
 		s.Retired = false

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -43,7 +44,8 @@ func (s *Settings) shown(f *pflag.Flag) (text, note string) {
 		return quoted(from.written), "from " + from.place
 	}
 	reference := fmt.Sprintf("${env:%s}", Variable(f.Name))
-	switch hidden := secret(f, f.Value.String()); {
+	hidden := secret(f, f.Value.String()) || slices.ContainsFunc(valuesOf(f), func(one string) bool { return secret(f, one) })
+	switch {
 	case hidden && from.place != Variable(f.Name):
 		return reference, "not shown, as it may hold a password: set " + Variable(f.Name)
 	case hidden:

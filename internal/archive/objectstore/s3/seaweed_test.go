@@ -14,9 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/archive/objectstore/storetest"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/test/seaweed"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -57,6 +59,40 @@ func TestOnSeaweedFS(t *testing.T) {
 		got, err := s.Get(t.Context(), "a")
 		require.NoError(t, err)
 		require.Equal(t, <-won, got)
+	})
+
+	t.Run("a backup with over a page of objects and of packs", func(t *testing.T) {
+		ctx := t.Context()
+		c := waltztest.New(t, 1).Client()
+		s := open(t, at("long"))
+		const many = objectstore.PageNames + 100
+		w, err := backup.OpenWriter(ctx, s, backup.Manifest{ClusterKey: c.LogID(), Partitions: 1})
+		require.NoError(t, err)
+		for range many {
+			id, err := c.Append(ctx, 0, waltz.Transaction{})
+			require.NoError(t, err)
+			got, err := c.Fetch(ctx, 0, []waltz.ID{id})
+			require.NoError(t, err)
+			require.NoError(t, w.Add(record.Append(nil, &record.Record{ID: id, Stamp: got[0].Stamp, Time: txn.TimestampOf(got[0].Time)}, nil)))
+			require.NoError(t, w.Flush(ctx))
+		}
+		count := func(dir string) int {
+			names, err := s.List(ctx, dir, "", 2*many)
+			require.NoError(t, err)
+			return len(names)
+		}
+		require.Greater(t, count("objects/"), many)
+
+		for range 2 {
+			_, err = backup.Run(ctx, c, s, backup.Options{Timeout: time.Minute, Packs: true, PackBytes: 1, PackAge: 1, PruneAfter: 1})
+			require.NoError(t, err)
+		}
+		report, err := backup.Verify(ctx, s, nil)
+
+		require.NoError(t, err)
+		require.Empty(t, report.Damage)
+		require.EqualValues(t, many, report.Packs)
+		require.Less(t, count("objects/"), 10, "pruning has seen all pages")
 	})
 
 	t.Run("the contract", func(t *testing.T) { storetest.Run(t, open(t, at("contract"))) })

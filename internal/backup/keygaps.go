@@ -1,0 +1,38 @@
+package backup
+
+import (
+	"fmt"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/text/plural"
+)
+
+// KeyGap counts the people of one realm who have sealed values in a backup, but neither their key nor a tombstone.
+type KeyGap struct {
+	Realm   string `json:"realm,omitempty"` // services before 0.8.0 don't publish which name an ID has
+	RealmID string `json:"realm_id"`
+	People  int    `json:"people"`
+}
+
+// KeyGaps has a gap for each realm that has one.
+type KeyGaps []KeyGap
+
+// KeyGapRemedy follows a message about [KeyGaps].
+const KeyGapRemedy = "Give waltz backup run a --keys-db for the present WALTZ_KEYS_DB of each service"
+
+// People returns the number of people in all realms.
+func (all KeyGaps) People() (sum int) {
+	for _, gap := range all {
+		sum += gap.People
+	}
+	return sum
+}
+
+func (all KeyGaps) String() string {
+	return xslices.Join(all, ", and ", func(gap KeyGap) string {
+		if gap.Realm == "" {
+			return fmt.Sprintf("%s in the realm with the ID %s", plural.People(gap.People), gap.RealmID)
+		}
+		return fmt.Sprintf("%s in the realm %q", plural.People(gap.People), gap.Realm)
+	})
+}

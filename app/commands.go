@@ -12,9 +12,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -70,47 +68,6 @@ func withoutParameters(address string, unwanted func(name string) bool) string {
 		return unwanted(name)
 	})
 	return strings.TrimSuffix(place+"?"+strings.Join(kept, "&"), "?")
-}
-
-func (p *program) verify(ctx context.Context) error {
-	o := p.options
-	o.Log = withoutStoredSettings(o.Log)
-	if p.line.givenBuiltIn("scratch") {
-		return p.verifySQL(ctx, o)
-	}
-
-	verify := service.Verify
-	if p.line.record {
-		verify = service.VerifyAndRecord
-	}
-	verification, err := verify(ctx, o, p.events...)
-	if err != nil {
-		return err
-	}
-	if err := p.print(verification); err != nil || verification.OK() {
-		return err
-	}
-	return errors.New("the tables differ from a replay of the log")
-}
-
-// verifySQL checks the tables of the service's own SQL.
-func (p *program) verifySQL(ctx context.Context, o service.Options) error {
-	if p.line.record {
-		return usage.Errorf("--record is only for declared tables: leave out --record or --scratch")
-	}
-	if p.line.scratch == "" {
-		return usage.Errorf("--scratch is empty: want the address of an empty database")
-	}
-	scratch, err := databaseAt(p.line.scratch)
-	if err != nil {
-		return usage.Errorf("--scratch: %w", err)
-	}
-
-	result, err := service.VerifySQL(ctx, o, scratch, verify.Options{}, p.events...)
-	if err != nil {
-		return err
-	}
-	return errors.Join(p.print(result), result.Err())
 }
 
 func (p *program) commit(ctx context.Context) error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/ops/resume"
 	"github.com/waltz-log/waltz/internal/ops/taskcmd"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
@@ -24,11 +25,12 @@ WALTZ_SITE names that database's site, such as a region.
 Commands:
   dev      serve with a log and a SQLite database in a folder; ignores WALTZ_LOG and WALTZ_DB
   plan     say what this build would do, and how to roll it back; writes nothing
-  verify   compare every row with a replay of the log; writes nothing without --record
+  verify   check the rows, indexes, reports, idempotency keys and personal keys against the log; writes nothing without --record
   status   say whether the log, the instances, the tables and the reactions are well; writes nothing
   history  show how a row has got its value; takes a table and its key, perhaps with --since or --at; writes nothing
   migrate  create and change the tables, as their owner
   commit   commit one transaction, to correct rows; takes a kind and its JSON
+  resume   after a restore or a lossy failover: list what is held, ask, and let it continue; has its own --help
   reaction list, pause, resume, retry, discard, dead-letter or release; each has its own --help
   keys     for personal data: "missing" lists the people whose key is lost, and "adopt" lets a restored log erase
 %[2]s
@@ -42,8 +44,9 @@ Examples:
   %[1]s reaction pause --reaction charge
   %[1]s commit booked '{"Seat":"A1","Customer":17}' --dry-run
   %[1]s keys missing
+  %[1]s resume --yes && %[1]s verify
 
-The exit code is 1 if plan refuses the build, if verify, status, history or keys finds a problem, and after an error.
+The exit code is 1 if plan refuses the build, if verify, status, history, resume or keys finds a problem, and after an error.
 It is 2 after a mistake in the command line.
 
 Flags:
@@ -70,6 +73,7 @@ const (
 	commandReaction = "reaction"
 	commandHistory  = "history"
 	commandKeys     = "keys"
+	commandResume   = "resume"
 )
 
 // commandLine is what the arguments and the environment ask for.
@@ -94,6 +98,8 @@ type commandLine struct {
 	record        bool
 	scratch       string
 	strict        bool
+	yes           bool
+	skip          []string
 	since, at     moment
 }
 
@@ -116,7 +122,7 @@ func newCommandLine(own *flag.FlagSet, commands []Command) (*commandLine, error)
 	set.BoolVar(&c.holdReactions, "hold-reactions", false, "run no reactions in this instance; or set WALTZ_HOLD_REACTIONS=true")
 	set.BoolVar(&c.version, "version", false, "print the versions of the service and of Waltz")
 	set.BoolVar(&c.record, "record", false, "for verify: store the result for waltz status")
-	set.StringVar(&c.scratch, "scratch", "", "for verify: check the tables of your own SQL instead, with a replay in the empty database at this `address`")
+	set.StringVar(&c.scratch, "scratch", "", "for verify: also check the tables of your own SQL, with a replay in the empty database at this `address`")
 	set.BoolVar(&c.strict, "strict", false, "for status: also print the risks for production, and fail if there is one")
 	set.Bool("dry-run", false, "for commit: only show the rows")
 
@@ -170,9 +176,9 @@ func (c *commandLine) parse(args []string, getenv func(string) string) error {
 		return flag.ErrHelp
 	case err != nil:
 		return usage.Errorf("%w: see --help", err)
-	case builtIn && !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandStatus, commandMigrate, commandCommit, commandReaction, commandKeys, commandHistory}, c.command):
+	case builtIn && !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandStatus, commandMigrate, commandCommit, commandReaction, commandKeys, commandHistory, commandResume}, c.command):
 		own := xslices.Join(c.commands, "", func(own Command) string { return own.Name + ", " })
-		return usage.Errorf("unknown command %q: want %sdev, plan, verify, status, history, migrate, commit, reaction or keys, or no command to serve", safeurl.Show(c.command), own)
+		return usage.Errorf("unknown command %q: want %sdev, plan, verify, status, history, migrate, commit, resume, reaction or keys, or no command to serve", safeurl.Show(c.command), own)
 	case builtIn && c.command == commandCommit && len(c.args) != 2:
 		return usage.Errorf("commit takes a kind and its JSON: see --help")
 	case builtIn && c.command == commandReaction && (c.reaction == nil || len(c.args) > 1):
@@ -222,9 +228,21 @@ func (c *commandLine) parseFlags(args []string) (words []string, _ error) {
 		if len(words) == 2 && c.command == commandReaction && c.ownCommand() == nil {
 			c.bindReaction(words[1])
 		}
-		if len(words) == 1 && c.command == commandHistory && c.ownCommand() == nil {
-			c.bindHistory()
+		if len(words) == 1 && c.ownCommand() == nil {
+			c.bindCommand()
 		}
+	}
+}
+
+// bindCommand adds the flags that only the built-in command has.
+func (c *commandLine) bindCommand() {
+	switch c.command {
+	case commandHistory:
+		c.bindHistory()
+	case commandResume:
+		c.bindResume()
+	case commandVerify:
+		c.bindVerify()
 	}
 }
 
@@ -253,6 +271,9 @@ func (c *commandLine) printHelp(out io.Writer, program string) {
 	}
 	if c.reaction != nil {
 		fmt.Fprint(out, c.reaction.Long, "\n\n")
+	}
+	if c.command == commandResume && c.ownCommand() == nil {
+		fmt.Fprint(out, resume.Help, "\n\n")
 	}
 	fmt.Fprintf(out, help, program, &commands)
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/personal"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 )
@@ -15,9 +17,16 @@ type missingKeys struct {
 }
 
 func (m missingKeys) String() string {
-	return fmt.Sprint("missing keys: ", len(m.People)) + xslices.Join(m.People, "", func(k personal.MissingKey) string {
-		return fmt.Sprintf("\n%q  transaction %d:%d  values %s…", k.Subject, k.Partition, k.ID, k.Prefix)
-	})
+	return fmt.Sprint("missing keys: ", len(m.People)) + xslices.Join(m.People, "", func(k personal.MissingKey) string { return "\n" + describeKey(k) })
+}
+
+func describeKey(k personal.MissingKey) string {
+	return fmt.Sprintf("%q  transaction %d:%d  values %s…", k.Subject, k.Partition, k.ID, k.Prefix)
+}
+
+// hasKeys reports whether the program has personal data.
+func (p *program) hasKeys() bool {
+	return slices.ContainsFunc(p.events, func(e service.Event) bool { return service.ExtensionOf(e) != nil })
 }
 
 // adopted is the result of the command keys adopt.

@@ -120,6 +120,8 @@ func (p *program) run(ctx context.Context, args []string) (err error) {
 		return p.commit(ctx)
 	case commandReaction:
 		return p.operateReactions(ctx)
+	case commandResume:
+		return p.resume(ctx)
 	case commandKeys:
 		return p.operateKeys(ctx)
 	}
@@ -190,7 +192,8 @@ func (p *program) configure() (err error) {
 	inFolder := sharedFolder()
 	inDatabase := pglog.Options{Opened: p.database.Opened}
 	inDatabase.Guest = p.line.command != commandServe && p.line.command != commandDev
-	commits := p.line.command == commandCommit && p.line.ownCommand() == nil || p.line.reaction != nil
+	appends := p.line.command == commandCommit || p.line.command == commandResume
+	commits := appends && p.line.ownCommand() == nil || p.line.reaction != nil
 	judges := slices.Contains([]string{commandStatus, commandKeys, commandHistory}, p.line.command) && p.line.ownCommand() == nil
 	if p.line.command == commandPlan || p.line.command == commandVerify || judges || commits {
 		inFolder = schemes.ExistingFolder()
@@ -210,8 +213,7 @@ func (p *program) configure() (err error) {
 	}
 	p.options, err = complete(o, p.getenv, inFolder, inDatabase)
 
-	hasKeys := slices.ContainsFunc(p.events, func(e service.Event) bool { return service.ExtensionOf(e) != nil })
-	if hasKeys && p.options.KeysSecret == zeros && p.line.command != commandDev {
+	if p.hasKeys() && p.options.KeysSecret == zeros && p.line.command != commandDev {
 		p.logger.Warn("the master secret of personal data is all zeros, which is only for development: replace it in WALTZ_KEYS_SECRET")
 	}
 	return err

@@ -4,7 +4,11 @@ import (
 	"context"
 	"flag"
 	"io"
+	"sync/atomic"
+	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/taskcmd"
@@ -48,17 +52,35 @@ func (p *program) operateReactions(ctx context.Context) error {
 	host := taskcmd.Host{Service: p.options.Name, Given: p.line.given, JSON: p.line.output == "json", Complete: p.advice.Complete}
 	host.Stdout = escaping{p.stdout}
 	host.Stderr = escaping{p.stderr}
-	host.Progress = func(context.Context, string) (func(string), func()) { return func(string) {}, func() {} }
-	host.Limit = func(ctx context.Context) (context.Context, context.CancelFunc) {
-		return context.WithTimeout(ctx, p.line.timeout)
-	}
+	host.Progress = p.progress
+	host.Limit = p.limit
 	host.Letters = func(ctx context.Context) (*servicedb.Letters, error) { return servicedb.OpenLetters(ctx, p.dbAddress) }
-	host.Dial = func(ctx context.Context) (*waltz.Client, error) {
-		ctx, cancel := host.Limit(ctx)
-		defer cancel()
-		return waltz.Dial(ctx, withoutStoredSettings(p.options.Log), waltz.Options{Schemes: p.options.Schemes, Logger: p.options.Logger})
-	}
+	host.Dial = p.dial
 	return p.line.reaction.Run(ctx, host)
+}
+
+// limit returns a context that ends after --timeout.
+func (p *program) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, p.line.timeout)
+}
+
+// dial connects a command to the log.
+func (p *program) dial(ctx context.Context) (*waltz.Client, error) {
+	ctx, cancel := p.limit(ctx)
+	defer cancel()
+	return waltz.Dial(ctx, withoutStoredSettings(p.options.Log), waltz.Options{Schemes: p.options.Schemes, Logger: p.options.Logger})
+}
+
+// progress logs the last line given to show every five seconds, so quick work logs nothing.
+func (p *program) progress(ctx context.Context, first string) (show func(string), stop func()) {
+	var last atomic.Pointer[string]
+	last.Store(&first)
+	stop = parallel.Start(ctx, func(ctx context.Context) {
+		for retry.Sleep(ctx, 5*time.Second) == nil {
+			p.logger.Info(*last.Load())
+		}
+	})
+	return func(line string) { last.Store(&line) }, stop
 }
 
 // escaping keeps the errors and subjects of tasks from controlling a terminal.

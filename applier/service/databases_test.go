@@ -1,7 +1,10 @@
 package service_test
 
 import (
+	"context"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -216,7 +219,7 @@ func TestASiteKeepsUnnamedDatabasesOut(t *testing.T) {
 		require.ErrorContains(t, service.Migrate(t.Context(), a.emptied().Options, bank...), "set WALTZ_SITE")
 
 		a.version(2).start(bank...).put(funded{"a", 1})
-		require.Regexp(t, `^In use: .* site "a" has .* Version 2, Fence 1.\n$`, a.statusText(), "a forgotten setting keeps the name")
+		require.Regexp(t, `^In use: .* site "a" has .* Version 2, Fence 1.\nThe instance .* has no site.*\n$`, a.statusText(), "a forgotten setting keeps the name")
 		a.emptied().in("a").after(bank, funded{"a", 1})
 	})
 }
@@ -241,6 +244,47 @@ func TestADumpInAnotherSiteIsAnotherDatabase(t *testing.T) {
 		b := a.in("b").with(func(o *service.Options) { o.Database = sqlite.At(dump) })
 
 		b.fenced(1).start(bank...).waitsFor(`site "a"`)
+	})
+}
+
+func TestAnInstanceWithoutItsSiteRunsNoReactionOnADump(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var charges atomic.Int64
+		charging := append(slices.Clone(bank), service.Effect("charge", func(context.Context, string, funded) (any, error) {
+			charges.Add(1)
+			return nil, nil
+		}))
+		a := onSQLite(t, 1).inEdition(2).in("a")
+		require.NoError(t, a.start(charging...).stop())
+		dump := filepath.Join(t.TempDir(), "dump.db")
+		a.execAll(`VACUUM INTO '` + dump + `'`)
+
+		laptop := a.in("").with(func(o *service.Options) { o.Database = sqlite.At(dump) }).start(charging...)
+		laptop.put(funded{"a", 1})
+		settle()
+		require.Zero(t, charges.Load())
+		require.Contains(t, a.statusText(), "has no site, and uses a copy")
+		require.NoError(t, laptop.stop())
+
+		// On the database itself, a forgotten site is only a risk.
+		a.in("").start(charging...)
+		settle()
+		require.EqualValues(t, 1, charges.Load())
+		require.Contains(t, a.statusText(), "has no site, but uses")
+		require.NotContains(t, a.statusText(), "uses a copy")
+	})
+}
+
+func TestAnInstanceWithoutItsSiteRecognizesItsDatabase(t *testing.T) {
+	t.Parallel()
+	onEachSystem(t, 1, func(t *testing.T, s site) {
+		require.NoError(t, s.in("a").start(bank...).stop())
+		require.Contains(t, s.sql(`SELECT record FROM waltz_service_records`)[0], `"places":[`)
+
+		s.start(bank...).put(funded{"a", 1})
+
+		require.Contains(t, s.statusText(), "has no site, but uses")
+		require.NotContains(t, s.statusText(), "uses a copy")
 	})
 }
 

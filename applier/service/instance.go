@@ -71,6 +71,8 @@ func (s *instance) openParts(ctx context.Context, c candidate) (err error) {
 		return err
 	}
 
+	s.checkSite(ctx, c.options)
+
 	// The heartbeats begin before the deploy, so that one which hangs shows in the status.
 	if s.reporter, err = startReporter(ctx, c, s.tables, s.describe); err != nil {
 		return err

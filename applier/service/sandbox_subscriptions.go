@@ -20,6 +20,7 @@ func (b *Sandbox) enqueue(r *reaction, event *model.Transaction) {
 // deliver delivers the events of a subscription, until a batch fails.
 func (b *Sandbox) deliver(ctx context.Context, t *sandboxTask) error {
 	ctx = withAttempt(ctx, Attempt{Number: t.attempts, MayHaveRun: t.attempts > 1})
+	ctx = context.WithValue(ctx, batchKey{}, (*reactor.Attempt)(nil)) // a sandbox is never restored
 	message := func(event *model.Transaction) Message { return newMessage(records.Lane{Reaction: t.name}, event) }
 
 	for r := t.reaction; len(b.undelivered[r]) > 0; {

@@ -25,8 +25,40 @@ type Message struct {
 	Kind     string   `json:"kind"`
 	Event    any      `json:"event"` // a value of the kind's Go type
 	// Key is a UUID for the receiver's deduplication. It is the same each time, and differs for every other event
-	// and subscription, also for an event that is committed again after a restore.
+	// and subscription, also for an event that is committed again after a restore. [StableKeyOf] survives that.
 	Key string `json:"key"`
+}
+
+// batchKey is the key of the [*reactor.Attempt] in the context of a subscription.
+type batchKey struct{}
+
+// StableKeyOf returns a UUID for the receiver's deduplication, like the key of an [Effect]. Unlike [Message.Key], it
+// stays the same if a restore loses the event, and its request is sent again with the same idempotency key. That
+// includes the events of the request's follow-ups and effects, for which it reads their causes from the log.
+//
+// ctx must be that of the subscription's function, and m a message of its batch. A [Sandbox] gives m.Key.
+func StableKeyOf(ctx context.Context, m Message) (string, error) {
+	a, delivering := ctx.Value(batchKey{}).(*reactor.Attempt)
+	if !delivering {
+		return "", errors.New("service.StableKeyOf needs the context of a subscription's function")
+	}
+	if a == nil {
+		return m.Key, nil
+	}
+
+	event := &a.Cause
+	if event.ID != m.Position.ID {
+		event = xslices.FindPointer(a.Following, func(c waltz.Committed) bool { return c.ID == m.Position.ID })
+	}
+	if event == nil || event.Partition != m.Position.Partition {
+		return "", errors.New("service.StableKeyOf needs a message of the running batch")
+	}
+
+	sum, err := a.IdentityOf(ctx, event)
+	if err != nil {
+		return "", fmt.Errorf("read the causes of the event %d:%d: %w", event.Partition, event.ID, err)
+	}
+	return asUUID(sum[:]).String(), nil
 }
 
 // Subscribe declares a subscription: deliver gets the events of some kinds in each partition's order, at least once, on one
@@ -104,6 +136,7 @@ func (r *reactions) deliver(ctx context.Context, of *reaction, a *reactor.Attemp
 	batch, err := r.readBatch(ctx, a)
 	if len(batch) > 0 {
 		err = a.Limit(ctx, func(ctx context.Context) error {
+			ctx = context.WithValue(ctx, batchKey{}, a)
 			return of.deliver(withAttempt(ctx, Attempt{Number: a.Number, MayHaveRun: a.MayHaveRun}), batch)
 		})
 	}

@@ -22,8 +22,9 @@ import (
 )
 
 // Verify replays the log in memory, and compares every row and index entry of the program's Version with the
-// result. It finds edited functions, and rows that were changed by hand. It writes nothing, and instances may
-// run meanwhile. It logs its progress. If the rows need more than [Options.MemoryMax], it reads the log several times.
+// result. It finds edited functions, and rows that were changed by hand. It also compares each report with its
+// SELECT. It writes nothing, and instances may run meanwhile.
+// It logs its progress. If the rows need more than [Options.MemoryMax], it reads the log several times.
 //
 // Differences are part of the result: see [Verification.OK]. An error means that Verify could not check.
 func Verify(ctx context.Context, o Options, all ...Event) (*Verification, error) {
@@ -51,7 +52,7 @@ func VerifyAndRecord(ctx context.Context, o Options, all ...Event) (*Verificatio
 	}
 
 	record := func(r *registry.Record) error {
-		if !v.Equal {
+		if !v.rowsEqual() {
 			r.Damaged = time.Now().UTC()
 		} else if r.Damaged.Equal(v.KnownDamage) { // what an instance has found during the replay stays
 			r.Damaged = time.Time{}
@@ -74,7 +75,7 @@ func verifyTables(ctx context.Context, c candidate) (*Verification, error) {
 
 	v := &Verification{
 		Service: c.name, Version: c.options.Version, DeadLetters: result.Letters, KnownDamage: record.Damaged,
-		Tables: []VerifiedTable{}, Indexes: []VerifiedIndex{}, Unchecked: []string{},
+		Tables: []VerifiedTable{}, Indexes: []VerifiedIndex{}, Checks: []VerifiedCheck{}, Unchecked: []string{},
 	}
 	for _, table := range c.program.Tables {
 		was := record.Tables[table.Name]
@@ -90,10 +91,12 @@ func verifyTables(ctx context.Context, c candidate) (*Verification, error) {
 	for _, k := range c.program.Kinds {
 		v.addKind(k, result.Of(k))
 	}
-	if len(c.program.Reports) > 0 {
-		v.Unchecked = append(v.Unchecked, "reports: Report.Verify compares a report with the tables")
+	v.Equal = v.rowsEqual()
+
+	v.addReports(ctx, c)
+	if err := context.Cause(ctx); err != nil {
+		return nil, err
 	}
-	v.Equal = len(v.differences()) == 0
 	return v, nil
 }
 
@@ -106,10 +109,12 @@ type Verification struct {
 	Tables      []VerifiedTable `json:"tables"`
 	Indexes     []VerifiedIndex `json:"indexes"`
 	Kinds       []VerifiedKind  `json:"kinds"`
+	Checks      []VerifiedCheck `json:"checks"`
 	Unchecked   []string        `json:"unchecked"`             // what Verify can't judge, with the reason
 	KnownDamage time.Time       `json:"known_damage,omitzero"` // when rows were last recorded as differing
 
-	excused int64 // rows that differ, and are not judged
+	excused int64    // rows that differ, and are not judged
+	ownSQL  []string // the entries of Unchecked that VerifySQL answers
 }
 
 // VerifiedTable counts the rows of a table that differ from the replay.
@@ -175,13 +180,16 @@ func (v *Verification) addKind(k *model.Kind, calls replay.Calls) {
 	v.Kinds = append(v.Kinds, kind)
 	if k.Apply != nil {
 		v.Unchecked = append(v.Unchecked, preflight.OwnSQLUnchecked(k))
+		v.ownSQL = append(v.ownSQL, preflight.OwnSQLUnchecked(k))
 	}
 }
 
-// OK reports whether everything that was checked equals the replay.
+// OK reports whether everything that was checked is right.
 func (v *Verification) OK() bool { return v.Equal }
 
-// String returns the result for a terminal. It has keys of rows, and no other values.
+func (v *Verification) rowsEqual() bool { return len(v.differences()) == 0 }
+
+// String returns the result for a terminal. It has keys of rows, and other values only for reports and own SQL.
 func (v *Verification) String() string {
 	var rows, transactions int64
 	for _, t := range v.Tables {
@@ -196,10 +204,13 @@ func (v *Verification) String() string {
 		lines = append(lines, "skipped, as in the tables: "+plural.Count(v.DeadLetters, "dead letter"))
 	}
 	lines = append(lines, v.differences()...)
+	for _, check := range v.Checks {
+		lines = append(lines, check.lines()...)
+	}
 	for _, text := range v.Unchecked {
 		lines = append(lines, "not checked: "+text)
 	}
-	if known := !v.KnownDamage.IsZero(); known == v.OK() {
+	if known := !v.KnownDamage.IsZero(); known == v.rowsEqual() {
 		lines = append(lines, "waltz status does not know this result: run verify --record")
 	}
 	verdict := "no differences"
@@ -207,6 +218,9 @@ func (v *Verification) String() string {
 		verdict = "no differences, except in " + plural.Count(v.excused, "row") + " that a rebuild would change"
 	}
 	if !v.OK() {
+		verdict = "the declared tables agree with the log, but another check is WRONG"
+	}
+	if !v.rowsEqual() {
 		verdict = "the tables differ from the log: if a function was edited, run plan for the remedy; otherwise undo the change while all instances are stopped, or raise Options.Version, which builds new tables"
 	}
 	return strings.Join(append(lines, verdict), "\n") + "\n"

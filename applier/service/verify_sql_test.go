@@ -49,6 +49,14 @@ func TestVerifySQLFindsAWrongRowOfOwnSQL(t *testing.T) {
 				s.sql(`UPDATE public_v2.stamps SET guest = 9 WHERE total = 3`)
 			}
 			require.Equal(t, []string{"row (total=3) has guest=9 instead of 8"}, check().Tables[0].Differences)
+
+			v, err := service.Verify(t.Context(), s.Options, events...)
+			require.NoError(t, err)
+			require.Contains(t, v.String(), "not checked: the own SQL")
+			v.AddSQL(check())
+			require.False(t, v.OK())
+			require.Contains(t, v.String(), "own-sql: WRONG\n  table stamps: row (total=3)")
+			require.Empty(t, v.Unchecked)
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	dbidentity "github.com/waltz-log/waltz/internal/pglog/identity"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/waltz"
@@ -27,7 +28,7 @@ upgrade or a move. Its reactions then run, and it writes the archive once the la
 has stopped. First stop the former production, and compare "waltz reaction list --open"
 with what providers have done. Never promote a trial or a staging copy. If the archive has
 transactions that the database lacks, also name an empty one with "waltz cluster retention
---archive".
+--archive". "waltz resume" includes this command, and also finds all other holds.
 
 With --move-to, announce an upgrade, a switchover or a move beforehand. The first
 other database that instances then find at that address is production.`,
@@ -51,7 +52,7 @@ type promoteResult struct {
 
 func (flags *promoteFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
 	if !pgaddress.IsURL(cmd.log) {
-		return usagef("--log: want a log in PostgreSQL; for other logs, see waltz reaction release and waltz backup assign")
+		return usagef("--log: want a log in PostgreSQL; for other logs, see waltz resume --help")
 	}
 	announces := flags.to != "" || cmd.given("move-to") || cmd.given("within")
 	to, err := pgaddress.Parse(flags.to, pgdial.KeepAlive())
@@ -59,9 +60,14 @@ func (flags *promoteFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		return usagef("--move-to: want the address that the instances will have, such as postgres://app@green/app")
 	}
 
-	return onLog(ctx, cmd, func(c *waltz.Client) (err error) {
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
 		ctx, cancel := cmd.withTimeout(ctx)
 		defer cancel()
+		before, err := dbidentity.Of(c).Read(ctx)
+		if err != nil {
+			return err
+		}
+
 		var v dbidentity.Verdict
 		if announces {
 			v, err = dbidentity.Of(c).Announce(ctx, pgdial.Endpoint(to.Config.ConnConfig), flags.within)
@@ -70,6 +76,11 @@ func (flags *promoteFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		}
 		if err != nil {
 			return err
+		}
+
+		hasReactions := before.Record.Policy != 0
+		if before.Doubt != "" && hasReactions {
+			warnf(cmd, "%s", reaction.ReceiverWarning)
 		}
 		return printObject(cmd, promoteResult{ClusterKey: c.LogID(), Production: v.Endpoint, MovesTo: v.Record.MovesTo})
 	})

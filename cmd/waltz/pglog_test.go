@@ -51,7 +51,7 @@ func TestEveryCommandTakesALogInPostgreSQLOrSaysWhyNot(t *testing.T) {
 		"log at": "2020-01-01T00:00:00Z", "log export": "-", "log hwm": "", "log kinds": "", "log read": "", "log tail": "",
 		"log import": "--dry-run $ROWS", "log append": "--cluster other x", "status": "", "backup run": "--to $DIR/backup",
 		"sink init": "--db $PG", "sink run": "$SINK --db $PG", "sink rebuild": "$SINK --db $PG", "sink dry-run": "$SINK --db $PG",
-		"bench read": "", "log seal": "", "log unseal": "", "log promote": "", "cluster retention": "",
+		"bench read": "", "log seal": "", "log unseal": "", "log promote": "", "resume": "", "cluster retention": "",
 	}
 	instances := map[string]bool{"gateway": true, "log capture": true, "sink run": true}
 	writers := map[string]bool{"gateway": true, "log capture": true, "log append": true}

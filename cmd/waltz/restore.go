@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 )
 
@@ -47,7 +48,7 @@ Transactions keep their IDs, stamps, times, keys and locks. The log gets a new c
 key, so restart all applications. A view continues, unless it has more than was restored.
 
 Providers remember effects that the backup lacks. So services of edition 2 run no
-reactions in the new log before waltz reaction release. Start others with HoldReactions.
+reactions in the new log before waltz resume. Start others with HoldReactions.
 
 To move a log, run waltz log seal and waltz backup run, and name it with --move-from.
 The command then refuses a backup that lacks anything, and reactions need no release.
@@ -107,8 +108,9 @@ finished, nobody can use the new log.
 }
 
 const effectsAdvice = `If services with effects use this log: providers may have done tasks that are open again.
-Edition 2 holds all reactions until you have checked that: see waltz reaction release --help.
-Edition 1 runs them at once, unless you start it with HoldReactions.`
+Edition 2 holds all reactions until you have checked that: see waltz resume --help.
+Edition 1 runs them at once, unless you start it with HoldReactions.
+` + reaction.ReceiverWarning
 
 // restoredLog is what restore prints.
 type restoredLog struct {

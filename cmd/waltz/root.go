@@ -78,7 +78,7 @@ progress and errors go to stderr.`,
 	hideSecondDefaults(root.Command)
 	addSection(root, "Commands to run a log:", newDev(), newServer(), newStorage(), newGateway())
 	addSection(root, "Commands to move data in and out:", newLog(), newSink(), newSource())
-	addSection(root, "Commands to operate a log:", newStatus(), newCluster(), newBackup(), newRestore(), newCerts(), newToken())
+	addSection(root, "Commands to operate a log:", newStatus(), newCluster(), newBackup(), newRestore(), newResume(), newCerts(), newToken())
 	addSection(root, "Commands to operate services and views:", newService(), newReaction(), newDead(), newView(), newMigrate())
 	addSection(root, "Commands to measure and test:", newBench(), newTorture())
 	addSection(root, aboutSection, newVersion())

@@ -15,10 +15,16 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/test/poll"
 )
 
 type fedItem struct{ Name string }
+
+type fedMessage struct {
+	service.Message
+	stableKey string
+}
 
 // feeder runs a service whose receiver refuses the item "poison".
 type feeder struct {
@@ -26,19 +32,23 @@ type feeder struct {
 	t        *testing.T
 	log      payoutLog
 	db       string
-	received chan service.Message
+	received chan fedMessage
 }
 
 func startFeeder(t *testing.T, log payoutLog, name string, more ...service.Event) *feeder {
-	f := &feeder{t: t, log: log, db: sqliteFile(t), received: make(chan service.Message, 100)}
+	f := &feeder{t: t, log: log, db: sqliteFile(t), received: make(chan fedMessage, 100)}
 	items := service.NewTable[string, fedItem]("items")
 	added := service.Apply("added", func(w *service.Writes, i fedItem) { items.Put(w, i.Name, i) }, items)
-	feed := service.Subscribe(name, func(_ context.Context, batch []service.Message) error {
+	feed := service.Subscribe(name, func(ctx context.Context, batch []service.Message) error {
 		if strings.Contains(fmt.Sprint(batch), "poison") {
 			return errors.New("the index refuses it")
 		}
 		for _, m := range batch {
-			f.received <- m
+			key, err := service.StableKeyOf(ctx, m)
+			if err != nil {
+				return err
+			}
+			f.received <- fedMessage{m, key}
 		}
 		return nil
 	}, fedItem{}).FromBeginning().With(service.ReactionOptions{Attempts: 2, BackoffMax: 50 * time.Millisecond})
@@ -57,7 +67,7 @@ func (f *feeder) add(name string) (id string) {
 	return fmt.Sprint(result.ID)
 }
 
-func (f *feeder) next(name string) service.Message {
+func (f *feeder) next(name string) fedMessage {
 	f.t.Helper()
 	poll.Eventually(f.t, func() bool { return len(f.received) > 0 }, time.Minute, time.Millisecond)
 	m := <-f.received
@@ -87,7 +97,7 @@ func TestOperatorUnblocksASubscription(t *testing.T) {
 
 	f.next("a")
 	f.next("c")
-	require.NotContains(t, f.awaitStatus(`reactions ok .*0 open, 0 failing, 0 dead`), "Its receiver")
+	require.NotContains(t, f.awaitStatus(`reactions ok .*0 open, 0 failing, 0 dead`), "receiver may have events")
 }
 
 func TestPausedSubscriptionContinuesInAMovedLog(t *testing.T) {
@@ -114,7 +124,7 @@ func TestPausedSubscriptionContinuesInAMovedLog(t *testing.T) {
 	waiting, after := f.next("waiting"), f.next("after")
 	require.Greater(t, waiting.Position.Sequence(), before.Position.Sequence())
 	require.Greater(t, after.Position.Sequence(), waiting.Position.Sequence())
-	require.NotContains(t, f.awaitStatus(`reactions ok .* 0 open`), "Its receiver")
+	require.NotContains(t, f.awaitStatus(`reactions ok .* 0 open`), "receiver may have events")
 }
 
 func TestSubscriptionAfterARestore(t *testing.T) {
@@ -122,10 +132,10 @@ func TestSubscriptionAfterARestore(t *testing.T) {
 	p := &payouts{t: t}
 	f := startFeeder(t, p.serveLog(t.TempDir()), "feed")
 	f.add("kept")
-	f.next("kept")
+	kept := f.next("kept")
 	f.awaitStatus(` 0 open`)
 	backup := backUpLog(t, f.log.Client)
-	var lost service.Message
+	var lost fedMessage
 	for n := range 20 {
 		f.add(fmt.Sprint(n))
 		lost = f.next(fmt.Sprint(n))
@@ -135,13 +145,15 @@ func TestSubscriptionAfterARestore(t *testing.T) {
 	f.add("19")
 	f.awaitStatus(` 1 open.*its reactions are held.*receiver may have events that the log has lost`)
 	require.Empty(t, f.received)
-	f.log.says(t, f.db, 0, "reaction", "release")
+	require.Contains(t, f.log.says(t, f.db, 0, "reaction", "release"), reaction.ReceiverWarning)
 
 	again := f.next("19")
 	require.Less(t, again.Position.ID, lost.Position.ID)
 	require.Greater(t, again.Position.Sequence(), lost.Position.Sequence())
 	require.NotEqual(t, lost.Key, again.Key)
-	f.awaitStatus(`reactions ok .*receiver may have events`)
+	require.Equal(t, lost.stableKey, again.stableKey)
+	require.NotEqual(t, kept.stableKey, again.stableKey)
+	require.NotContains(t, f.awaitStatus(`reactions ok`), "receiver may have events")
 
 	// The last release may have a subscription that is newer than the backup, instead of the first one.
 	f = startFeeder(t, p.restore(backup), "refill", service.Ignore("feed"))
@@ -151,6 +163,6 @@ func TestSubscriptionAfterARestore(t *testing.T) {
 	f.log.says(t, f.db, 0, "reaction", "release")
 	f.next("kept")
 	f.next("new")
-	require.NotContains(t, f.awaitStatus(`reactions ok .* 0 open.*refill: Its receiver may have events`), "shop/feed")
+	require.NotContains(t, f.awaitStatus(`reactions ok .* 0 open`), "shop/feed")
 	require.NotContains(t, f.log.says(t, f.db, 0, "reaction", "list", "--open"), "feed")
 }

@@ -17,7 +17,7 @@ import (
 // missingRows each have the start of a Text whose key was not found.
 const missingRows = "missing."
 
-const adviceForCopies = "in staging or a trial, set WALTZ_KEYS_DB to a copy of the keys; if no other log needs this table, as after a real restore, run the program's command keys adopt"
+const adviceForCopies = "in staging or a trial, set WALTZ_KEYS_DB to a copy of the keys; if no other log needs this table, as after a real restore, run the program's command resume, or keys adopt"
 
 func missingSwaps(texts []Text) []swap {
 	return xslices.Map(texts, func(t Text) swap {
@@ -101,8 +101,8 @@ func (f *follower) wrapLoaded(ctx context.Context) error {
 
 		first, firstErr := f.vault.masters.unwrap(row, rows[row], "")
 		second, secondErr := f.vault.masters.unwrap(row, content, "")
-		if firstErr != nil || secondErr != nil { // the key counts as missing until an instance has its master secret
-			return nil
+		if firstErr != nil || secondErr != nil {
+			return nil //nolint:nilerr // the key counts as missing until an instance has its master secret
 		}
 		return f.Write(ctx, swap{Name: secondRow, Content: first.wrapSecond(secondRow, second)}, remove)
 	})
@@ -112,11 +112,17 @@ func (f *follower) wrapLoaded(ctx context.Context) error {
 func (f *follower) claim(ctx context.Context, force bool) error {
 	ctx, cancel := context.WithTimeout(ctx, f.options.RequestMax)
 	defer cancel()
-	err := f.Claim(ctx, keytable.Claim{Log: f.vault.host.Log, Realms: slices.Sorted(maps.Keys(f.vault.realms)), ReadPast: f.readPast, Force: force})
+	claim := f.newClaim()
+	claim.Force = force
+	err := f.Claim(ctx, claim)
 	if err == nil || errors.Is(err, keytable.ErrOtherLog) {
 		f.foreign.Store(err != nil)
 	}
 	return err
+}
+
+func (f *follower) newClaim() keytable.Claim {
+	return keytable.Claim{Log: f.vault.host.Log, Realms: slices.Sorted(maps.Keys(f.vault.realms)), ReadPast: f.readPast}
 }
 
 // readPast implements [keytable.Claim.ReadPast] with the marks of this declaration.

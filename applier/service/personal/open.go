@@ -48,6 +48,7 @@ func (d declaration) Open(ctx context.Context, o *service.Options, host extensio
 	v.store = f
 	part.Run = f.run
 	part.Confirm = f.confirm
+	part.KeysHeld = f.foreign.Load
 	if f.Table, err = host.OpenKeys(); err == nil {
 		part.Close = f.DB.Close
 		err = f.prepare(ctx)

@@ -1,19 +1,17 @@
 package personal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/pglog/identity"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // Adopt says that the table of keys belongs to the service's log, as after a restore. Within seconds, the running
@@ -40,60 +38,47 @@ func Adopt(ctx context.Context, o service.Options, all ...service.Event) error {
 	})
 }
 
-// MissingKey describes a person whose key is lost, with one transaction that has a value of theirs.
-type MissingKey struct {
-	Subject   string          `json:"subject"` // the person's ID, or "" if no field of the transaction has it
-	Prefix    string          `json:"prefix"`  // begins each value that does not open
-	Partition waltz.Partition `json:"partition"`
-	ID        waltz.ID        `json:"id"`
-}
-
-// Missing reads the whole log, and lists the people whose key is lost, although they were not erased. It writes nothing.
-func Missing(ctx context.Context, o service.Options, all ...service.Event) ([]MissingKey, error) {
-	found := map[string]MissingKey{}
+// Waiting reports whether the table of keys belongs to another log. If so, it reads the whole log, and lists the
+// people whose keys the instances would destroy after [Adopt]. It writes nothing.
+func Waiting(ctx context.Context, o service.Options, all ...service.Event) (held bool, subjects []string, _ error) {
 	err := inspect(ctx, o, all, func(f *follower) error {
-		page := map[Text]event{}
-		for e, err := range f.history(ctx, extension.Scanned{}) {
-			for _, t := range collect(e.value) {
-				page[t] = e
-			}
-			if err == nil && len(page) >= keytable.PageRows {
-				err = f.findMissing(ctx, page, found)
-				clear(page)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return f.findMissing(ctx, page, found)
-	})
-
-	return slices.SortedFunc(maps.Values(found), func(a, b MissingKey) int { return cmp.Compare(a.Subject+a.Prefix, b.Subject+b.Prefix) }), err
-}
-
-func (f *follower) findMissing(ctx context.Context, page map[Text]event, found map[string]MissingKey) error {
-	_, missing, err := f.vault.keysOf(ctx, f.Get, slices.Collect(maps.Keys(page)))
-	for _, t := range missing {
-		s := parse(t)
-		row := keytable.PersonRows + s.person
-		rows, err := f.Get(ctx, row)
-		if err != nil {
+		claim := f.newClaim()
+		claim.DryRun = true
+		err := f.Claim(ctx, claim)
+		if !errors.Is(err, keytable.ErrOtherLog) {
 			return err
 		}
-		if keytable.KeyID(rows[row]) == s.key {
-			return fmt.Errorf("the table has the key %s, but no master secret unwraps it: add the earlier secret to WALTZ_KEYS_SECRET after a comma, and run migrate", row)
-		}
-		one := MissingKey{found[s.header].Subject, s.header, page[t].Partition, page[t].ID}
 
-		// A value has only a hash of its subject, so each field is tried.
-		walk(reflect.ValueOf(page[t].value), func(field reflect.Value) {
-			if subject := fmt.Sprint(field); f.vault.realm.person(subject) == s.person {
-				one.Subject = subject
-			}
-		})
-		found[s.header] = one
+		held = true
+		subjects, err = f.erasable(ctx)
+		return err
+	})
+	return held, subjects, err
+}
+
+// erasable returns the subjects that the log erases, and that still have a key.
+func (f *follower) erasable(ctx context.Context) (subjects []string, _ error) {
+	erased := map[string]string{}
+	for e, err := range f.history(ctx, extension.Scanned{}) {
+		if err != nil {
+			return nil, err
+		}
+		for row, by := range f.vault.erasedBy(e.value) {
+			erased[row] = by.subject
+		}
 	}
-	return err
+
+	rows, err := f.getAll(ctx, slices.Collect(maps.Keys(erased)))
+	if err != nil {
+		return nil, err
+	}
+	for row, subject := range erased {
+		if keytable.KeyID(rows[row]) != "" {
+			subjects = append(subjects, subject)
+		}
+	}
+	slices.Sort(subjects)
+	return subjects, nil
 }
 
 func inspect(ctx context.Context, o service.Options, all []service.Event, do func(*follower) error) error {
@@ -106,6 +91,8 @@ func inspect(ctx context.Context, o service.Options, all []service.Event, do fun
 		if f.locked != nil {
 			return f.locked
 		}
-		return do(f)
+
+		// The functions of ErasedBy also get transactions that the applier has refused.
+		return model.Recovered(func() error { return do(f) })
 	})
 }

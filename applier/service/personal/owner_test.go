@@ -53,13 +53,18 @@ func requireHeld(t *testing.T, o service.Options, id string, name Text) *service
 	require.Equal(t, "erased", shown(t, s, name))
 	stop()
 
+	held, waiting, err := Waiting(t.Context(), o, events()...)
+	require.NoError(t, err)
+	require.True(t, held)
+	require.Equal(t, []string{id}, waiting)
+
 	rotating := o
 	rotating.KeysSecret = strings.Repeat("22", 32) + "," + o.KeysSecret
 	require.NoError(t, service.Migrate(t.Context(), rotating, events()...))
 
 	s, _ = start(t, o)
 	require.Equal(t, "erased", shown(t, s, name))
-	_, err := tryJoin(t, s, "", id)
+	_, err = tryJoin(t, s, "", id)
 	require.ErrorIs(t, err, ErrErased)
 	require.ErrorContains(t, followerOf(s).checkOwner(t.Context()), "waiting erasures: 1")
 	require.Zero(t, countRows(t, o, kept+" AND (name, content) NOT IN (SELECT name, content FROM earlier)"))
@@ -68,6 +73,10 @@ func requireHeld(t *testing.T, o service.Options, id string, name Text) *service
 
 func requireDestroys(t *testing.T, o service.Options, id string, name Text) {
 	t.Helper()
+	held, _, err := Waiting(t.Context(), o, events()...)
+	require.NoError(t, err)
+	require.False(t, held)
+
 	s, stop := start(t, o)
 	defer stop()
 	put(t, s, left{id})

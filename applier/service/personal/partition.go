@@ -48,6 +48,7 @@ type partition struct {
 type backlog struct {
 	erasures, missing []swap
 	destroys          []destruction // the erasures that have found a key
+	keyless           []destruction // those that have found neither a key nor a tombstone
 	rows              sync.Map      // has the row of each erasure, for readers
 }
 
@@ -165,12 +166,17 @@ func (p *partition) add(ctx context.Context, batch []waltz.Committed) error {
 	}
 
 	rows, err := p.getAll(ctx, xslices.Map(added, func(d destruction) string { return d.row }))
+	if err != nil {
+		return err
+	}
 	for _, d := range added {
 		if d.key = keytable.KeyID(rows[d.row]); d.key != "" {
 			p.destroys = append(p.destroys, d)
+		} else if rows[d.row] == "" {
+			p.keyless = append(p.keyless, d)
 		}
 	}
-	return err
+	return nil
 }
 
 // flush stores the backlog, if the build is admitted and the table is this log's.
@@ -201,6 +207,12 @@ func (p *partition) flush(ctx context.Context) error {
 	// The lines come first, so that no crash leaves a destruction without one.
 	for _, d := range p.destroys {
 		p.options.Logger.InfoContext(quiet.Exempt(ctx), "destroying the key of an erased person", "key", d.key, "kind", d.kind, "partition", p.number, "transaction_id", d.cause)
+	}
+
+	// This is no error, because a person may have no sealed value.
+	for _, d := range p.keyless {
+		p.options.Logger.Warn("an erasure has found no key: if the person has sealed values, ErasedBy and Seal disagree on the ID, and the values still open",
+			"kind", d.kind, "partition", p.number, "transaction_id", d.cause)
 	}
 	if err := p.advance(ctx, false); err != nil {
 		return err

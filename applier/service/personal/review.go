@@ -193,6 +193,10 @@ func (r *review) checkErasures(ctx context.Context) error {
 	changed := !slices.ContainsFunc(r.previous, func(k *contract.Keys) bool { return slices.Equal(rulesOf(k), rulesOf(r.own)) })
 	rules := rulesOf(r.own)
 	if r.locked != nil { // it can't tell who is erased already
+		if r.Planning && len(rules) > 0 && !errors.Is(r.locked, errNoRoot) {
+			r.Found.Add(findings.Unchecked, findings.Service, r.options.Name, "whether a function in personal.ErasedBy was edited: only a plan with "+
+				"WALTZ_KEYS_DB and the master secret checks that, and an edited function can erase other people after the next restore")
+		}
 		rules = slices.DeleteFunc(rules, func(one rule) bool { return !r.isNew(one) })
 	}
 	if wanted := changed || r.Planning || r.options.KeysEraseOld != ""; !wanted || len(rules) == 0 {
@@ -250,7 +254,7 @@ func (r *review) countErasable(ctx context.Context) (counts map[rule]int, edited
 			return nil, nil, err
 		}
 		for row, by := range r.vault.erasedBy(e.value) {
-			beforeMark[erasure{by, row}] = e.ID <= parseMark(marks[r.marks[e.Partition]]).id
+			beforeMark[erasure{by.rule, row}] = e.ID <= parseMark(marks[r.marks[e.Partition]]).id
 			names = append(names, row)
 		}
 	}

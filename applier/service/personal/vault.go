@@ -88,15 +88,24 @@ func (v *Vault) conceal(scopedKey string, lock waltz.LockID) waltz.LockID {
 }
 
 // erasedBy returns the rows of the people whom a transaction erases.
-func (v *Vault) erasedBy(transaction any) map[string]rule {
-	all := map[string]rule{}
+func (v *Vault) erasedBy(transaction any) map[string]erasing {
+	all := map[string]erasing{}
 	for _, e := range v.erasures {
-		if e.kind == reflect.TypeOf(transaction) && e.subject(transaction) != "" {
+		if e.kind != reflect.TypeOf(transaction) {
+			continue
+		}
+		if subject := e.subject(transaction); subject != "" {
 			by := rule{cmp.Or(e.realm, v.declared.Realm), v.host.Program.ByType[e.kind].Name}
-			all[keytable.PersonRows+v.realms[by.realm].person(e.subject(transaction))] = by
+			all[keytable.PersonRows+v.realms[by.realm].person(subject)] = erasing{rule: by, subject: subject}
 		}
 	}
 	return all
+}
+
+// erasing says by which rule a transaction erases whom.
+type erasing struct {
+	rule
+	subject string
 }
 
 // Token returns the same token for the same purpose, such as "email", and the same bytes. A token is not erased:

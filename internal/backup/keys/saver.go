@@ -11,6 +11,7 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -131,7 +132,11 @@ func (s *Saver) place(ctx context.Context, log *waltz.Client, store backup.Store
 
 	// Another log's table must not even be listed.
 	for _, table := range s.Tables {
-		if err := table.CheckOwner(ctx, log); err != nil {
+		err := table.CheckOwner(ctx, log)
+		if errors.Is(err, keytable.ErrOtherLog) {
+			return false, fmt.Errorf("%w: check the address, or after a restore run the service's command resume first", err)
+		}
+		if err != nil {
 			return false, err
 		}
 	}

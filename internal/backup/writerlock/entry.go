@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"regexp"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/archive"
@@ -28,6 +29,17 @@ const (
 
 // ErrOtherWriter means that another copy of the log writes the archive, or has written it last.
 var ErrOtherWriter = errors.New("the archive has another writer")
+
+// offeredToken ends the refusal of a log that an assignment would help.
+var offeredToken = regexp.MustCompile(` --writer ([0-9a-f]{16})\b`)
+
+// TokenIn returns the token for [Assign] that the text of a refusal names, or "". Servers tell only that text.
+func TokenIn(refusal string) string {
+	if match := offeredToken.FindStringSubmatch(refusal); match != nil {
+		return match[1]
+	}
+	return ""
+}
 
 // entry is the object "writer", as JSON.
 type entry struct {

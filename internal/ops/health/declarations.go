@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -107,6 +108,26 @@ func databaseFindings(c *contract.Catalog, s *contract.Service) (all []Finding) 
 		}
 		for _, conflict := range c.Contradictions(r) {
 			all = append(all, Finding{Level: Bad, Text: fmt.Sprintf("On %s, %s: %s.", r.In, conflict.Text(), contract.AgreeAgain), Runbook: runbook.ServicesDisagree})
+		}
+	}
+	return append(all, strayFindings(s)...)
+}
+
+// strayFindings names the instances that lack the site of their database. A dump on a laptop looks like that.
+func strayFindings(s *contract.Service) (all []Finding) {
+	for _, d := range s.Databases {
+		for _, name := range slices.Sorted(maps.Keys(d.Instances)) {
+			stray := d.Instances[name].Stray
+			if stray.Instance == "" {
+				continue
+			}
+
+			text := fmt.Sprintf("The instance %q has no site, but uses %s, or a copy of it. Stop it, or give it WALTZ_SITE.", stray.Instance, d.Identity)
+			all = append(all, Finding{Level: Risk, Text: text})
+			if stray.Copy {
+				text = fmt.Sprintf("The instance %q has no site, and uses a copy of %s, so it holds its reactions. If that is production now, give it WALTZ_SITE.", stray.Instance, d.Identity)
+				all = append(all, Finding{Level: Note, Text: text})
+			}
 		}
 	}
 	return all

@@ -172,7 +172,9 @@ func (t *tally) countOpen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(t.judgeLanes(ctx, lanes), t.noteSubscriptions(ctx, lanes))
+	err = t.judgeLanes(ctx, lanes)
+	t.noteSubscriptions(lanes)
+	return err
 }
 
 func reactionsPart(seen []sourceResult) Part {

@@ -1,9 +1,7 @@
 package health
 
 import (
-	"context"
 	"fmt"
-	"slices"
 
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
@@ -14,50 +12,28 @@ import (
 type subscription struct {
 	attemptsMax  int      // from so many failures of an event on, it needs an operator
 	filled, past waltz.ID // transactions from before it existed: those that it has passed, and all
-	outlivedLoss bool     // the log has lost events since it began
 }
 
 // noteSubscriptions reads the lanes of subscriptions.
-func (t *tally) noteSubscriptions(ctx context.Context, lanes []backlog.State) error {
-	lanes = slices.DeleteFunc(slices.Clone(lanes), func(l backlog.State) bool { return !l.Claim.Subscribed() })
-	if len(lanes) == 0 {
-		return nil
-	}
-
-	limited, cancel := context.WithTimeout(ctx, t.o.Timeout/10)
-	defer cancel()
-	ancestors, _ := t.o.Client.Ancestors(limited) // the log's own check reports metadata that is away
-	_, ancestors = reaction.SplitMoves(ancestors)
-
+func (t *tally) noteSubscriptions(lanes []backlog.State) {
 	for _, l := range lanes {
-		lastLoss, err := t.versions[0].LastLoss(ctx, l.Partition, t.o.Client.LogID())
-		if err != nil {
-			return err
-		}
-		if len(ancestors) > 0 {
-			lastLoss = max(lastLoss, ancestors[len(ancestors)-1].Cuts[l.Partition])
+		if !l.Claim.Subscribed() {
+			continue
 		}
 
 		r := t.reaction(l.Reaction)
 		r.Subscription = true
 		r.attemptsMax = max(r.attemptsMax, l.Claim.Pace.Attempts)
-		r.outlivedLoss = r.outlivedLoss || l.Claim.Start < lastLoss
 		r.past += l.Claim.Start + 1
 		r.filled += min(l.Claim.Settled, l.Claim.Start) + 1
 	}
-	return nil
 }
 
 // judgeReceiver says what the receiver of a subscription lacks, or has too much.
 func (r *Reaction) judgeReceiver() {
-	const lost = "Its receiver may have events that the log has lost. To correct a copy such as an index, fill an empty one: " +
-		"give the subscription a new name, and FromBeginning."
 	if r.AwaitsRelease {
-		r.add(Warn, lost, "")
-	} else if r.outlivedLoss {
-		r.add(Note, lost, "")
+		r.add(Warn, reaction.ReceiverWarning, "")
 	}
-
 	if r.filled < r.past {
 		r.add(Note, fmt.Sprintf("It is delivering the past, and has passed %d of %d transactions.", r.filled, r.past), "")
 	}

@@ -32,7 +32,8 @@ Don't release a trial restore that can reach real providers. After a restore wit
 PostgreSQL's own tools, reactions wait for "waltz log promote".
 
 Running instances continue at once. The release can't be undone. It applies only to this
-log, so the reactions wait again after the next restore or loss.`,
+log, so the reactions wait again after the next restore or loss. "waltz resume" includes
+this command, and also finds all other holds.`,
 		Example: `  waltz reaction release --db postgres://app@localhost/app --log waltz://127.0.0.1:7171`,
 		run:     (*Call).release,
 		define: func(cmd *Call, f *flag.FlagSet) {
@@ -56,6 +57,7 @@ func (cmd *Call) release(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
+			cmd.warnOfReceivers(ctx, t, c, held)
 			released, err := t.Release(ctx, c)
 			v, _ := dbidentity.Of(c).Read(ctx)
 			copied := v.Unconfirmed() && v.Record.Policy == dbidentity.Hold
@@ -82,6 +84,16 @@ func (cmd *Call) release(ctx context.Context) error {
 			return nil
 		})
 	})
+}
+
+// warnOfReceivers warns unless the held services are known to have no subscription.
+func (cmd *Call) warnOfReceivers(ctx context.Context, t *tasks.Set, c *waltz.Client, held []string) {
+	for _, service := range held {
+		if subscribes, err := t.Subscribes(ctx, c, service); subscribes || err != nil {
+			warnf(cmd, "%s", reaction.ReceiverWarning)
+			return
+		}
+	}
 }
 
 // warnOfHeld names the command for services whose reactions wait for their release.

@@ -40,6 +40,14 @@ type Presence struct {
 	Waiting bool `json:"waiting,omitempty"` // it has caught up, and has not taken over yet
 	// Asked has those who wait for a sign of life, each with the time on its own clock. See [Catalog.Ask].
 	Asked map[string]time.Time `json:"asked,omitempty"`
+	// Stray is zero unless the instance lacks the site that its database has. Releases before 0.8.0 drop it.
+	Stray Stray `json:"stray,omitzero"`
+}
+
+// Stray describes an instance without a site, on a database that has one.
+type Stray struct {
+	Instance string `json:"instance"`       // its name in the heartbeats, with its host
+	Copy     bool   `json:"copy,omitempty"` // its database is a copy, so it runs no reactions
 }
 
 // answerMax is how long an instance may take to answer. A killed instance is asked within one [RenewEvery], and is
@@ -68,7 +76,7 @@ func (c *Catalog) Attend(r Resident, instance string) {
 		s.Databases = append(s.Databases, d)
 		slices.SortStableFunc(s.Databases, func(a, b *Database) int { return cmp.Compare(a.Rank, b.Rank) })
 	}
-	d.Instances = merged(d.Instances, map[string]Presence{instance: {Waiting: r.Waiting}})
+	d.Instances = merged(d.Instances, map[string]Presence{instance: {Waiting: r.Waiting, Stray: r.Stray}})
 }
 
 // Ask asks the instances of the other databases for a sign of life, and removes those that have not answered in time.

@@ -13,7 +13,8 @@ import (
 type Resident struct {
 	*Build
 	In      *Database
-	Waiting bool // see Presence
+	Waiting bool  // see Presence
+	Stray   Stray // only for [Catalog.Attend]
 }
 
 func (r Resident) String() string {
@@ -29,7 +30,7 @@ func (s *Service) Residents(databases []*Database) (all []Resident) {
 	for _, d := range databases {
 		for _, instance := range slices.Sorted(maps.Keys(d.Instances)) {
 			if b := s.buildOf(instance); b != nil {
-				all = xslices.AppendNew(all, Resident{b, d, d.Instances[instance].Waiting})
+				all = xslices.AppendNew(all, Resident{Build: b, In: d, Waiting: d.Instances[instance].Waiting})
 			}
 		}
 	}

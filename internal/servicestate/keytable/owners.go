@@ -101,6 +101,7 @@ type Claim struct {
 	// ReadPast reports whether the table has followed a log beyond some positions, or at all if they are nil.
 	ReadPast func(ctx context.Context, logID string, cuts []waltz.ID) (bool, error)
 	Force    bool // an operator has said that the table is this log's, and no other's
+	DryRun   bool // only the verdict is wanted
 }
 
 // Claim records a log as an owner, or returns [ErrOtherLog]. Call it before each destruction, and also regularly:
@@ -129,7 +130,7 @@ func (t Table) Claim(ctx context.Context, c Claim) error {
 		data, _ := json.Marshal(owners) // its types can't fail
 		content := string(data)
 		stored := s.rows[s.byServer] == content && s.rows[s.byAddress] == content
-		if stored || len(owners) == 0 {
+		if stored || len(owners) == 0 || c.DryRun {
 			return verdict
 		}
 

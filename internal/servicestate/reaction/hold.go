@@ -56,6 +56,10 @@ func (h *Hold) NoteKey(key, service string, logIDs ...string) {
 // unless a hold was recorded first.
 func (h Hold) Applies() bool { return !h.Released && (h.Recorded || h.Inherited && !h.Ran) }
 
+// ReceiverWarning is what every way of going back in time says about subscriptions.
+const ReceiverWarning = "A subscription's receiver may have events that the log has lost. A request that was sent again reaches it twice, " +
+	"unless it deduplicates by service.StableKeyOf. To correct a copy such as an index, fill an empty one: give the subscription a new name, and FromBeginning."
+
 // ReleaseCommand returns the command that ends a hold, without addresses.
 func ReleaseCommand(service string) string {
 	return "waltz reaction release --service " + service

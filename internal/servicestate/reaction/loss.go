@@ -1,7 +1,6 @@
 package reaction
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -63,13 +62,4 @@ func (x *Index) Losses(ctx context.Context) (Losses, error) {
 		}
 	}
 	return all, nil
-}
-
-// LastLoss returns the last record of a lost tail or of a hold in a partition, or None. A hold follows the
-// beginning of the reactions that the restore has lost.
-func (x *Index) LastLoss(ctx context.Context, p txn.Partition, logID string) (txn.ID, error) {
-	last := txn.None
-	note := func(_ string, id txn.ID) { last = max(last, id) }
-	err := cmp.Or(x.last(ctx, p, lossKeys(x.service, Lost), pageRows, note), x.last(ctx, p, HoldKey(x.service, logID), 1, note))
-	return last, err
 }

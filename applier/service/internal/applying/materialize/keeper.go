@@ -28,9 +28,10 @@ import (
 type keeper struct {
 	*report.Site
 	*compiled
-	instance string          // its lease has this ID
-	stamp    string          // of its plan; it identifies the program
-	views    []sqlviews.View // for SQL readers
+	instance   string          // its lease has this ID
+	stamp      string          // of its plan; it identifies the program
+	views      []sqlviews.View // for SQL readers
+	schemaName string
 
 	db      *sql.DB
 	filler  *fill.Filler
@@ -83,26 +84,35 @@ func OpenAs(ctx context.Context, s *report.Site, uncorrected bool) (report.Keepe
 	return k, nil
 }
 
+// compileAll compiles the reports for the schema of the database.
+func (k *keeper) compileAll(ctx context.Context, uncorrected bool) (err error) {
+	k.schemaName, err = sqlcatalog.On(sqltable.Standard(k.db), k.Dialect).Schema(ctx)
+	if err != nil {
+		return err
+	}
+	k.compiled, err = compileAs(k.Site, k.schemaName, uncorrected)
+	if err != nil {
+		return err
+	}
+
+	k.stamp = upkeep.Stamp(k.plan)
+	k.views = viewsOf(k.Site, k.plan)
+	k.filler = &fill.Filler{
+		Store: storeOf(k.Site), DB: k.db, Host: host{k}, Log: k.Logger.Logger, Plan: k.plan, Tables: k.tables, HostTables: k.state().Tables(),
+	}
+	return nil
+}
+
 // prepare compiles the reports, and lets the database check their SELECTs. It changes nothing.
-func (k *keeper) prepare(ctx context.Context, uncorrected bool) error {
-	schema, err := sqlcatalog.On(sqltable.Standard(k.db), k.Dialect).Schema(ctx)
-	if err != nil {
+func (k *keeper) prepare(ctx context.Context, uncorrected bool) (err error) {
+	if err := k.compileAll(ctx, uncorrected); err != nil {
 		return err
 	}
-	k.compiled, err = compileAs(k.Site, schema, uncorrected)
-	if err != nil {
-		return err
-	}
+	k.filler.Fault = k.Tables.Fault
 	for _, text := range k.warnings {
 		k.Logger.Warn(text)
 	}
-	k.stamp = upkeep.Stamp(k.plan)
-	k.views = viewsOf(k.Site, k.plan)
-	store := storeOf(k.Site)
-	store.Fault = k.Tables.Fault
-	k.filler = &fill.Filler{
-		Store: store, DB: k.db, Host: host{k}, Log: k.Logger.Logger, Plan: k.plan, Tables: k.tables, HostTables: k.state().Tables(),
-	}
+
 	for _, v := range k.plan.Views {
 		if _, err := plain.Probe(ctx, k.db, k.selects[v.Name]); err != nil {
 			return fmt.Errorf("report %s: the database refuses its SELECT: %w", v.Name, err)
@@ -113,7 +123,7 @@ func (k *keeper) prepare(ctx context.Context, uncorrected bool) error {
 		return err
 	}
 
-	earlier, err := compileAs(k.Site, schema, true)
+	earlier, err := compileAs(k.Site, k.schemaName, true)
 	k.corrects = err == nil && maps.Equal(k.inherited, report.Digests(viewsOf(k.Site, earlier.plan)))
 	return err
 }

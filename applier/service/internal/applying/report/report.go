@@ -38,6 +38,13 @@ type ServerQuery interface {
 	PlainIn(d sqldialect.Dialect, schema string, p *model.Program, r *model.Report, now time.Time) (setup, query string, _ error)
 }
 
+// Comparer is a [Query] that can verify a report without an instance.
+type Comparer interface {
+	// Compare returns some rows in which a report differs from its SELECT. An error means that it can't tell.
+	// It only reads, and needs no [Site.Tables].
+	Compare(ctx context.Context, s *Site, r *model.Report) (wrong []string, _ error)
+}
+
 // Keeper keeps the reports of one instance. All methods may be called concurrently.
 type Keeper interface {
 	// Around calls write, which writes a batch to the tables, and makes the same change to the reports.

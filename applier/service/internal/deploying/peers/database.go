@@ -41,6 +41,7 @@ func (m *Member) Identify(ctx context.Context, proposed contract.Database, site 
 		stored = o.Database
 		o.Database = cmp.Or(o.Database, proposed.Identity)
 		o.Database.Site = cmp.Or(site, o.Database.Site, proposed.Site)
+		o.Places = withPlaces(o.Places, m.places)
 		wanted = o.Database
 	})
 	if err == nil && stored != wanted { // Note does not tell whether it could write
@@ -58,7 +59,7 @@ func (m *Member) Identify(ctx context.Context, proposed contract.Database, site 
 }
 
 func (m *Member) resident() contract.Resident {
-	return contract.Resident{Build: m.build.Load(), In: m.database.Load(), Waiting: m.raises.Load() && !m.served.Load()}
+	return contract.Resident{Build: m.build.Load(), In: m.database.Load(), Waiting: m.raises.Load() && !m.served.Load(), Stray: m.stray}
 }
 
 // attend lists the instance with its database. While that does not answer, the instance gives no sign of life, so

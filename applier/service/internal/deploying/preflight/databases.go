@@ -20,6 +20,7 @@ const refusedStart = "start"
 func checkOtherDatabases(ctx context.Context, f *inspection) (err error) {
 	catalog := cmp.Or(f.Peers.Catalog, &contract.Catalog{})
 	f.Peers.Database = contract.Database{Identity: f.identity(catalog), Partitions: f.Set, OneVersion: f.OwnDatabase}
+	f.Peers.Places = f.own.Record.Places
 	f.Peers.Restarts = f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
 
 	r := f.resident()

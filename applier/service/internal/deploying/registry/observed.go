@@ -21,6 +21,8 @@ type Observed struct {
 	HasPeers bool `json:"has_peers,omitempty"`
 	// Database is the same in all versions. Releases before 0.7.0 drop it, and running instances store it again.
 	Database contract.Identity `json:"database,omitzero"`
+	// Places are where instances with a site have found the database. Releases before 0.8.0 drop them.
+	Places []string `json:"places,omitempty"`
 }
 
 // violationsMax keeps the record small, because each batch reads it.

@@ -115,7 +115,7 @@ func (a *Attempt) Identity(ctx context.Context) (id Identity, err error) {
 	err = r.Persist(ctx, "read the causes of "+a.Reaction, func(ctx context.Context) error {
 		var broken bool
 		var err error
-		id.Sum, broken, err = a.hashChain(ctx)
+		id.Sum, broken, err = a.hashChain(ctx, a.stable.Log, &a.Cause)
 		if errors.Is(err, waltz.ErrCorrupt) {
 			return Final(err)
 		}
@@ -130,12 +130,24 @@ func (a *Attempt) Identity(ctx context.Context) (id Identity, err error) {
 	return id, err
 }
 
+// IdentityOf returns the sum of the identity for any event of a subscription's batch. It needs no switch to stable keys.
+func (a *Attempt) IdentityOf(ctx context.Context, event *waltz.Committed) (sum [sha256.Size]byte, err error) {
+	family := a.stable
+	if family == nil {
+		if family, err = a.l.r.switchToStable(ctx); err != nil {
+			return sum, err
+		}
+	}
+	sum, _, err = a.hashChain(ctx, family.Log, event)
+	return sum, err
+}
+
 // hashChain computes an identity. It must never change, because providers keep the keys. broken says
 // that a cause of the chain is not in the log.
-func (a *Attempt) hashChain(ctx context.Context) (sum [sha256.Size]byte, broken bool, _ error) {
-	own := fmt.Appendf(nil, "%q %q %q", a.stable.Log, a.Service, a.Reaction)
+func (a *Attempt) hashChain(ctx context.Context, family string, first *waltz.Committed) (sum [sha256.Size]byte, broken bool, _ error) {
+	own := fmt.Appendf(nil, "%q %q %q", family, a.Service, a.Reaction)
 	text := own
-	c := &a.Cause
+	c := first
 	for range chainMax {
 		task, isOutcome := reaction.TaskOf(c.Key)
 		if !isOutcome && c.Key != "" {
@@ -154,7 +166,7 @@ func (a *Attempt) hashChain(ctx context.Context) (sum [sha256.Size]byte, broken 
 		text = fmt.Appendf(text, " %q %q", task.Service, task.Reaction)
 		c = cause
 	}
-	return hashPosition(own, &a.Cause), false, nil
+	return hashPosition(own, first), false, nil
 }
 
 func hashPosition(text []byte, c *waltz.Committed) [sha256.Size]byte {

@@ -39,6 +39,7 @@ type Part struct {
 	Review       func(context.Context, Release) error // a check of the plan and the start
 	Run          func(context.Context, Instance)      // a job of each instance
 	Close        func() error
+	KeysHeld     func() bool // reports whether the table of keys is known to be another log's
 	CheckRequest func(reflect.Type) error
 	Conceal      func(key string, lock waltz.LockID) waltz.LockID // replaces each lock of a request's fingerprint
 	Committed    func(transaction any)                            // stands in for the log in a sandbox
@@ -91,6 +92,6 @@ type Caller struct {
 func None() Part {
 	return Part{
 		Run: func(context.Context, Instance) {}, Close: func() error { return nil },
-		CheckRequest: func(reflect.Type) error { return nil }, Committed: func(any) {},
+		CheckRequest: func(reflect.Type) error { return nil }, Committed: func(any) {}, KeysHeld: func() bool { return false },
 	}
 }

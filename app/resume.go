@@ -1,0 +1,41 @@
+package app
+
+import (
+	"context"
+	"flag"
+	"os"
+
+	"github.com/waltz-log/waltz/applier/service/personal"
+	"github.com/waltz-log/waltz/internal/base/usage"
+	"github.com/waltz-log/waltz/internal/ops/resume"
+)
+
+// bindResume adds the flag of the command resume. It replaces a flag of the program with the same name, whose
+// default must not confirm anything.
+func (c *commandLine) bindResume() {
+	var own flag.FlagSet
+	own.BoolVar(&c.yes, "yes", false, "for resume: "+resume.YesUsage)
+	c.override(&own)
+}
+
+func (p *program) resume(ctx context.Context) error {
+	if p.dbAddress == "" {
+		return usage.Errorf("%w", errOwnDatabase)
+	}
+
+	c := resume.Command{
+		DB: p.dbAddress, Service: p.options.Name, Yes: p.line.yes, Dial: p.dial, Limit: p.limit,
+		Stdin: os.Stdin, Stdout: escaping{p.stdout}, Stderr: escaping{p.stderr}, JSON: p.line.output == "json",
+		Progress: p.progress, Complete: p.advice.Complete,
+	}
+	if p.hasKeys() {
+		o := p.options
+		o.Log = withoutStoredSettings(o.Log)
+		o.Logger = p.logger // it says why the adoption takes 15 seconds
+		c.Keys = &resume.Keys{
+			Waiting: func(ctx context.Context) (bool, []string, error) { return personal.Waiting(ctx, o, p.events...) },
+			Adopt:   func(ctx context.Context) error { return personal.Adopt(ctx, o, p.events...) },
+		}
+	}
+	return c.Run(ctx)
+}

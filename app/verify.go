@@ -1,0 +1,175 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/service/personal"
+	"github.com/waltz-log/waltz/applier/verify"
+	"github.com/waltz-log/waltz/internal/base/usage"
+	"github.com/waltz-log/waltz/internal/ops/servicecheck"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+)
+
+// The checks that --skip can name. What they find stays in the log, also after its correction.
+const (
+	checkRequests = "idempotency-keys"
+	checkPeople   = "personal-keys"
+)
+
+// bindVerify adds the flag --skip, unless the program has one.
+func (c *commandLine) bindVerify() {
+	if c.set.Lookup("skip") != nil {
+		return
+	}
+
+	var own flag.FlagSet
+	own.Func("skip", "for verify: leave out the `check` "+checkRequests+" or "+checkPeople+"; repeat the flag for both", func(name string) error {
+		if name != checkRequests && name != checkPeople {
+			return fmt.Errorf("want %s or %s", checkRequests, checkPeople)
+		}
+		c.skip = append(c.skip, name)
+		return nil
+	})
+	c.override(&own)
+}
+
+func (p *program) verify(ctx context.Context) error {
+	o := p.options
+	o.Log = withoutStoredSettings(o.Log)
+	scratch, err := p.scratchDatabase()
+	if err != nil {
+		return err
+	}
+
+	verifyTables := service.Verify
+	if p.line.record {
+		verifyTables = service.VerifyAndRecord
+	}
+	v, err := verifyTables(ctx, o, p.events...)
+	if err != nil {
+		return err
+	}
+
+	// The operator has asked for this check, so the command fails if it can't run.
+	if scratch != nil {
+		result, err := service.VerifySQL(ctx, o, scratch, verify.Options{}, p.events...)
+		if err != nil {
+			return err
+		}
+		v.AddSQL(result)
+	}
+
+	p.addCheck(v, checkRequests, func() (service.VerifiedCheck, error) { return p.verifyRequests(ctx) })
+	if p.hasKeys() {
+		p.addCheck(v, checkPeople, func() (service.VerifiedCheck, error) { return p.verifyPeople(ctx, o) })
+	}
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+
+	if err := p.print(v); err != nil || v.OK() {
+		return err
+	}
+	return errors.New("the verification has found something wrong")
+}
+
+// scratchDatabase returns nil without --scratch.
+func (p *program) scratchDatabase() (service.Database, error) {
+	if !p.line.givenBuiltIn("scratch") {
+		return nil, nil
+	}
+	if p.line.scratch == "" {
+		return nil, usage.Errorf("--scratch is empty: want the address of an empty database")
+	}
+	scratch, err := databaseAt(p.line.scratch)
+	if err != nil {
+		return nil, usage.Errorf("--scratch: %w", err)
+	}
+	return scratch, nil
+}
+
+// addCheck only lists a check that can't run, because it may need rights or secrets that the caller never had.
+func (p *program) addCheck(v *service.Verification, name string, run func() (service.VerifiedCheck, error)) {
+	check := service.VerifiedCheck{Unchecked: []string{"--skip has left it out"}}
+	if !slices.Contains(p.line.skip, name) {
+		var err error
+		if check, err = run(); err != nil {
+			check.Unchecked = append(check.Unchecked, p.advice.Complete(err.Error()))
+		}
+	}
+
+	check.Name = name
+	v.Add(check)
+}
+
+// verifyRequests is the check of waltz service verify.
+func (p *program) verifyRequests(ctx context.Context) (check service.VerifiedCheck, _ error) {
+	if p.dbAddress == "" {
+		return check, errOwnDatabase
+	}
+	survey, err := servicedb.Find(ctx, p.dbAddress)
+	if err != nil {
+		return check, err
+	}
+	log, err := p.dial(ctx)
+	if err != nil {
+		return check, err
+	}
+	defer func() { _ = log.Close() }() // it was only read
+
+	o := servicecheck.Options{Service: p.options.Name, Version: cmp.Or(p.options.Version, 1), Timeout: p.line.timeout}
+	show, stop := p.progress(ctx, "checking the idempotency keys")
+	defer stop()
+	o.Progress = show
+	report, err := servicecheck.Run(ctx, log, survey, o)
+	if err != nil {
+		return check, err
+	}
+
+	version := report.Versions[0]
+	for _, partition := range version.Partitions {
+		for _, f := range partition.Findings {
+			text := fmt.Sprintf("partition %d: %s", partition.Partition, f.Text)
+			if f.Level == servicecheck.Wrong {
+				check.Problems = append(check.Problems, text)
+			} else if f.Level != servicecheck.Note {
+				check.Unchecked = append(check.Unchecked, text)
+			}
+		}
+	}
+	if len(check.Problems) > 0 {
+		check.Remedies = version.Repair
+	}
+	return check, nil
+}
+
+func (p *program) verifyPeople(ctx context.Context, o service.Options) (check service.VerifiedCheck, _ error) {
+	const loadKeys = "Load the missing keys from a backup. If they are still missing then, erase those people with the command commit."
+	found, err := personal.Audit(ctx, o, p.events...)
+	if errors.Is(err, personal.ErrKeyMissing) { // the log has sealed values, and the table has no keys at all
+		check.Problems = []string{err.Error()}
+		return check, nil
+	}
+	if err != nil {
+		return check, err
+	}
+
+	add := func(people []personal.MissingKey, problem, remedy string) {
+		for _, k := range people {
+			check.Problems = append(check.Problems, problem+": "+describeKey(k))
+		}
+		if len(people) > 0 {
+			check.Remedies = append(check.Remedies, remedy)
+		}
+	}
+	add(found.Missing, "the key is missing", loadKeys)
+	add(found.Destroyed, "the key was destroyed without an erasure in this log",
+		"The log has lost their erasure, or a copy of the log has erased them. Erase them again with the command commit, which also removes their rows.")
+	return check, nil
+}

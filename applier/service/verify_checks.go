@@ -1,0 +1,89 @@
+package service
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
+	"github.com/waltz-log/waltz/applier/verify"
+)
+
+// VerifiedCheck is the result of a check beside the replay of the declared tables, such as that of a report.
+type VerifiedCheck struct {
+	Name      string   `json:"name"`
+	Problems  []string `json:"problems,omitempty"`
+	Remedies  []string `json:"remedies,omitempty"`
+	Unchecked []string `json:"unchecked,omitempty"` // what it could not judge, with the reason
+}
+
+// problemsShown limits the lines of a check in the text of a verification.
+const problemsShown = 50
+
+// Add makes a further check part of the verdict.
+func (v *Verification) Add(check VerifiedCheck) {
+	v.Checks = append(v.Checks, check)
+	v.Equal = v.Equal && len(check.Problems) == 0
+	for _, reason := range check.Unchecked {
+		v.Unchecked = append(v.Unchecked, check.Name+": "+reason)
+	}
+}
+
+// AddSQL makes the result of [VerifySQL] part of the verdict.
+func (v *Verification) AddSQL(result *verify.Result) {
+	v.Unchecked = slices.DeleteFunc(v.Unchecked, func(text string) bool { return slices.Contains(v.ownSQL, text) })
+
+	check := VerifiedCheck{Name: "own-sql"}
+	for _, t := range result.Tables {
+		for _, difference := range t.Differences {
+			check.Problems = append(check.Problems, fmt.Sprintf("table %s: %s", t.Name, difference))
+		}
+		if len(t.Unchecked) > 0 {
+			check.Unchecked = append(check.Unchecked, fmt.Sprintf("the columns %s of the table %s", strings.Join(t.Unchecked, ", "), t.Name))
+		}
+	}
+	if err := result.Err(); err != nil {
+		check.Remedies = []string{err.Error()}
+	}
+	v.Add(check)
+}
+
+// addReports compares each report with its SELECT. A report that can't be read is only listed.
+func (v *Verification) addReports(ctx context.Context, c candidate) {
+	site := &report.Site{
+		Service: c.name, Program: c.program, Partitions: c.partitioner.Count, Dialect: c.options.Database.dialect(),
+		OpenDB: func() (*sql.DB, error) { return c.openOwnVersion(ctx) }, Logger: c.logger, Totals: c.rules.RollupTotals,
+	}
+
+	for _, r := range c.program.Reports {
+		check := VerifiedCheck{Name: "report " + r.Name}
+		comparer, is := r.Query.(report.Comparer)
+		if !is {
+			check.Unchecked = []string{"the program has wrapped its query, so only Report.Verify can compare it"}
+		} else if wrong, err := comparer.Compare(ctx, site, r); err != nil {
+			check.Unchecked = []string{err.Error()}
+		} else if len(wrong) > 0 {
+			check.Problems = wrong
+			check.Remedies = []string{"The report differs from its SELECT. Deploy the service with a higher Options.Version, which fills it again."}
+		}
+		v.Add(check)
+	}
+}
+
+// lines returns nothing for a check that has not run.
+func (c VerifiedCheck) lines() []string {
+	if len(c.Problems) == 0 && len(c.Unchecked) > 0 {
+		return nil
+	}
+	if len(c.Problems) == 0 {
+		return []string{c.Name + ": ok"}
+	}
+
+	shown := slices.Clone(c.Problems[:min(len(c.Problems), problemsShown)])
+	if more := len(c.Problems) - len(shown); more > 0 {
+		shown = append(shown, fmt.Sprintf("and %d more, which the JSON lists", more))
+	}
+	return []string{c.Name + ": WRONG\n  " + strings.Join(append(shown, c.Remedies...), "\n  ")}
+}

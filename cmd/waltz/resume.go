@@ -1,0 +1,56 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/ops/resume"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+type resumeFlags struct {
+	service string
+	yes     bool
+}
+
+func newResume() *command {
+	var flags resumeFlags
+	cmd := newCommand(flags.run, &cobra.Command{
+		Use:   "resume",
+		Short: "List what is held after a restore or a failover, and let it continue",
+		Long:  resume.Help,
+		Example: `  waltz resume --log postgres://app@restored/app --db postgres://app@restored/app
+  waltz resume --log waltz://127.0.0.1:7171 --db sqlite://shop.db --service shop --yes`,
+		Args: cobra.NoArgs,
+	})
+	logFlags(cmd)
+
+	f := cmd.Flags()
+	f.StringVar(&cmd.db, "db", "", "database of the services: sqlite://file, postgres://user:pw@host/db or mysql://user:pw@host:port/db (default: only the log is checked)")
+	f.StringVar(&flags.service, "service", "", "name of the service (default: all of the database)")
+	f.BoolVar(&flags.yes, "yes", false, resume.YesUsage)
+	fromVariables(cmd, "db")
+	return cmd
+}
+
+func (flags *resumeFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if cmd.db == "" && flags.service != "" {
+		return usagef("--service needs --db, or WALTZ_DB")
+	}
+	if cmd.db != "" {
+		if err := connectDB(ctx, cmd.stderr, cmd.db); err != nil {
+			return err
+		}
+	}
+
+	c := resume.Command{
+		DB: cmd.db, Service: flags.service, Yes: flags.yes, Limit: cmd.withTimeout,
+		Stdin: cmd.stdin, Stdout: cmd.stdout, Stderr: cmd.stderr, JSON: cmd.wantsJSON(), Complete: cmd.complete,
+	}
+	c.Dial = func(ctx context.Context) (*waltz.Client, error) { return dial(ctx, cmd) }
+	c.Progress = func(ctx context.Context, first string) (func(string), func()) {
+		return statusLine(ctx, cmd.stderr, first)
+	}
+	return c.Run(ctx)
+}

@@ -1,0 +1,98 @@
+package resume
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/text/plural"
+)
+
+// Plan is what is held, and what follows if the holds end.
+type Plan struct {
+	Held []Hold `json:"held"` // in the order of their steps
+
+	Tasks     []OpenTasks `json:"tasks"`      // that will run
+	MoreTasks bool        `json:"more_tasks"` // the search has stopped early
+	// OtherServices have reactions that a promotion lets run, too. Their tasks are in other databases.
+	OtherServices []string `json:"other_services"`
+	Erased        []string `json:"erased"`    // the IDs of the people whose keys will be destroyed
+	Receivers     []string `json:"receivers"` // subscriptions, as SERVICE/NAME
+
+	NotChecked []string `json:"not_checked"`
+
+	undecided bool // no instance knows yet whether it may write the archive
+}
+
+// What can be held, in the order of the steps.
+const (
+	heldDatabase  = "database"
+	heldArchive   = "archive"
+	heldKeys      = "keys"
+	heldReactions = "reactions"
+)
+
+// Hold is one reason why something waits. It has either a Step or a Remedy.
+type Hold struct {
+	What    string `json:"what"`
+	Service string `json:"service,omitempty"`
+	Why     string `json:"why"`
+	Step    string `json:"step,omitempty"`   // with which the command ends it
+	Remedy  string `json:"remedy,omitempty"` // with which only an operator can end it
+
+	end func(context.Context) error // nil if an earlier step ends it, or none does
+}
+
+func (h Hold) automatic() bool { return h.Step != "" }
+
+func (h Hold) String() string {
+	what := h.What
+	if h.Service != "" {
+		what += " of " + h.Service
+	}
+	if h.automatic() {
+		return fmt.Sprintf("%s: %s\n    resume will: %s", what, h.Why, h.Step)
+	}
+	return fmt.Sprintf("%s: %s\n    you must: %s", what, h.Why, h.Remedy)
+}
+
+// OpenTasks counts the open tasks of a reaction, with the timers that are not due yet.
+type OpenTasks struct {
+	Service  string `json:"service"`
+	Reaction string `json:"reaction"`
+	Open     int    `json:"open"`
+}
+
+// peopleShown limits the IDs in the text. The JSON has all.
+const peopleShown = 20
+
+func (p *Plan) String() string {
+	follows := xslices.Map(p.Tasks, func(t OpenTasks) string {
+		return fmt.Sprintf("%s/%s runs, with %s", t.Service, t.Reaction, plural.Count(t.Open, "open task"))
+	})
+	if p.MoreTasks {
+		follows = append(follows, "further tasks run, which were not counted")
+	}
+	if len(p.OtherServices) > 0 {
+		follows = append(follows, "the promotion also lets the reactions of "+strings.Join(p.OtherServices, ", ")+" run: check their open tasks first")
+	}
+	if n := len(p.Erased); n > 0 {
+		follows = append(follows, fmt.Sprintf("the keys of %s are destroyed for good, among them %q", plural.People(n), p.Erased[:min(n, peopleShown)]))
+	}
+	if len(p.Receivers) > 0 {
+		follows = append(follows, strings.Join(p.Receivers, ", ")+": "+reaction.ReceiverWarning)
+	}
+
+	same := func(line string) string { return line }
+	return section("held", p.Held, Hold.String) + section("what follows", follows, same) + section("not checked", p.NotChecked, same)
+}
+
+// section returns a title with its indented entries, or "" if there are none.
+func section[T any](title string, entries []T, text func(T) string) string {
+	if len(entries) == 0 {
+		return ""
+	}
+	return title + ":\n  " + xslices.Join(entries, "\n  ", text) + "\n"
+}

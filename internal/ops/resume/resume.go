@@ -1,0 +1,200 @@
+// Package resume is the command that says "this is production now", for waltz and for a service's own executable.
+//
+// It stores nothing of its own. It asks each owner of a hold, and ends the holds with the operations of waltz log
+// promote, waltz backup assign, keys adopt and waltz reaction release. So a second call continues a killed one.
+//
+// That order matters. The promotion is first, because a copy may take neither the archive nor the keys. The next two
+// steps refuse while the former production runs, so they come before the release, which can't be undone.
+package resume
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/term"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Help describes the command in both programs.
+const Help = `Say that this is production now, after a restore, a dump or a failover that has lost
+events. The command lists all that is held and why, and says what will follow: the tasks
+that will run, the people who will be erased, and the receivers that may have too much.
+
+It can't be undone. First stop the former production, start the service, send the lost
+requests again, and discard the open tasks that must not run. Never resume a trial.
+
+After your confirmation, it promotes the log's database, assigns the archive, adopts the
+keys of personal data, and releases the reactions, as far as each is needed. It stops at
+the first step that is refused. You can repeat it, also after a kill. Only the service's
+own executable can adopt the keys.
+
+The exit code is 1 while anything stays held, also without a confirmation.`
+
+// YesUsage describes the flag --yes.
+const YesUsage = "end the holds without asking; without it, the command asks at a terminal, and otherwise only lists"
+
+// Command is one call. Only DB, Service, Keys and Stdin may be missing.
+type Command struct {
+	DB      string // the address of the services' database
+	Service string // "" for all of that database
+	Keys    *Keys
+	Yes     bool
+
+	// Dial is called for each step, because Keys opens the log, too, and a process may open it only once.
+	Dial  func(context.Context) (*waltz.Client, error)
+	Limit servicedb.Limit
+
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	JSON           bool
+	Progress       func(ctx context.Context, first string) (show func(string), stop func())
+	Complete       func(text string) string // completes the commands in a remedy
+}
+
+// Keys is what only the program of a service with personal data can do.
+type Keys struct {
+	// Waiting reports whether the table of keys belongs to another log, and whose erasures wait for that reason.
+	Waiting func(context.Context) (held bool, people []string, _ error)
+	Adopt   func(context.Context) error
+}
+
+// Result is what the command prints with --output json.
+type Result struct {
+	*Plan
+	Done      []Hold `json:"done"` // whose step has succeeded
+	StillHeld []Hold `json:"still_held"`
+}
+
+// Run carries out the command. It returns an error while anything stays held.
+func (c *Command) Run(ctx context.Context) error {
+	plan, err := c.survey(ctx, true)
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	c.printf("%s", plan)
+
+	result := Result{Plan: plan, Done: []Hold{}, StillHeld: plan.Held}
+	err = c.carryOut(ctx, &result)
+	if c.JSON {
+		err = errors.Join(err, json.NewEncoder(c.Stdout).Encode(result))
+	}
+	if err != nil {
+		return err
+	}
+
+	if len(result.StillHeld) > 0 {
+		return errors.New("something stays held: remove its cause, and run resume again")
+	}
+	c.printf("nothing is held\n")
+	return nil
+}
+
+func (c *Command) carryOut(ctx context.Context, r *Result) error {
+	if !slices.ContainsFunc(r.Held, Hold.automatic) {
+		return nil
+	}
+	if !c.Yes && !c.confirmed(ctx) {
+		return errors.New("nothing was changed: if this is production, and you have checked the open tasks, run resume again with --yes")
+	}
+
+	for _, h := range r.Held {
+		if h.end == nil {
+			continue
+		}
+		if err := h.end(ctx); err != nil {
+			return fmt.Errorf("%s: %w; no later step was done, so remove the cause, and run resume again", h.Step, err)
+		}
+		r.Done = append(r.Done, h)
+		r.StillHeld = slices.DeleteFunc(slices.Clone(r.StillHeld), func(other Hold) bool { return other.String() == h.String() })
+		c.printf("done: %s\n", h.Step)
+	}
+
+	held, err := c.awaitEnd(ctx)
+	if err != nil {
+		return fmt.Errorf("all steps are done, but their result is not known: %w", err)
+	}
+	r.StillHeld = held
+	c.printf("%s", section("still held", held, Hold.String))
+	return nil
+}
+
+// awaitEnd returns what is held once the instances have noticed the steps.
+func (c *Command) awaitEnd(ctx context.Context) ([]Hold, error) {
+	// An instance tries its archive every 5 seconds, and then watches the last writer for up to 30.
+	const noticeMax, pollEvery = 45 * time.Second, time.Second
+	_, stop := c.Progress(ctx, "waiting for the instances")
+	defer stop()
+
+	for deadline := time.Now().Add(noticeMax); ; {
+		s, err := c.survey(ctx, false)
+		if err != nil {
+			return nil, err
+		}
+		pending := s.undecided || slices.ContainsFunc(s.Held, Hold.automatic)
+		if !pending || time.Now().After(deadline) {
+			return s.Held, nil
+		}
+		if err := retry.Sleep(ctx, pollEvery); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// confirmed asks the operator, if there is one at a terminal.
+func (c *Command) confirmed(ctx context.Context) bool {
+	if file, is := c.Stdin.(*os.File); c.JSON || !is || !term.IsTerminal(int(file.Fd())) {
+		return false
+	}
+	fmt.Fprint(c.Stderr, "This can't be undone. If this is production, and you have checked the open tasks, type yes: ")
+
+	// Nothing can interrupt a read of a terminal. After a signal, the end of the process ends it.
+	answer := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(c.Stdin).ReadString('\n') // an error is no confirmation
+		answer <- line
+	}()
+
+	select {
+	case line := <-answer:
+		return strings.TrimSpace(line) == "yes"
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (c *Command) printf(format string, args ...any) {
+	if !c.JSON {
+		fmt.Fprintf(c.Stdout, format, args...)
+	}
+}
+
+// onLog connects to the log, calls do, and closes the connection.
+func (c *Command) onLog(ctx context.Context, do func(*waltz.Client) error) error {
+	log, err := c.Dial(ctx)
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(log), log.Close())
+}
+
+// logStep returns a step that changes the log, within the time limit.
+func (c *Command) logStep(do func(context.Context, *waltz.Client) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		return c.onLog(ctx, func(log *waltz.Client) error {
+			ctx, cancel := c.Limit(ctx)
+			defer cancel()
+			return do(ctx, log)
+		})
+	}
+}

@@ -1,0 +1,118 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Standing is what the log says about the reactions of a service. It omits those that the release has dropped.
+type Standing struct {
+	Partitions []waltz.Partition // of the service's database
+	Restored   bool              // the reactions wait for their release after a restore
+	Losses     []string          // the lost tails that nobody has accepted
+
+	Reactions, Subscriptions, Paused []string
+}
+
+// StandingOf waits until a service's database has all that the log has now, and reads its standing. Unlike
+// [Set.Held], it also finds a hold that no instance has recorded yet.
+func (t *Set) StandingOf(ctx context.Context, c *waltz.Client, service string) (s Standing, _ error) {
+	if t.logs[service] != c.LogID() {
+		return s, fmt.Errorf("the tables of %s don't follow the log %s: check the addresses, or after a restore start the service first", service, c.LogID())
+	}
+	x, err := t.caughtUp(ctx, c, service)
+	if err != nil {
+		return s, err
+	}
+
+	ctx, cancel := t.o.Limit(ctx)
+	defer cancel()
+	ancestors, err := c.Ancestors(ctx)
+	if err != nil {
+		return s, err
+	}
+	movedFrom, _ := reaction.SplitMoves(ancestors)
+	logIDs := append(movedFrom, c.LogID())
+
+	hold, err := x.Hold(ctx, logIDs, x.Set()...)
+	if err != nil {
+		return s, err
+	}
+	losses, err := x.Losses(ctx)
+	if err != nil {
+		return s, err
+	}
+
+	releases := backlog.Releases(ctx, x, service)
+	for _, p := range x.Set() {
+		lanes, err := x.Lanes(ctx, p)
+		if err != nil {
+			return s, err
+		}
+		switches, err := x.Switches(ctx, p)
+		if err != nil {
+			return s, err
+		}
+
+		isGone := func(l reaction.Lane) bool { return l.Reaction == reaction.StableMarker || releases.Ignores(l.Reaction) }
+		for _, l := range slices.DeleteFunc(lanes, isGone) {
+			claim, err := backlog.CompleteClaim(ctx, c, x, l)
+			if err != nil {
+				return s, err
+			}
+			hold.Note(service, l, &claim, logIDs...)
+			s.add(l.Reaction, claim.Subscribed(), switches[l.Reaction].Paused)
+		}
+	}
+
+	s.Partitions = x.Set()
+	s.Restored = hold.Applies()
+	s.Losses = losses.Open()
+	return s, nil
+}
+
+func (s *Standing) add(name string, subscribed, paused bool) {
+	s.Reactions = xslices.AppendNew(s.Reactions, name)
+	if subscribed {
+		s.Subscriptions = xslices.AppendNew(s.Subscriptions, name)
+	}
+	if paused {
+		s.Paused = xslices.AppendNew(s.Paused, name)
+	}
+}
+
+// caughtUp returns the index of a service, once that has all transactions from before the call.
+func (t *Set) caughtUp(ctx context.Context, c *waltz.Client, service string) (*reaction.Index, error) {
+	const pollEvery = 50 * time.Millisecond
+	limited, cancel := t.o.Limit(ctx)
+	defer cancel()
+	x, err := t.index(ctx, service)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, p := range x.Set() {
+		end, err := c.HighWaterMark(limited, p)
+		if err != nil {
+			return nil, err
+		}
+
+		for x.Mark(p) < end {
+			if retry.Sleep(limited, pollEvery) != nil {
+				return nil, fmt.Errorf("the tables of %s lack transactions of partition %d, so its holds and tasks are not known: start an instance, and let it catch up", service, p)
+			}
+			if x, err = t.index(ctx, service); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return x, nil
+}

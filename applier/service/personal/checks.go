@@ -17,7 +17,7 @@ import (
 // missingRows each have the start of a Text whose key was not found.
 const missingRows = "missing."
 
-const adviceForCopies = "in staging or a trial, set WALTZ_KEYS_DB to a copy of the keys; if no other log needs this table, as after a real restore, run the program's command keys adopt"
+const adviceForCopies = "in staging or a trial, set WALTZ_KEYS_DB to a copy of the keys; if no other log needs this table, as after a real restore, run the program's command resume, or keys adopt"
 
 func missingSwaps(texts []Text) []swap {
 	return xslices.Map(texts, func(t Text) swap {
@@ -32,8 +32,13 @@ func (f *follower) checkMissing(ctx context.Context) error {
 		if !f.vault.opens(parse(Text(text)).realm) {
 			return nil
 		}
-		if _, missing, err := f.vault.keysOf(ctx, f.Table.Get, []Text{Text(text)}); err != nil || len(missing) > 0 {
-			return cmp.Or(err, fmt.Errorf("%w; the program's command keys missing lists the people", ErrKeyMissing))
+
+		_, missing, err := f.vault.keysOf(ctx, f.Table.Get, []Text{Text(text)})
+		if err != nil {
+			return err
+		}
+		if len(missing) > 0 {
+			return fmt.Errorf("%w; the program's command keys missing lists the people", ErrKeyMissing)
 		}
 		return f.Write(ctx, swap{Name: name, Old: text})
 	})
@@ -61,9 +66,14 @@ func (f *follower) checkOpens(ctx context.Context, admitted bool) error {
 // checkOwner fails while the table is not this log's.
 func (f *follower) checkOwner(ctx context.Context) error {
 	err := f.claim(ctx, false)
-	if !f.foreign.Load() { // also while the log is unreachable
-		return cmp.Or(err, f.object(ctx), f.wrapLoaded(ctx))
-	} else if !errors.Is(err, keytable.ErrOtherLog) {
+	if !f.foreign.Load() {
+		// Both steps run even after an error, because they need only the table. An owner whose log is unreachable
+		// must still object, or a trial could take its table.
+		objectErr := f.object(ctx)
+		wrapErr := f.wrapLoaded(ctx)
+		return cmp.Or(err, objectErr, wrapErr)
+	}
+	if !errors.Is(err, keytable.ErrOtherLog) {
 		return err
 	}
 
@@ -82,14 +92,17 @@ func (f *follower) wrapLoaded(ctx context.Context) error {
 		row := strings.TrimSuffix(secondRow, "."+keytable.KeyID(content))
 		remove := swap{Name: name, Old: content}
 		rows, err := f.Table.Get(ctx, row)
+		if err != nil {
+			return err
+		}
 		if rows[row] == keytable.Erased {
 			return f.Write(ctx, remove)
 		}
 
 		first, firstErr := f.vault.masters.unwrap(row, rows[row], "")
 		second, secondErr := f.vault.masters.unwrap(row, content, "")
-		if firstErr != nil || secondErr != nil { // the key counts as missing until an instance has its master secret
-			return err
+		if firstErr != nil || secondErr != nil {
+			return nil //nolint:nilerr // the key counts as missing until an instance has its master secret
 		}
 		return f.Write(ctx, swap{Name: secondRow, Content: first.wrapSecond(secondRow, second)}, remove)
 	})
@@ -99,11 +112,17 @@ func (f *follower) wrapLoaded(ctx context.Context) error {
 func (f *follower) claim(ctx context.Context, force bool) error {
 	ctx, cancel := context.WithTimeout(ctx, f.options.RequestMax)
 	defer cancel()
-	err := f.Claim(ctx, keytable.Claim{Log: f.vault.host.Log, Realms: slices.Sorted(maps.Keys(f.vault.realms)), ReadPast: f.readPast, Force: force})
+	claim := f.newClaim()
+	claim.Force = force
+	err := f.Claim(ctx, claim)
 	if err == nil || errors.Is(err, keytable.ErrOtherLog) {
 		f.foreign.Store(err != nil)
 	}
 	return err
+}
+
+func (f *follower) newClaim() keytable.Claim {
+	return keytable.Claim{Log: f.vault.host.Log, Realms: slices.Sorted(maps.Keys(f.vault.realms)), ReadPast: f.readPast}
 }
 
 // readPast implements [keytable.Claim.ReadPast] with the marks of this declaration.

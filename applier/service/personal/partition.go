@@ -1,7 +1,6 @@
 package personal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,6 +48,7 @@ type partition struct {
 type backlog struct {
 	erasures, missing []swap
 	destroys          []destruction // the erasures that have found a key
+	keyless           []destruction // those that have found neither a key nor a tombstone
 	rows              sync.Map      // has the row of each erasure, for readers
 }
 
@@ -68,9 +68,12 @@ func (f *follower) follow(ctx context.Context, number waltz.Partition, in extens
 	}
 
 	rows, err := f.Get(ctx, name)
-	end, logErr := f.vault.host.Log.Bounds(ctx, number)
-	if err != nil || logErr != nil {
-		return cmp.Or(err, logErr)
+	if err != nil {
+		return err
+	}
+	end, err := f.vault.host.Log.Bounds(ctx, number)
+	if err != nil {
+		return err
 	}
 	if unmarked || f.reread.Load() {
 		delete(rows, name)
@@ -108,7 +111,10 @@ func (p *partition) read(ctx context.Context) error {
 
 	for due := time.Now().Add(p.checkEvery); ; {
 		waiting, wake := context.WithDeadline(ctx, due)
-		p.progress[p.number].Store(&progress{p.seen.id, p.stored.id, p.seen.id < p.end, &p.rows, len(p.erasures), len(p.destroys), wake})
+		p.progress[p.number].Store(&progress{
+			seen: p.seen.id, stored: p.stored.id, behind: p.seen.id < p.end,
+			erased: &p.rows, size: len(p.erasures), waiting: len(p.destroys), wake: wake,
+		})
 		batch, err := feed.Next(waiting, keytable.PageRows)
 		isDue := waiting.Err() != nil
 		wake()
@@ -160,12 +166,17 @@ func (p *partition) add(ctx context.Context, batch []waltz.Committed) error {
 	}
 
 	rows, err := p.getAll(ctx, xslices.Map(added, func(d destruction) string { return d.row }))
+	if err != nil {
+		return err
+	}
 	for _, d := range added {
 		if d.key = keytable.KeyID(rows[d.row]); d.key != "" {
 			p.destroys = append(p.destroys, d)
+		} else if rows[d.row] == "" {
+			p.keyless = append(p.keyless, d)
 		}
 	}
-	return err
+	return nil
 }
 
 // flush stores the backlog, if the build is admitted and the table is this log's.
@@ -180,7 +191,10 @@ func (p *partition) flush(ctx context.Context) error {
 	}
 
 	if !p.Admitted() || p.foreign.Load() {
-		return cmp.Or(p.checkBacklog(), p.advance(ctx, true))
+		if err := p.checkBacklog(); err != nil {
+			return err
+		}
+		return p.advance(ctx, true)
 	}
 
 	// The database can be replaced at any time, so a destruction needs a fresh verdict.
@@ -193,6 +207,12 @@ func (p *partition) flush(ctx context.Context) error {
 	// The lines come first, so that no crash leaves a destruction without one.
 	for _, d := range p.destroys {
 		p.options.Logger.InfoContext(quiet.Exempt(ctx), "destroying the key of an erased person", "key", d.key, "kind", d.kind, "partition", p.number, "transaction_id", d.cause)
+	}
+
+	// This is no error, because a person may have no sealed value.
+	for _, d := range p.keyless {
+		p.options.Logger.Warn("an erasure has found no key: if the person has sealed values, ErasedBy and Seal disagree on the ID, and the values still open",
+			"kind", d.kind, "partition", p.number, "transaction_id", d.cause)
 	}
 	if err := p.advance(ctx, false); err != nil {
 		return err

@@ -7,13 +7,14 @@
 // stays near a target. The others wait in a queue, where they cost nothing if their callers leave.
 //
 // Slowness is no proof of a backlog, because the server may have become slower for another reason. So a limit
-// begins on trial. If it does not bring the latency down, or if the surge was only a burst, the queue is
-// released. A limit that has passed is measured again every ten seconds.
+// begins on trial. If it does not bring the latency down, it grows quickly until it holds nothing back. If the surge
+// was only a burst, the queue is released. A limit that has passed is measured again every ten seconds.
 //
 // While callers are leaving, the newest request runs first (adaptive LIFO), because the oldest caller is about to
 // leave. But a caller who has waited for longer than those who left is patient, and is served before all others.
 // Nobody is refused until the patient callers alone need more time than [Options.RequestMax], or until
-// the requests fill their memory budget.
+// the requests fill their memory budget. If the CPU is scarce and callers are leaving, it is enough that the whole
+// queue needs that time, because each caller who leaves and retries costs a new connection.
 //
 // Plain CoDel and the usual adaptive limiters refuse because of latency alone. They would drop a
 // burst or a short failover whose callers are willing to wait.

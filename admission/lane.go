@@ -242,7 +242,8 @@ func (l *lane) isHopeless(now time.Time) bool {
 func (l *lane) wastesCPU(now time.Time) bool {
 	lacksCPU := now.Sub(l.gate.lagged) < calmAfter
 	callersLeave := l.patience(now) > 0 && !l.hasPatientCaller(now)
-	if !lacksCPU || !callersLeave {
+	serverAnswers := l.wasted < 0.1 // in a pause, the rate of answers says nothing about the capacity
+	if !lacksCPU || !callersLeave || !serverAnswers {
 		return false
 	}
 

@@ -263,3 +263,55 @@ func TestCallersWhoWaitLoseNoRequest(t *testing.T) {
 		})
 	}
 }
+
+// lackCPU makes both gates find their cores busy, until a second.
+func (w *world) lackCPU(until int) {
+	w.callers.Go(func() {
+		for w.second() < until {
+			w.gates[0].NoteLag()
+			w.gates[1].NoteLag()
+			time.Sleep(500 * ms)
+		}
+	})
+}
+
+func TestAScarceCPUIsNotSpentOnCallersWhoLeave(t *testing.T) {
+	simulate(t, "a flood is refused", func(t *testing.T, w *world) {
+		d := disk(100)
+		flood := &stream{rate: 1000, from: 3, to: 20, patience: 2000 * ms, retries: 1, backend: d}
+		w.lackCPU(20)
+
+		w.run(flood, &stream{rate: 20, to: 3, backend: d})
+
+		assert.Greater(t, sum(flood.refused[10:20]), 2*sum(flood.gaveUp[10:20]))
+		assert.Greater(t, sum(flood.served[10:20]), 100*10*85/100)
+	})
+
+	simulate(t, "a burst of patient callers is served", func(t *testing.T, w *world) {
+		d := disk(100)
+		burst := &stream{rate: 600, from: 3, to: 4, backend: d}
+		w.lackCPU(12)
+
+		w.run(burst, &stream{rate: 20, to: 3, backend: d})
+
+		assert.Zero(t, burst.failures(0))
+	})
+}
+
+func TestAPauseIsNoReasonToRefuseForTheCPU(t *testing.T) {
+	simulate(t, "pause", func(t *testing.T, w *world) {
+		d := disk(100)
+		paused := func() time.Duration {
+			if w.second() < 10 {
+				return d()
+			}
+			return max(time.Until(w.began.Add(14*time.Second)), 0) + 5*ms
+		}
+		hurried := &stream{rate: 300, from: 3, to: 15, patience: 1000 * ms, backend: paused}
+		w.lackCPU(15)
+
+		w.run(hurried, &stream{rate: 20, to: 3, backend: d})
+
+		assert.Zero(t, sum(hurried.refused[:]), "refusals by second: %v", hurried.refused[:16])
+	})
+}

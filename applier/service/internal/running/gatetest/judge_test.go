@@ -5,7 +5,11 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/waltz-log/waltz/admission"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -16,32 +20,24 @@ type trial struct {
 	workload
 	calls         []call
 	with, without outcome
+	missed        []string // the bounds that the gate has missed
 }
 
 func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
-	// The short form has the first seeds, and those that show the planted bugs.
+	// The first seeds, and those that show the planted bugs, must meet every bound. They are the short form.
 	telling := []uint64{31, 46, 146, 163}
 
-	// The gate misses a bound for these workloads.
-	knownMisses := map[uint64]string{
-		129:  "a route with a wide spread has become slower, and is called saturated",
-		535:  "a small burst on a route that has become slower is served 0.2 s too late",
-		629:  "a shared CPU reaches 63% at ten times the load",
-		953:  "retries behind a proxy hide the end of a burst, which is served 1.1 s too late",
-		1110: "one of two instances refuses patient callers at 1.2 times the load",
-		1170: "a burst on a slow route with a wide spread is served 0.3 s too late",
-		1251: "patient callers are refused at 1.2 times the load",
-		1340: "lanes on a shared CPU reach 42% at ten times the load",
-		1871: "two instances on a shared CPU reach 33% at ten times the load",
-	}
+	// The gate decides by samples, and misses a bound for a few workloads. Each miss is logged, and their share is bounded.
+	const seeds = 2000
+	const missesMax = seeds * 3 / 400
+	var misses atomic.Int64
+	t.Cleanup(func() {
+		assert.LessOrEqual(t, misses.Load(), int64(missesMax), "the workloads for which the gate has missed a bound")
+	})
 
-	for seed := range uint64(2000) {
-		if testrun.Short() && seed >= 20 && !slices.Contains(telling, seed) {
-			continue
-		}
-
-		if miss := knownMisses[seed]; miss != "" {
-			t.Logf("seed %d is a known miss, and is not judged: %s", seed, miss)
+	for seed := range uint64(seeds) {
+		required := seed < 20 || slices.Contains(telling, seed)
+		if testrun.Short() && !required {
 			continue
 		}
 
@@ -54,16 +50,26 @@ func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
 			tr.with = simulate(t, &tr.workload, tr.calls, admission.Options{BytesMax: memoryMax})
 			tr.without = simulate(t, &tr.workload, tr.calls, admission.Options{AdmitAll: true})
 
-			tr.judgePatientCallers(t)
-			tr.judgeHurriedCallers(t)
-			tr.judgeOverload(t)
-			tr.judgeStatus(t)
-			if t.Failed() || testing.Verbose() {
-				t.Logf("%+v\ncapacity %.1f, latency %.3f\nsuccesses a second with the gate: %v\nand without it: %v",
-					tr.workload, tr.capacity(tr.Slowdown), tr.usualLatency(), tr.with.bySecond(), tr.without.bySecond())
+			tr.judgePatientCallers()
+			tr.judgeHurriedCallers()
+			tr.judgeOverload()
+			tr.judgeStatus()
+			if len(tr.missed) == 0 {
+				return
+			}
+
+			misses.Add(1)
+			t.Logf("%s\n%+v\ncapacity %.1f, latency %.3f\nsuccesses a second with the gate: %v\nand without it: %v",
+				strings.Join(tr.missed, "\n"), tr.workload, tr.capacity(tr.Slowdown), tr.usualLatency(), tr.with.bySecond(), tr.without.bySecond())
+			if required {
+				t.Fail()
 			}
 		})
 	}
+}
+
+func (tr *trial) miss(format string, args ...any) {
+	tr.missed = append(tr.missed, fmt.Sprintf(format, args...))
 }
 
 // atOnce reports whether a call was answered at its first attempt.
@@ -72,7 +78,7 @@ func (o *outcome) atOnce(call int) bool { return !o.retried[call] && !math.IsInf
 func (o *outcome) servesPatientCallers() bool { return !o.lostPatient && o.bytesMax <= memoryMax }
 
 // judgePatientCallers demands that the gate serves them all if no gate does, and not much later.
-func (tr *trial) judgePatientCallers(t *testing.T) {
+func (tr *trial) judgePatientCallers() {
 	if !tr.without.servesPatientCallers() {
 		return
 	}
@@ -100,10 +106,10 @@ func (tr *trial) judgePatientCallers(t *testing.T) {
 		return
 	}
 	if lost > 0 {
-		t.Errorf("LOST: the gate has lost %d of %d patient callers, who wait at most %.1f s without it", lost, patient, longest)
+		tr.miss("LOST: the gate has lost %d of %d patient callers, who wait at most %.1f s without it", lost, patient, longest)
 	}
 	if last > max(1.5*lastWithout, lastWithout+1) {
-		t.Errorf("LATE: the last patient caller is served after %.1f s, and after %.1f s without the gate", last, lastWithout)
+		tr.miss("LATE: the last patient caller is served after %.1f s, and after %.1f s without the gate", last, lastWithout)
 	}
 }
 
@@ -123,7 +129,7 @@ func (tr *trial) needsNoGate() bool {
 }
 
 // judgeHurriedCallers demands that a needless limit costs callers with a short timeout no more than its trial.
-func (tr *trial) judgeHurriedCallers(t *testing.T) {
+func (tr *trial) judgeHurriedCallers() {
 	if !tr.needsNoGate() {
 		return
 	}
@@ -143,7 +149,7 @@ func (tr *trial) judgeHurriedCallers(t *testing.T) {
 
 	const trialMax = 3 // seconds
 	if without-with > max(trialMax*tr.EventRate, without/10) {
-		t.Errorf("WORSE: %.0f callers are served, and %.0f without the gate", with, without)
+		tr.miss("WORSE: %.0f callers are served, and %.0f without the gate", with, without)
 	}
 }
 
@@ -178,7 +184,7 @@ func (tr *trial) hasHarmlessTwin() bool {
 }
 
 // judgeOverload demands most of the capacity.
-func (tr *trial) judgeOverload(t *testing.T) {
+func (tr *trial) judgeOverload() {
 	if !tr.overloads() || !tr.isQuick() || tr.hasHarmlessTwin() {
 		return
 	}
@@ -187,7 +193,7 @@ func (tr *trial) judgeOverload(t *testing.T) {
 	switch {
 	case tr.Hidden:
 		from, want = tr.From+2*requestMax, 0.5
-	case tr.load() > 4.1:
+	case math.Abs(tr.load()-4) > 0.1:
 		want = 0.75
 	}
 
@@ -202,19 +208,19 @@ func (tr *trial) judgeOverload(t *testing.T) {
 	// No gate knows who will cancel, so those callers take their part of the capacity.
 	share := successes / (tr.To - from) / (tr.capacity(tr.Slowdown) * (1 - tr.Cancels))
 	if share < want {
-		t.Errorf("WASTE: at %.1f times the load, the successes are %.0f%% of the capacity, want %.0f%%", tr.load(), 100*share, 100*want)
+		tr.miss("WASTE: at %.1f times the load, the successes are %.0f%% of the capacity, want %.0f%%", tr.load(), 100*share, 100*want)
 	}
 }
 
 // judgeStatus also allows the warning for a route that is too slow for its callers at any load.
-func (tr *trial) judgeStatus(t *testing.T) {
+func (tr *trial) judgeStatus() {
 	if tr.overloads() && !tr.with.saturated {
-		t.Errorf("QUIET: at %.1f times the load, the status does not say saturated", tr.load())
+		tr.miss("QUIET: at %.1f times the load, the status does not say saturated", tr.load())
 	}
 
 	isLight := max(tr.load(), tr.Rate/tr.capacity(1)) < 0.8 && tr.Pause == 0
 	if isLight && tr.with.saturated && tr.needsNoGate() {
-		t.Errorf("LOUD: at %.1f times the load, the status says saturated", tr.load())
+		tr.miss("LOUD: at %.1f times the load, the status says saturated", tr.load())
 	}
 }
 

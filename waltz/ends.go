@@ -117,9 +117,14 @@ func (s *storedEnds) ask(ctx context.Context, partitions []Partition) map[Partit
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, storageWait)
+	limited, cancel := context.WithTimeout(ctx, storageWait)
 	defer cancel()
-	ends, _ := s.question.Answer(ctx, partitions...) // the owner is asked instead
+	ends, err := s.question.Answer(limited, partitions...) // after an error, the owner is asked instead
+
+	// While earlier rounds hang, no new one begins that could notice the delay.
+	if waitedInVain := err != nil && limited.Err() != nil && ctx.Err() == nil; waitedInVain {
+		s.late.Store(new(time.Now()))
+	}
 	return ends
 }
 

@@ -56,8 +56,16 @@ func TestTheOwnerIsAskedWhileTheStorageIsStuck(t *testing.T) {
 		require.Equal(t, 250*time.Millisecond, timeEnds())
 		require.Zero(t, timeEnds(), "the storage is not asked during the pause")
 
-		time.Sleep(time.Minute)
+		// Further questions can't even begin while the first ones hang.
+		for range 3 {
+			time.Sleep(1100 * time.Millisecond)
+			require.Equal(t, 250*time.Millisecond, timeEnds())
+			require.Zero(t, timeEnds(), "each wait in vain begins a pause")
+		}
+
+		time.Sleep(2 * time.Minute)
+		before := storage.asked.Load()
 		timeEnds()
-		require.EqualValues(t, 2, storage.asked.Load(), "the storage is asked again after the pause")
+		require.Equal(t, before+1, storage.asked.Load(), "the storage is asked again after the pause")
 	})
 }

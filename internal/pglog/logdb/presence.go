@@ -62,6 +62,12 @@ func (db *DB) presenceLeft(ctx context.Context, started time.Time) time.Duration
 	if err := db.Urgent().QueryRow(ctx, db.SQL(query), started).Scan(&inUse); err != nil {
 		return presenceTime
 	}
+
+	// This process may have stayed on the former primary for longer than those that have used this server first.
+	if hasMoved := db.settled.Load() != 0; hasMoved {
+		inUse = 0
+	}
+
 	if inUse >= presenceTime || db.neverPromoted(ctx, started) {
 		return 0
 	}

@@ -37,4 +37,8 @@ func TestOnlyAStandbyThatWasJustPromotedDelaysWrites(t *testing.T) {
 	require.GreaterOrEqual(t, time.Since(began), presenceTime)
 
 	require.Zero(t, left(open(t, pair.Primary().URL(database))), "a later process does not wait")
+
+	moved := open(t, pair.Primary().URL(database))
+	moved.settled.Store(1)
+	require.Equal(t, presenceTime, left(moved), "a process that has written on another server may still be present there")
 }

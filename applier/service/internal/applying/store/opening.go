@@ -14,8 +14,12 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
-// earlyWait is how long a snapshot that has begun early keeps its connection while the log has not answered.
-const earlyWait = 50 * time.Millisecond
+const (
+	// earlyWait is how long a snapshot that has begun early keeps its connection while the log has not answered.
+	earlyWait = 50 * time.Millisecond
+	// earlyPause is how long no snapshot begins early after such a wait. Otherwise a slow log would tie up all connections.
+	earlyPause = 2 * time.Second
+)
 
 var errNoEnds = errors.New("the log has not told its ends in time")
 
@@ -41,7 +45,7 @@ func (o *opening[S]) Open(ctx context.Context, begin func(*sqltable.Batch) error
 	}
 
 	o.answered = make(chan struct{})
-	if o.store.seemsCurrent() {
+	if o.beginsEarly() {
 		var asking sync.WaitGroup
 		asking.Go(func() { o.askLog(ctx) })
 		err := attempt(o.foresee(ctx))
@@ -68,6 +72,12 @@ func (o *opening[S]) Open(ctx context.Context, begin func(*sqltable.Batch) error
 	return o.store.untilCurrent(ctx, func() error { return attempt(nil) })
 }
 
+func (o *opening[S]) beginsEarly() bool {
+	late := o.store.logLate.Load()
+	logIsSlow := late != nil && time.Since(*late) < earlyPause
+	return !o.Stale && !logIsSlow && o.store.seemsCurrent()
+}
+
 func (o *opening[S]) askLog(ctx context.Context) {
 	defer close(o.answered)
 	o.ends, o.endsErr = o.Ends(ctx)
@@ -85,6 +95,7 @@ func (o *opening[S]) awaitEnds() error {
 	case <-o.answered:
 		return o.endsErr
 	default:
+		o.store.logLate.Store(new(time.Now()))
 		return errNoEnds
 	}
 }

@@ -19,6 +19,8 @@ type Reading struct {
 	Matters func(waltz.Header) bool
 	// Application says that the queries are the application's. They read no entries of indexes.
 	Application bool
+	// Stale says that Ends also waits for transactions which it does not return. So no snapshot may begin before it has ended.
+	Stale bool
 	// Prepare runs further queries before the read, or is nil. It follows the rules of sqltable.Batch.
 	Prepare Work
 }

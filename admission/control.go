@@ -48,7 +48,7 @@ func (l *lane) watch(now time.Time) {
 		l.usual = max(l.usual, l.latency/2)
 		l.limiter = limiter{}
 	case l.limit > 0:
-	case l.futile() && calm > probePeriod: // the baseline may have been learned in a backlog
+	case l.futile() && calm > calmAfter: // the baseline may have been learned in a backlog, or a limit may have ended too soon
 		l.usual = min(l.usual, l.longest/8, slack)
 		l.company = 0
 		l.beginTrial(limitMin, now)

@@ -75,6 +75,7 @@ func TestOnlyADatabaseAndItsSuccessorsWrite(t *testing.T) {
 		e, _ := readEntry(ctx, store)
 		require.Len(t, e.Endpoints, endpointsMax)
 
+		require.ErrorIs(t, Assign(ctx, store, "token"), ErrOtherWriter, "while production runs")
 		twin := instance(copyOf(), "a", "2", "db")
 		require.ErrorIs(t, acquire(twin), ErrOtherWriter)
 		stop()

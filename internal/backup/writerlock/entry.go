@@ -81,7 +81,8 @@ func (e entry) write(ctx context.Context, s backup.Store) error {
 // e is the entry that was just read, and own the caller's mount.
 func watch(ctx context.Context, s backup.Store, e entry, own string) (live bool, err error) {
 	head, err := oldHead(ctx, s)
-	stopped := !e.Running || e.Mount == own || time.Since(e.At) > deadAfter
+	isOwn := own != "" && e.Mount == own // a database's entry has no mount
+	stopped := !e.Running || isOwn || time.Since(e.At) > deadAfter
 	if err != nil || stopped && head == nil {
 		return false, err
 	}
@@ -114,17 +115,29 @@ func Assign(ctx context.Context, s backup.Store, token string) error {
 	if _, err := backup.ReadOutline(ctx, s); errors.Is(err, backup.ErrNoBackup) {
 		return err
 	}
-	e, err := readEntry(ctx, s)
+	e, err := stoppedWriter(ctx, s)
 	if err != nil {
 		return err
 	}
-	switch live, err := watch(ctx, s, e, ""); {
-	case err != nil:
-		return err
-	case live:
-		return fmt.Errorf("%w, which is running: %s. Nothing was changed. If that is a copy of the log, stop it first", ErrOtherWriter, e)
-	}
 	return entry{Token: token, Number: e.Number + 1, Promoted: e.Promoted, Place: "the log with the token " + token}.write(ctx, s)
+}
+
+// CheckStopped returns [ErrOtherWriter] while any process writes an archive. That can take 15 seconds.
+func CheckStopped(ctx context.Context, s backup.Store) error {
+	_, err := stoppedWriter(ctx, s)
+	return err
+}
+
+func stoppedWriter(ctx context.Context, s backup.Store) (entry, error) {
+	e, err := readEntry(ctx, s)
+	if err != nil {
+		return e, err
+	}
+	live, err := watch(ctx, s, e, "")
+	if err == nil && live {
+		err = fmt.Errorf("%w, which is running: %s. Nothing was changed. If that is a copy of the log, stop it first", ErrOtherWriter, e)
+	}
+	return e, err
 }
 
 func (e entry) String() string {

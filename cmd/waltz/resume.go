@@ -27,7 +27,7 @@ func newResume() *command {
 	logFlags(cmd)
 
 	f := cmd.Flags()
-	f.StringVar(&cmd.db, "db", "", "database of the services: sqlite://file, postgres://user:pw@host/db or mysql://user:pw@host:port/db (default: only the log is checked)")
+	f.StringVar(&cmd.db, "db", "", "database of the services: sqlite://file, postgres://user:pw@host/db or mysql://user:pw@host:port/db (required if a service has reactions or personal data)")
 	f.StringVar(&flags.service, "service", "", "name of the service (default: all of the database)")
 	f.BoolVar(&flags.yes, "yes", false, resume.YesUsage)
 	fromVariables(cmd, "db")

@@ -13,12 +13,25 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/service/personal"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/ops/resume"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
+
+// resumeCommand returns a confirmed command.
+func resumeCommand(log, db string, output io.Writer) resume.Command {
+	asGuest := waltz.Options{Schemes: []waltz.Scheme{pglog.NewScheme(pglog.Options{Guest: true})}}
+	return resume.Command{
+		DB: db, Yes: true, Stdout: output, Stderr: io.Discard, Complete: strings.Clone,
+		Dial:     func(ctx context.Context) (*waltz.Client, error) { return waltz.Dial(ctx, log, asGuest) },
+		Limit:    (&invocation{timeout: time.Minute}).withTimeout,
+		Progress: func(context.Context, string) (func(string), func()) { return func(string) {}, func() {} },
+	}
+}
 
 func TestResumeReleasesARestoredLogOnlyAfterItsConfirmation(t *testing.T) {
 	t.Parallel()
@@ -33,6 +46,7 @@ func TestResumeReleasesARestoredLogOnlyAfterItsConfirmation(t *testing.T) {
 	f = startFeeder(t, p.restore(backUpLog(t, f.log.Client)), "feed")
 	require.Contains(t, f.log.says(t, former, 1, "resume", "--yes"), "nothing was changed")
 	require.Contains(t, f.log.says(t, f.db, 1, "resume", "--yes", "--service", "other"), "no tables of the service other")
+	commandSays(t, 1, "reactions of shop: not known without", "resume", "--log", f.log.address, "--yes")
 	f.add("again")
 	listed := f.log.says(t, f.db, 1, "resume")
 
@@ -56,19 +70,13 @@ func TestResumeReleasesNothingAfterARefusalOfTheKeys(t *testing.T) {
 	refusal := errors.New("the former log's instances are running")
 	held := true
 	var output strings.Builder
-	command := resume.Command{
-		DB: db, Service: "pay", Yes: true, Stdout: &output, Stderr: io.Discard, Complete: strings.Clone,
-		Dial: func(ctx context.Context) (*waltz.Client, error) { return waltz.Dial(ctx, log.address, waltz.Options{}) },
-		Limit: func(ctx context.Context) (context.Context, context.CancelFunc) {
-			return context.WithTimeout(ctx, time.Minute)
-		},
-		Progress: func(context.Context, string) (func(string), func()) { return func(string) {}, func() {} },
-		Keys: &resume.Keys{
-			Waiting: func(context.Context) (bool, []string, error) { return held, []string{"ann"}, nil },
-			Adopt: func(context.Context) error {
-				held = refusal != nil
-				return refusal
-			},
+	command := resumeCommand(log.address, db, &output)
+	command.Service = "pay"
+	command.Keys = &resume.Keys{
+		Waiting: func(context.Context) (bool, []string, error) { return held, []string{"ann"}, nil },
+		Adopt: func(context.Context) error {
+			held = refusal != nil
+			return refusal
 		},
 	}
 
@@ -80,6 +88,31 @@ func TestResumeReleasesNothingAfterARefusalOfTheKeys(t *testing.T) {
 	refusal = nil
 	require.NoError(t, command.Run(t.Context()))
 	p.awaitCalls(2)
+}
+
+func TestResumeReleasesNothingUntilTheProgramHasAdoptedItsKeys(t *testing.T) {
+	t.Parallel()
+	p := &payouts{t: t, done: map[string]string{}}
+	keys := databaseAt(sqliteFile(t))
+	start := func(log payoutLog, db string, hold bool) (s *service.Service, stop func()) {
+		o := service.Options{Edition: 2, HoldReactions: hold, KeysDatabase: keys, KeysSecret: strings.Repeat("11", 32)}
+		events := append(p.declare(log, db, &o), personal.Keys())
+		return p.run(o, events...)
+	}
+	log := p.serveLog(t.TempDir())
+	s, stop := start(log, sqliteFile(t), true)
+	p.ask(s, "invoice 1", 1)
+	stop()
+	log = p.restore(backUpLog(t, log.Client))
+	db := sqliteFile(t)
+	start(log, db, false)
+	poll.Eventually(t, func() bool { return strings.Contains(log.says(t, db, 1, "resume"), "keys of pay:") }, time.Minute, 50*time.Millisecond)
+
+	output := log.says(t, db, 1, "resume", "--yes")
+
+	require.NotContains(t, output, "done:")
+	require.Contains(t, output, "personal.Adopt")
+	require.Contains(t, log.says(t, db, 1, "resume"), "the log was restored")
 }
 
 func TestResumeAssignsTheArchiveOfAFolderThatHasMoved(t *testing.T) {
@@ -96,10 +129,18 @@ func TestResumeAssignsTheArchiveOfAFolderThatHasMoved(t *testing.T) {
 	require.NoError(t, err)
 	defer log.Close(context.WithoutCancel(t.Context()))
 
-	poll.Eventually(t, func() bool {
-		stdout, _, code := runHere([]string{"resume", "--log", "file://" + moved})
-		return code == 1 && strings.Contains(stdout, "assign the archive")
-	}, time.Minute, 10*time.Millisecond)
-
+	commandSays(t, 1, "assign the archive", "resume", "--log", "file://"+moved)
 	commandSays(t, 0, "done: assign the archive to this log\nnothing is held", "resume", "--log", "file://"+moved, "--yes")
+}
+
+func TestResumeFailsWhileNoInstanceHasTriedTheArchive(t *testing.T) {
+	l := newDatabaseLog(t)
+	l.says(0, "", "log append --log $PG hello")
+	l.says(0, "", "cluster retention --log $PG --archive $DIR/archive")
+	var output strings.Builder
+	command := resumeCommand(l.address, "", &output)
+	command.NoticeMax = time.Millisecond
+
+	require.ErrorContains(t, command.Run(t.Context()), "stays held")
+	require.Contains(t, output.String(), "archive: no running instance")
 }

@@ -18,12 +18,12 @@ type Plan struct {
 	MoreTasks bool        `json:"more_tasks"` // the search has stopped early
 	// OtherServices have reactions that a promotion lets run, too. Their tasks are in other databases.
 	OtherServices []string `json:"other_services"`
-	Erased        []string `json:"erased"`    // the IDs of the people whose keys will be destroyed
-	Receivers     []string `json:"receivers"` // subscriptions, as SERVICE/NAME
+	Erased        []string `json:"erased"` // the IDs of the people whose keys will be destroyed
+	// OtherErasers are the services that a promotion may let destroy keys, too. Only their programs know whose.
+	OtherErasers []string `json:"other_erasers"`
+	Receivers    []string `json:"receivers"` // subscriptions, as SERVICE/NAME
 
 	NotChecked []string `json:"not_checked"`
-
-	undecided bool // no instance knows yet whether it may write the archive
 }
 
 // What can be held, in the order of the steps.
@@ -43,6 +43,12 @@ type Hold struct {
 	Remedy  string `json:"remedy,omitempty"` // with which only an operator can end it
 
 	end func(context.Context) error // nil if an earlier step ends it, or none does
+	// blocks means that the former production may still run, and no step can find out. So no later step is done.
+	blocks bool
+}
+
+func (h Hold) concernsSame(other Hold) bool {
+	return h.What == other.What && h.Service == other.Service
 }
 
 func (h Hold) automatic() bool { return h.Step != "" }
@@ -80,6 +86,9 @@ func (p *Plan) String() string {
 	}
 	if n := len(p.Erased); n > 0 {
 		follows = append(follows, fmt.Sprintf("the keys of %s are destroyed for good, among them %q", plural.People(n), p.Erased[:min(n, peopleShown)]))
+	}
+	for _, service := range p.OtherErasers {
+		follows = append(follows, "the promotion lets "+service+" destroy the keys of the people whom this log erases: resume in its own executable lists them")
 	}
 	if len(p.Receivers) > 0 {
 		follows = append(follows, strings.Join(p.Receivers, ", ")+": "+reaction.ReceiverWarning)

@@ -3,12 +3,15 @@
 // It stores nothing of its own. It asks each owner of a hold, and ends the holds with the operations of waltz log
 // promote, waltz backup assign, keys adopt and waltz reaction release. So a second call continues a killed one.
 //
-// That order matters. The promotion is first, because a copy may take neither the archive nor the keys. The next two
-// steps refuse while the former production runs, so they come before the release, which can't be undone.
+// That order matters. The promotion is first, because a copy may take neither the archive nor the keys. It refuses
+// while the former production writes an archive that this process can read, and otherwise the plan says that nothing
+// checks. Without a promotion, the next two steps refuse while the former production runs, so they come before the
+// release, which can't be undone.
 package resume
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,6 +25,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -36,7 +40,7 @@ requests again, and discard the open tasks that must not run. Never resume a tri
 
 After your confirmation, it promotes the log's database, assigns the archive, adopts the
 keys of personal data, and releases the reactions, as far as each is needed. It stops at
-the first step that is refused. You can repeat it, also after a kill. Only the service's
+the first step that it can't do. You can repeat it, also after a kill. Only the service's
 own executable can adopt the keys.
 
 The exit code is 1 while anything stays held, also without a confirmation.`
@@ -44,12 +48,15 @@ The exit code is 1 while anything stays held, also without a confirmation.`
 // YesUsage describes the flag --yes.
 const YesUsage = "end the holds without asking; without it, the command asks at a terminal, and otherwise only lists"
 
-// Command is one call. Only DB, Service, Keys and Stdin may be missing.
+// Command is one call. Only DB, Service, Keys, NoticeMax and Stdin may be missing.
 type Command struct {
 	DB      string // the address of the services' database
 	Service string // "" for all of that database
 	Keys    *Keys
 	Yes     bool
+	// NoticeMax limits each wait for the instances. The default is 45 seconds: an instance tries its archive every 5,
+	// and then watches the last writer for up to 30.
+	NoticeMax time.Duration
 
 	// Dial is called for each step, because Keys opens the log, too, and a process may open it only once.
 	Dial  func(context.Context) (*waltz.Client, error)
@@ -108,9 +115,12 @@ func (c *Command) carryOut(ctx context.Context, r *Result) error {
 		return errors.New("nothing was changed: if this is production, and you have checked the open tasks, run resume again with --yes")
 	}
 
-	for _, h := range r.Held {
+	for i, h := range r.Held {
 		if h.end == nil {
 			continue
+		}
+		if earlier := xslices.FindPointer(r.Held[:i], func(h Hold) bool { return h.blocks }); earlier != nil {
+			return fmt.Errorf("%s: this step must wait for the %s, so %s; then run resume again", h.Step, earlier.What, earlier.Remedy)
 		}
 		if err := h.end(ctx); err != nil {
 			return fmt.Errorf("%s: %w; no later step was done, so remove the cause, and run resume again", h.Step, err)
@@ -130,23 +140,31 @@ func (c *Command) carryOut(ctx context.Context, r *Result) error {
 }
 
 // awaitEnd returns what is held once the instances have noticed the steps.
-func (c *Command) awaitEnd(ctx context.Context) ([]Hold, error) {
-	// An instance tries its archive every 5 seconds, and then watches the last writer for up to 30.
-	const noticeMax, pollEvery = 45 * time.Second, time.Second
+func (c *Command) awaitEnd(ctx context.Context) (held []Hold, _ error) {
 	_, stop := c.Progress(ctx, "waiting for the instances")
 	defer stop()
 
-	for deadline := time.Now().Add(noticeMax); ; {
-		s, err := c.survey(ctx, false)
+	err := c.await(ctx, func() (bool, error) {
+		plan, err := c.survey(ctx, false)
 		if err != nil {
-			return nil, err
+			return false, err
 		}
-		pending := s.undecided || slices.ContainsFunc(s.Held, Hold.automatic)
-		if !pending || time.Now().After(deadline) {
-			return s.Held, nil
+		held = plan.Held
+		return !slices.ContainsFunc(held, Hold.automatic), nil
+	})
+	return held, err
+}
+
+// await asks until the answer is yes, or until NoticeMax has passed, which is not an error.
+func (c *Command) await(ctx context.Context, ask func() (bool, error)) error {
+	deadline := time.Now().Add(cmp.Or(c.NoticeMax, 45*time.Second))
+	for {
+		yes, err := ask()
+		if yes || err != nil || time.Now().After(deadline) {
+			return err
 		}
-		if err := retry.Sleep(ctx, pollEvery); err != nil {
-			return nil, err
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return err
 		}
 	}
 }

@@ -109,13 +109,16 @@ func (s *surveyor) addInstances(service string, alive []heartbeat.Beat) {
 
 	const remedy = "run the command resume of the service's own executable"
 	if slices.ContainsFunc(alive, func(b heartbeat.Beat) bool { return b.KeysHeld }) {
-		s.add(Hold{What: heldKeys, Service: service, Why: whyKeys, Remedy: remedy})
+		s.add(Hold{What: heldKeys, Service: service, Why: whyKeys, Remedy: remedy + ", or without package app call personal.Adopt", blocks: true})
 	} else if slices.ContainsFunc(s.catalog.Entry(service).Builds, (*contract.Build).HasPersonalData) {
 		s.NotChecked = append(s.NotChecked, fmt.Sprintf("the keys of personal data of %s: %s", service, remedy))
 	}
 }
 
 func (s *surveyor) addReactions(ctx context.Context, set *tasks.Set, service string) error {
+	if err := set.CatchUp(ctx, s.log, service); err != nil {
+		return err
+	}
 	standing, err := set.StandingOf(ctx, s.log, service)
 	if err != nil {
 		return err

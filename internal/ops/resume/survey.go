@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/writerlock"
 	"github.com/waltz-log/waltz/internal/base/xslices"
@@ -26,13 +25,19 @@ type surveyor struct {
 	catalog  *contract.Catalog
 	promotes bool     // the log's database may be a copy
 	checked  []string // services
+	// formerArchive shows whether the former production runs. It is nil unless there is a promotion, and this
+	// process can read an archive that the log does not write.
+	formerArchive backup.Store
 }
 
 const stepPromote = "promote the log's database"
 
 func (c *Command) survey(ctx context.Context, countsTasks bool) (*Plan, error) {
 	s := &surveyor{Command: c, countsTasks: countsTasks, show: func(string) {}}
-	s.Plan = &Plan{Held: []Hold{}, Tasks: []OpenTasks{}, OtherServices: []string{}, Erased: []string{}, Receivers: []string{}, NotChecked: []string{}}
+	s.Plan = &Plan{
+		Held: []Hold{}, Tasks: []OpenTasks{}, OtherServices: []string{}, Erased: []string{}, OtherErasers: []string{},
+		Receivers: []string{}, NotChecked: []string{},
+	}
 	if countsTasks {
 		var stop func()
 		s.show, stop = c.Progress(ctx, "looking for holds")
@@ -44,6 +49,9 @@ func (c *Command) survey(ctx context.Context, countsTasks bool) (*Plan, error) {
 		if err := s.addLog(ctx); err != nil {
 			return err
 		}
+		if err := s.addArchive(ctx); err != nil {
+			return err
+		}
 		return s.addServices(ctx)
 	})
 	if err != nil {
@@ -53,6 +61,9 @@ func (c *Command) survey(ctx context.Context, countsTasks bool) (*Plan, error) {
 		return nil, err
 	}
 	s.addOtherServices()
+	if s.promotes && s.formerArchive == nil {
+		s.NotChecked = append(s.NotChecked, "whether the former production still runs, so stop it before you confirm")
+	}
 
 	order := []string{heldDatabase, heldArchive, heldKeys, heldReactions}
 	slices.SortStableFunc(s.Held, func(a, b Hold) int { return slices.Index(order, a.What) - slices.Index(order, b.What) })
@@ -88,52 +99,22 @@ func (s *surveyor) addLog(ctx context.Context) error {
 		return err
 	}
 	if s.promotes = verdict.Unconfirmed(); s.promotes {
-		promote := func(ctx context.Context, log *waltz.Client) error {
-			_, err := identity.Of(log).Promote(ctx)
-			return err
-		}
-		s.add(Hold{What: heldDatabase, Why: "it may be a copy: " + string(verdict.Doubt), Step: stepPromote, end: s.logStep(promote)})
+		s.add(Hold{What: heldDatabase, Why: "it may be a copy: " + string(verdict.Doubt), Step: stepPromote, end: s.promote})
 	}
-	return s.addArchive(ctx)
+	return nil
 }
 
-func (s *surveyor) addArchive(ctx context.Context) error {
-	retention, err := s.log.Retention(ctx)
-	if err != nil || retention.Archive == "" {
-		return err
-	}
-	report, err := backup.AskServers(ctx, s.log, true)
-	if err != nil {
-		return err
-	}
-	if report == nil || report.Undecided {
-		s.undecided = report != nil
-		s.NotChecked = append(s.NotChecked, s.Complete("the archive, because no running instance has found out yet whether it may write there: see waltz status"))
-		return nil
-	}
-	if report.Conflict == "" {
-		return nil
-	}
-
-	h := Hold{What: heldArchive, Why: "another copy of the log has written it last"}
-	switch token := writerlock.TokenIn(report.Conflict); {
-	case token == "":
-		h.Why = report.Conflict
-		h.Remedy = "keep that archive, and give the log a new, empty one: see waltz cluster retention --help"
-	case s.promotes: // the instances then take the archive, and an assignment would find them running
-		h.Step = stepPromote
-	default:
-		h.Step = "assign the archive to this log"
-		h.end = func(ctx context.Context) error {
-			store, err := s3.Open(retention.Archive)
-			if err != nil {
-				return err
-			}
-			return writerlock.Assign(ctx, store, token)
+// promote must itself look for the former production, because a promoted database outranks that in all later steps.
+func (s *surveyor) promote(ctx context.Context) error {
+	if s.formerArchive != nil {
+		if err := writerlock.CheckStopped(ctx, s.formerArchive); err != nil {
+			return err
 		}
 	}
-	s.add(h)
-	return nil
+	return s.logStep(func(ctx context.Context, log *waltz.Client) error {
+		_, err := identity.Of(log).Promote(ctx)
+		return err
+	})(ctx)
 }
 
 // whyKeys is the only reason for a hold of the keys.
@@ -155,15 +136,29 @@ func (s *surveyor) addKeys(ctx context.Context) error {
 	return nil
 }
 
-// addOtherServices names the services of the log that this call can't see.
+// addOtherServices names the services of the log whose reactions or keys this call can't see.
 func (s *surveyor) addOtherServices() {
 	for _, b := range s.catalog.Others("") {
+		keysChecked := s.Keys != nil && b.Service == s.Service
+		if s.promotes && b.HasPersonalData() && !keysChecked {
+			s.OtherErasers = xslices.AppendNew(s.OtherErasers, b.Service)
+		}
 		if slices.Contains(s.checked, b.Service) {
 			continue
 		}
-		s.NotChecked = xslices.AppendNew(s.NotChecked, fmt.Sprintf("the service %s: run resume for it, too", b.Service))
 		if s.promotes && len(b.Reactions) > 0 {
 			s.OtherServices = xslices.AppendNew(s.OtherServices, b.Service)
+		}
+
+		// A call with a database is for its services only. A call without one must not pass for a check of all.
+		unknown := Hold{What: heldReactions, Service: b.Service, Why: "not known without the service's database", Remedy: "set --db or WALTZ_DB"}
+		if len(b.Reactions) == 0 {
+			unknown.What = heldKeys
+		}
+		if canBeHeld := len(b.Reactions) > 0 || b.HasPersonalData(); s.DB != "" || !canBeHeld {
+			s.NotChecked = xslices.AppendNew(s.NotChecked, fmt.Sprintf("the service %s: run resume for it, too", b.Service))
+		} else if !slices.ContainsFunc(s.Held, unknown.concernsSame) {
+			s.add(unknown)
 		}
 	}
 }

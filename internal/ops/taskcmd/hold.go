@@ -89,7 +89,7 @@ func (cmd *Call) release(ctx context.Context) error {
 // warnOfReceivers warns unless the held services are known to have no subscription.
 func (cmd *Call) warnOfReceivers(ctx context.Context, t *tasks.Set, c *waltz.Client, held []string) {
 	for _, service := range held {
-		if subscribes, err := t.Subscribes(ctx, c, service); subscribes || err != nil {
+		if standing, err := t.StandingOf(ctx, c, service); err != nil || len(standing.Subscriptions) > 0 {
 			warnf(cmd, "%s", reaction.ReceiverWarning)
 			return
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -137,29 +136,4 @@ func appendRecord(ctx context.Context, c *waltz.Client, p waltz.Partition, key s
 		return waltz.None, err
 	}
 	return c.Append(ctx, p, waltz.Transaction{Header: reaction.Header, Data: r.Data(), Key: key, Unseen: end.HighWaterMark + 1, Stamp: end.Stamp})
-}
-
-// Subscribes reports whether a service has a subscription.
-func (t *Set) Subscribes(ctx context.Context, c *waltz.Client, service string) (bool, error) {
-	ctx, cancel := t.o.Limit(ctx)
-	defer cancel()
-	x, err := t.index(ctx, service)
-	if err != nil {
-		return false, err
-	}
-	lanes, err := x.Lanes(ctx, x.Set().First())
-	if err != nil {
-		return false, err
-	}
-
-	for _, l := range lanes {
-		if l.Reaction == reaction.StableMarker {
-			continue
-		}
-		claim, err := backlog.CompleteClaim(ctx, c, x, l)
-		if err != nil || claim.Subscribed() {
-			return err == nil, err
-		}
-	}
-	return false, nil
 }

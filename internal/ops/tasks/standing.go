@@ -22,19 +22,16 @@ type Standing struct {
 	Reactions, Subscriptions, Paused []string
 }
 
-// StandingOf waits until a service's database has all that the log has now, and reads its standing. Unlike
-// [Set.Held], it also finds a hold that no instance has recorded yet.
+// StandingOf reads the standing of a service, as far as its database has applied the log. Unlike [Set.Held], it needs
+// the log, and so also finds a hold that no instance has recorded yet.
 func (t *Set) StandingOf(ctx context.Context, c *waltz.Client, service string) (s Standing, _ error) {
-	if t.logs[service] != c.LogID() {
-		return s, fmt.Errorf("the tables of %s don't follow the log %s: check the addresses, or after a restore start the service first", service, c.LogID())
-	}
-	x, err := t.caughtUp(ctx, c, service)
+	ctx, cancel := t.o.Limit(ctx)
+	defer cancel()
+	x, err := t.index(ctx, service)
 	if err != nil {
 		return s, err
 	}
 
-	ctx, cancel := t.o.Limit(ctx)
-	defer cancel()
 	ancestors, err := c.Ancestors(ctx)
 	if err != nil {
 		return s, err
@@ -89,30 +86,33 @@ func (s *Standing) add(name string, subscribed, paused bool) {
 	}
 }
 
-// caughtUp returns the index of a service, once that has all transactions from before the call.
-func (t *Set) caughtUp(ctx context.Context, c *waltz.Client, service string) (*reaction.Index, error) {
+// CatchUp waits until a service's database has all transactions from before the call.
+func (t *Set) CatchUp(ctx context.Context, c *waltz.Client, service string) error {
 	const pollEvery = 50 * time.Millisecond
+	if t.logs[service] != c.LogID() {
+		return fmt.Errorf("the tables of %s don't follow the log %s: check the addresses, or after a restore start the service first", service, c.LogID())
+	}
 	limited, cancel := t.o.Limit(ctx)
 	defer cancel()
 	x, err := t.index(ctx, service)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
 	for _, p := range x.Set() {
 		end, err := c.HighWaterMark(limited, p)
 		if err != nil {
-			return nil, err
+			return err
 		}
 
 		for x.Mark(p) < end {
 			if retry.Sleep(limited, pollEvery) != nil {
-				return nil, fmt.Errorf("the tables of %s lack transactions of partition %d, so its holds and tasks are not known: start an instance, and let it catch up", service, p)
+				return fmt.Errorf("the tables of %s lack transactions of partition %d, so its holds and tasks are not known: start an instance, and let it catch up", service, p)
 			}
 			if x, err = t.index(ctx, service); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	return x, nil
+	return nil
 }

@@ -3,12 +3,16 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
@@ -20,20 +24,23 @@ const (
 	staffRealm = "22222222"
 	staffRoot  = "key1.ffffffff.staff"
 	opaqueKind = 2
+	staffKind  = 3
 )
 
 // publishRealms declares two services, each with its own table of keys.
 func (k *keyBackup) publishRealms() {
 	log := dialFolder(k.T, k.log)
 	defer log.Close()
-	service := func(name, realmID, rootKey string) *contract.Service {
+	service := func(name, realmID, rootKey string, kind *contract.Kind) *contract.Service {
 		keys := &contract.Keys{Realm: name, RealmID: realmID, Root: keytable.KeyID(rootKey)}
-		kinds := []*contract.Kind{{Name: "zipped", Header: opaqueKind, Opaque: true}}
-		return &contract.Service{Name: name, Builds: []*contract.Build{{Service: name, Served: true, Keys: keys, Kinds: kinds}}}
+		return &contract.Service{Name: name, Builds: []*contract.Build{{Service: name, Served: true, Keys: keys, Kinds: []*contract.Kind{kind}}}}
 	}
 
 	_, err := contract.Update(k.Context(), log, func(c *contract.Catalog) error {
-		c.Services = []*contract.Service{service("users", usersRealm, wrappedRoot), service("staff", staffRealm, staffRoot)}
+		c.Services = []*contract.Service{
+			service("users", usersRealm, wrappedRoot, &contract.Kind{Name: "zipped", Header: opaqueKind, Opaque: true}),
+			service("staff", staffRealm, staffRoot, &contract.Kind{Name: "hired", Header: staffKind}),
+		}
 		return nil
 	})
 	require.NoError(k, err)
@@ -106,7 +113,7 @@ func TestAVerificationTellsTheBackupOfOlderGaps(t *testing.T) {
 	k := newKeyBackup(t, "sqlite")
 	k.appendEvents(sealedWith(usersRealm, bobRow, wrappedBob))
 	k.says(0, "backup", "run", "--log", "file://"+k.log, "--to", k.dir)
-	require.Contains(t, k.verifies(0), "has no keys of personal data, which its events need for 1 person")
+	require.Contains(t, k.verifies(0), "has no keys of personal data, which its events need for at least 1 person")
 	k.verifies(1, "--accept-lost-keys", "1")
 	k.says(2, "backup", "run", "--log", "file://"+k.log, "--to", k.dir, "--keys-db", "")
 
@@ -142,6 +149,60 @@ func TestABackupKeepsSeveralTablesOfKeys(t *testing.T) {
 
 	require.Equal(t, keyRows{"vault": wrappedRoot, annRow: wrappedAnn, keytable.RecordsOwners.Name: "-"}, k.rowsOf(first))
 	require.Equal(t, keyRows{"vault": staffRoot, bobRow: wrappedBob, keytable.RecordsOwners.Name: "-"}, k.rowsOf(second))
+
+	require.NoError(t, os.WriteFile(k.files("tables")[0], []byte("damaged"), 0o600))
+	require.Regexp(t, `keys/tables/\S+ has a wrong checksum`, k.verifies(1))
+	require.Contains(t, k.says(1, append(load, first.Address)...), "wrong checksum")
+}
+
+func TestABackupFailsWithoutTheRootKeyOfAServiceThatHasEvents(t *testing.T) {
+	t.Parallel()
+	k := newKeyBackup(t, "sqlite")
+	k.publishRealms()
+	k.appendEvents(waltz.Transaction{Header: staffKind, Data: []byte(`{"login":"token1.22222222.0"}`)})
+	require.NoError(t, k.backUp())
+
+	require.Regexp(t, `lacks the table of keys of the service "staff".*--accept-lost-keys 1`, k.verifies(1))
+	require.Contains(t, k.verifies(1, "-o", "json"), `"lacking_tables":["staff"]`)
+
+	k.verifies(0, "--accept-lost-keys", "1")
+	require.Contains(t, k.verifies(0), `the table of keys of the service "staff", which is not in this backup`)
+}
+
+func TestATextThatOnlyLooksSealedFailsNoBackup(t *testing.T) {
+	t.Parallel()
+	k := newKeyBackup(t, "sqlite")
+	k.publishRealms()
+	k.appendEvents(sealedWith("33333333", bobRow, wrappedBob))
+
+	require.NoError(t, k.backUp())
+
+	require.Regexp(t, `not_checked .*look sealed.* 33333333`, k.verifies(0))
+	require.NotContains(t, k.status(), "lacks the keys")
+}
+
+// faltering is a store whose first read fails.
+type faltering struct {
+	backup.Store
+	failed atomic.Bool
+}
+
+func (f *faltering) Get(ctx context.Context, name string) ([]byte, error) {
+	if !f.failed.Swap(true) {
+		return nil, os.ErrDeadlineExceeded
+	}
+	return f.Store.Get(ctx, name)
+}
+
+func TestAVerificationFailsIfItCannotTellWhetherTheBackupHasKeys(t *testing.T) {
+	t.Parallel()
+	k := newKeyBackup(t, "sqlite")
+	require.NoError(t, k.backUp())
+	cmd := &invocation{stdout: io.Discard, stderr: io.Discard}
+
+	err := new(backupVerifyFlags).verify(t.Context(), cmd, &faltering{Store: backup.Folder(k.dir)})
+
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 }
 
 func TestThePrintedConfigurationHidesThePasswordOfEachTableOfKeys(t *testing.T) {

@@ -37,7 +37,8 @@ the first copy is finished. If the command may write, it notes the damage in the
 so that waltz backup run repairs it, and waltz status shows it.
 
 If the backup has keys of personal data, each sealed value must have its key there, unless
-its person was erased. Otherwise the exit code is 1. This needs no master secret.
+its person was erased, and each service with personal data and events must have its table
+of keys there. Otherwise the exit code is 1. This needs no master secret.
 
 With --run-config, the command verifies the backup that waltz backup run makes with that
 configuration file. If the file has the key verification-file, the result is recorded
@@ -52,7 +53,7 @@ skipped for 30 days after a success, because each verification downloads it.
 	})
 	cmd.Flags().StringVar(&flags.from, "from", "", "where the backup is: a folder or s3://BUCKET/PREFIX (required without --run-config)")
 	cmd.Flags().StringVar(&flags.runConfig, "run-config", "", "configuration file of waltz backup run, instead of --from")
-	cmd.Flags().IntVar(&flags.lostKeys, "accept-lost-keys", 0, "record in the backup that the lacking keys are lost for good; takes the number of people that the command has named")
+	cmd.Flags().IntVar(&flags.lostKeys, "accept-lost-keys", 0, "record in the backup that the lacking keys are lost for good; takes the number that the command has named")
 	return cmd
 }
 
@@ -78,6 +79,7 @@ type backupReport struct {
 	Damage         damagedObjects `json:"damage"`
 	Holes          hole.List      `json:"holes,omitempty"` // whose loss was accepted
 	LackingKeys    backup.KeyGaps `json:"lacking_keys,omitzero"`
+	LackingTables  sentences      `json:"lacking_tables,omitzero"` // by their services
 	NotChecked     sentences      `json:"not_checked,omitzero"`
 }
 
@@ -145,31 +147,36 @@ func (flags *backupVerifyFlags) backupToVerify(cmd *invocation) (store backup.St
 
 // verify prints the report on a backup, and returns an error if it is damaged, or lacks keys.
 func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, store backup.Store) error {
-	outline, _ := backup.ReadOutline(ctx, store) // the verification reports a damaged head
+	outline, outlineErr := backup.ReadOutline(ctx, store)
 	verifier := keys.NewVerifier(store, outline)
 
 	show, stop := statusLine(ctx, cmd.stderr, "")
 	found, err := backup.VerifyEach(ctx, store, func(objects, of int64) {
 		show(fmt.Sprintf("%d of %d objects are checked", objects, max(objects, of)))
 	}, verifier.Visit)
-	var gaps backup.KeyGaps
-	var notChecked []string
-	if err == nil && len(found.Damage) == 0 {
+
+	// The verification says more about a damaged head. But without the outline, a backup with keys looks like one without.
+	isIntact := err == nil && len(found.Damage) == 0
+	var lacking keys.Findings
+	if isIntact && outlineErr != nil {
+		err = outlineErr
+	} else if isIntact {
 		show("checking the keys of personal data")
-		gaps, notChecked, err = verifier.Finish(ctx)
+		lacking, err = verifier.Finish(ctx)
 	}
 	stop()
 	if err != nil {
 		return err
 	}
 
-	if len(gaps) > 0 && flags.lostKeys > 0 {
-		if err := verifier.Accept(ctx, flags.lostKeys); err != nil {
+	notChecked := lacking.NotChecked
+	if lacking.Count() > 0 && flags.lostKeys > 0 {
+		if err := verifier.Accept(ctx, lacking, flags.lostKeys); err != nil {
 			return err
 		}
-		warnf(cmd, "the keys of %s now count as lost for good", gaps)
-		gaps = nil
-	} else if len(gaps) > 0 {
+		warnf(cmd, "the loss of %s is accepted", lacking)
+		lacking = keys.Findings{}
+	} else if len(lacking.Gaps) > 0 {
 		if err := verifier.Note(ctx); err != nil {
 			warnf(cmd, "the running backup and waltz status don't learn of the lacking keys: %v", err)
 		}
@@ -188,7 +195,8 @@ func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, sto
 		Destination: store.String(), ClusterKey: s.ClusterKey, ClusterName: s.Name, Partitions: s.Partitions, Objects: found.Objects,
 		Packs: found.Packs, DependsOn: earlierBackup{found.Needs},
 		HighWaterMarks: xslices.Map(s.Ends, func(e backup.End) int64 { return int64(e.Last) }),
-		CompleteUntil:  completeUntil(s), Damage: damagedObjects{}, Holes: s.Holes, LackingKeys: gaps, NotChecked: notChecked,
+		CompleteUntil:  completeUntil(s), Damage: damagedObjects{}, Holes: s.Holes,
+		LackingKeys: lacking.Gaps, LackingTables: lacking.Tables, NotChecked: notChecked,
 	}
 	r.Transactions, r.Bytes = s.Size()
 	for _, d := range found.Damage {
@@ -197,8 +205,8 @@ func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, sto
 	if err := printObject(cmd, r); err != nil {
 		return err
 	}
-	if len(gaps) > 0 && !outline.HasKeys { // its keys may be in dumps, or in another backup
-		warnf(cmd, "the backup has no keys of personal data, which its events need for %s: keep dumps of the keys, or give waltz backup run --keys-db", gaps)
+	if lacking.Count() > 0 && !outline.HasKeys { // its keys may be in dumps, or in another backup
+		warnf(cmd, "the backup has no keys of personal data, which its events need for at least %s: keep dumps of the keys, or give waltz backup run --keys-db", lacking.Gaps)
 	}
 
 	remedy := damageRemedy
@@ -210,9 +218,9 @@ func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, sto
 		return fmt.Errorf("%w. %s", found.Damage[0], remedy)
 	case n > 1:
 		return fmt.Errorf("%w, and %s more. %s", found.Damage[0], counted(n-1, "object"), remedy)
-	case len(gaps) > 0 && outline.HasKeys:
-		return fmt.Errorf("the backup lacks the keys of %s, so a restore would lose their personal data. %s. "+
-			"If no table or dump has these keys any more, erase the people, or run this command with --accept-lost-keys %d", gaps, backup.KeyGapRemedy, gaps.People())
+	case lacking.Count() > 0 && outline.HasKeys:
+		return fmt.Errorf("the backup lacks %s, so a restore would lose personal data. %s. "+
+			"If no table or dump has these keys any more, erase the people, or run this command with --accept-lost-keys %d", lacking, backup.KeyGapRemedy, lacking.Count())
 	case r.CompleteUntil.at == nil && !s.Packs: // scripts rely on exit code 0
 		warnf(cmd, "the backup's first copy is not finished")
 	case r.CompleteUntil.at == nil:

@@ -20,11 +20,11 @@ import (
 const (
 	// lackingDir has keys that the backup is known to lack, so that its writer remembers them through a restart.
 	lackingDir = backup.KeysDir + "lacking/"
-	// acceptedDir has the keys whose loss an operator has accepted.
+	// acceptedDir has the keys whose loss an operator has accepted, and root keys as "vault.ID".
 	acceptedDir = backup.KeysDir + "accepted/"
 )
 
-// notedMax limits the needs of each realm in lackingDir, because the writer looks for all of them at each scan.
+// notedMax limits the needs in lackingDir, because the writer looks for all of them at each scan.
 const notedMax = 1000
 
 // shardsAtOnce is the number of shards that are read or written at the same time.
@@ -108,17 +108,45 @@ func (n needs) lackingIn(ctx context.Context, store backup.Store) (needs, error)
 	return lacking, nil
 }
 
-// limited returns at most notedMax needs of each realm, and always the same ones.
+// limited returns at most notedMax needs, and always the same ones.
 func (n needs) limited() needs {
 	kept := needs{}
-	counts := map[string]int{}
-	for _, need := range slices.Sorted(maps.Keys(n)) {
-		realm, _, _ := splitNeed(need)
-		if counts[realm]++; counts[realm] <= notedMax {
-			kept[need] = true
-		}
+	for _, need := range slices.Sorted(maps.Keys(n))[:min(len(n), notedMax)] {
+		kept[need] = true
 	}
 	return kept
+}
+
+// removeUnpublished removes the needs of realms that no service has, because a user can type the header of a sealed
+// value into any field. It returns one such realm, or "". The catalog may be nil.
+func (n needs) removeUnpublished(catalog *contract.Catalog) (example string) {
+	names, complete := realmsOf(catalog)
+	for need := range n {
+		if realm, _, _ := splitNeed(need); complete && names[realm] == "" {
+			example = max(example, realm)
+			delete(n, need)
+		}
+	}
+	return example
+}
+
+// realmsOf returns the names of the realms by their IDs, and whether all services have published theirs.
+func realmsOf(catalog *contract.Catalog) (names map[string]string, complete bool) {
+	names = map[string]string{}
+	complete = true
+	for _, s := range cmp.Or(catalog, &contract.Catalog{}).Services {
+		for _, b := range slices.Concat(s.Former, s.Builds) {
+			if b.Keys != nil && b.Keys.RealmID != "" {
+				names[b.Keys.RealmID] = b.Keys.Realm
+			}
+		}
+
+		isSilent := func(b *contract.Build) bool { return b.HasPersonalData() && (b.Keys == nil || b.Keys.RealmID == "") }
+		if slices.ContainsFunc(s.Builds, isSilent) {
+			complete = false
+		}
+	}
+	return names, complete && len(names) > 0
 }
 
 // gaps counts the people of each realm. The catalog has the names of the realms, and may be nil.
@@ -132,14 +160,9 @@ func (n needs) gaps(catalog *contract.Catalog) (all backup.KeyGaps) {
 		people[realm][row] = true
 	}
 
+	names, _ := realmsOf(catalog)
 	for _, id := range slices.Sorted(maps.Keys(people)) {
-		gap := backup.KeyGap{RealmID: id, People: len(people[id])}
-		for _, b := range cmp.Or(catalog, &contract.Catalog{}).Others("") {
-			if b.Keys != nil && b.Keys.RealmID == id {
-				gap.Realm = cmp.Or(gap.Realm, b.Keys.Realm)
-			}
-		}
-		all = append(all, gap)
+		all = append(all, backup.KeyGap{Realm: names[id], RealmID: id, People: len(people[id])})
 	}
 	return all
 }

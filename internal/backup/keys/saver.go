@@ -36,6 +36,9 @@ const savedMax = 3 << 20
 // prefixLen leaves three digits of a person in a shard's name: 4,096 shards, of 35 kB for a million people.
 const prefixLen = len(keytable.PersonRows) + 3
 
+// listenEvery is how often a [Saver] reads the lacking keys that a verification has noted.
+const listenEvery = 30 * time.Second
+
 // Saver copies some tables, which it only reads, to a backup. Use a new one for each call of [backup.Run].
 type Saver struct {
 	Tables []keytable.Table
@@ -45,6 +48,7 @@ type Saver struct {
 	rootKeys []string  // of each table at the last call, wrapped
 	dirs     []string  // of each table in the backup
 	noted    needs     // that the backup lacks
+	notedAt  time.Time // when those were read
 	gaps     backup.KeyGaps
 
 	mu    sync.Mutex        // while shards are copied
@@ -95,7 +99,7 @@ func (s *Saver) save(ctx context.Context, log *waltz.Client, store backup.Store,
 	if err != nil {
 		return err
 	}
-	if len(unsaved) == 0 && !isDue {
+	if len(unsaved) == 0 && !isDue && time.Since(s.notedAt) < listenEvery {
 		return nil
 	}
 	return s.noteLacking(ctx, store, catalog, unsaved, isDue)
@@ -271,12 +275,14 @@ func (s *Saver) noteLacking(ctx context.Context, store backup.Store, catalog *co
 		return err
 	}
 	maps.Copy(lacking, noted.Names)
+	lacking.removeUnpublished(catalog)
 	noted.Names = lacking.limited()
 	if err := noted.writeNames(ctx, store); err != nil {
 		return err
 	}
 
 	s.noted = noted.Names
+	s.notedAt = time.Now()
 	hadGaps := len(s.gaps) > 0
 	s.gaps = s.noted.gaps(catalog)
 	if len(s.gaps) > 0 && (again || !hadGaps) {

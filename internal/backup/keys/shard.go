@@ -45,7 +45,7 @@ func readShard(ctx context.Context, store backup.Store, dir string) (*shard, err
 	if err != nil {
 		return s, err
 	}
-	if len(names) == 0 {
+	if isList := dir == tablesDir || dir == lackingDir || dir == acceptedDir; len(names) == 0 && !isList {
 		s.damage = &backup.DamageError{Store: store.String(), Object: s.dir, Reason: "is missing: put back a copy, or run waltz backup run --keys-db"}
 	}
 

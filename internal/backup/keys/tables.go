@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,6 +63,9 @@ func readTables(ctx context.Context, store backup.Store) ([]stored, error) {
 		}
 		all = append(all, t)
 	}
+
+	// A damaged list hides further tables, so those who read the first table report it.
+	all[0].root.damage = cmp.Or(all[0].root.damage, further.damage)
 	return all, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/waltz-log/waltz/internal/backup"
@@ -12,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
-	"github.com/waltz-log/waltz/internal/text/plural"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
 
 // pendingMax needs take about 50 MiB.
@@ -25,17 +26,44 @@ type Verifier struct {
 	hasKeys bool // otherwise nothing is listed, which needs a further right
 	catalog *contract.Catalog
 
+	pendingMax int
+
 	mu      sync.Mutex
 	headers map[txn.Header]bool // of the records so far
 	pending needs               // not looked up yet
 	lacking needs
-	err     error // of the first lookup that has failed
+	unknown string // one of the realms that no service publishes
+	err     error  // of the first lookup that has failed
+}
+
+// Findings is the result of a [Verifier].
+type Findings struct {
+	Gaps       backup.KeyGaps
+	Tables     []string // the services that have events in the backup, but no root key
+	NotChecked []string
+
+	roots []string // of those tables, as in acceptedDir
+}
+
+// Count returns the number of people and tables whose keys are lacking.
+func (f Findings) Count() int { return f.Gaps.People() + len(f.roots) }
+
+// String names what is lacking.
+func (f Findings) String() string {
+	var all []string
+	if len(f.Gaps) > 0 {
+		all = append(all, fmt.Sprint("the keys of ", f.Gaps))
+	}
+	for _, service := range f.Tables {
+		all = append(all, fmt.Sprintf("the table of keys of the service %q", service))
+	}
+	return strings.Join(all, ", and ")
 }
 
 // NewVerifier returns a verifier for a backup with some outline.
 func NewVerifier(store backup.Store, o backup.Outline) *Verifier {
 	return &Verifier{
-		store: store, hasKeys: o.HasKeys, catalog: contract.Parse(o.Declarations),
+		store: store, hasKeys: o.HasKeys, catalog: contract.Parse(o.Declarations), pendingMax: pendingMax,
 		headers: map[txn.Header]bool{}, pending: needs{}, lacking: needs{},
 	}
 }
@@ -44,12 +72,16 @@ func NewVerifier(store backup.Store, o backup.Outline) *Verifier {
 func (v *Verifier) Visit(ctx context.Context, records record.Frame) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if !v.hasKeys && len(v.lacking) >= v.pendingMax { // all keys are lacking, so the number is only a warning
+		return
+	}
+
 	for r := range records.Trusted() {
 		v.headers[r.Header] = true
 	}
 
 	v.pending.add(records)
-	if len(v.pending) >= pendingMax {
+	if len(v.pending) >= v.pendingMax {
 		v.lookUp(ctx)
 	}
 }
@@ -62,28 +94,25 @@ func (v *Verifier) lookUp(ctx context.Context) {
 		lacking, v.err = lacking.lackingIn(ctx, v.store)
 	}
 	if v.err == nil {
+		v.unknown = max(v.unknown, lacking.removeUnpublished(v.catalog))
 		maps.Copy(v.lacking, lacking)
 	}
 }
 
-// Finish returns the people whose key is lacking, and says what could not be checked. It also reads all other keys.
-// Its error is the store's, or the first [*backup.DamageError].
-func (v *Verifier) Finish(ctx context.Context) (_ backup.KeyGaps, notChecked []string, _ error) {
+// Finish also reads all other keys. Its error is the store's, or the first [*backup.DamageError].
+func (v *Verifier) Finish(ctx context.Context) (f Findings, _ error) {
 	if v.hasKeys {
-		tables, err := readTables(ctx, v.store)
-		if err != nil {
-			return nil, nil, err
+		if err := v.checkTables(ctx, &f); err != nil {
+			return f, err
 		}
-		for _, t := range tables {
-			if err := t.verify(ctx, v.store); err != nil {
-				return nil, nil, err
-			}
-		}
-		notChecked = v.notChecked(tables)
 	}
 
 	v.lookUp(ctx)
-	return v.lacking.gaps(v.catalog), notChecked, v.err
+	f.Gaps = v.lacking.gaps(v.catalog)
+	if v.unknown != "" {
+		f.NotChecked = append(f.NotChecked, "texts that look sealed, but are of no service's realm, such as of the realm with the ID "+v.unknown)
+	}
+	return f, v.err
 }
 
 func (t stored) verify(ctx context.Context, store backup.Store) error {
@@ -99,20 +128,42 @@ func (t stored) verify(ctx context.Context, store backup.Store) error {
 	return t.root.damage
 }
 
-func (v *Verifier) notChecked(tables []stored) (all []string) {
-	for _, b := range v.catalog.Others("") {
-		for _, k := range b.Kinds {
-			if k.Opaque && b.HasPersonalData() && v.headers[k.Header] {
-				all = xslices.AppendNew(all, fmt.Sprintf("the keys for events of the kind %q, whose own codec may hide sealed values", k.Name))
-			}
-		}
-
-		// Tokens need the root key, but don't say which one.
-		if b.Keys != nil && !slices.ContainsFunc(tables, func(t stored) bool { return t.rootID() == b.Keys.Root }) {
-			all = xslices.AppendNew(all, fmt.Sprintf("the table of keys of the service %q, which is not in this backup", b.Service))
+func (v *Verifier) checkTables(ctx context.Context, f *Findings) error {
+	tables, err := readTables(ctx, v.store)
+	if err != nil {
+		return err
+	}
+	for _, t := range tables {
+		if err := t.verify(ctx, v.store); err != nil {
+			return err
 		}
 	}
-	return all
+	accepted, err := readShard(ctx, v.store, acceptedDir)
+	if err != nil {
+		return err
+	}
+
+	for _, b := range v.catalog.Others("") {
+		hasEvents := false
+		for _, k := range b.Kinds {
+			hasEvents = hasEvents || v.headers[k.Header] && !k.ReadOnly
+			if k.Opaque && b.HasPersonalData() && v.headers[k.Header] {
+				f.NotChecked = xslices.AppendNew(f.NotChecked, fmt.Sprintf("the keys for events of the kind %q, whose own codec may hide sealed values", k.Name))
+			}
+		}
+		if b.Keys == nil || slices.ContainsFunc(tables, func(t stored) bool { return t.rootID() == b.Keys.Root }) {
+			continue
+		}
+
+		// Tokens and hidden values need the root key, too, but only the declarations say which one.
+		if root := keytable.RootRow + "." + b.Keys.Root; b.Keys.Root != "" && hasEvents && !accepted.Names[root] {
+			f.Tables = xslices.AppendNew(f.Tables, b.Service)
+			f.roots = xslices.AppendNew(f.roots, root)
+		} else {
+			f.NotChecked = xslices.AppendNew(f.NotChecked, fmt.Sprintf("the table of keys of the service %q, which is not in this backup", b.Service))
+		}
+	}
+	return nil
 }
 
 // Note hands the result of Finish to the backup's writer, which tells the status. It writes only if there is news.
@@ -135,14 +186,14 @@ func (v *Verifier) Note(ctx context.Context) error {
 	return noted.writeNames(ctx, v.store)
 }
 
-// Accept records that the keys which Finish has found lacking are lost for good. people must be their number, so
+// Accept records that the keys which Finish has found lacking are lost for good. count must be [Findings.Count], so
 // that an acceptance never covers more than the operator has seen.
-func (v *Verifier) Accept(ctx context.Context, people int) error {
+func (v *Verifier) Accept(ctx context.Context, f Findings, count int) error {
 	if !v.hasKeys {
 		return fmt.Errorf("nothing was accepted, because %s has no keys at all", v.store)
 	}
-	if found := v.lacking.gaps(v.catalog).People(); found != people {
-		return fmt.Errorf("nothing was accepted, because the backup lacks the keys of %s, and not of %d", plural.People(found), people)
+	if f.Count() != count {
+		return fmt.Errorf("nothing was accepted, because the backup lacks %s, which makes %d, and not %d", f, f.Count(), count)
 	}
 
 	accepted, err := readShard(ctx, v.store, acceptedDir)
@@ -150,5 +201,8 @@ func (v *Verifier) Accept(ctx context.Context, people int) error {
 		return err
 	}
 	maps.Copy(accepted.Names, v.lacking)
+	for _, root := range f.roots {
+		accepted.Names[root] = true
+	}
 	return accepted.writeNames(ctx, v.store)
 }

@@ -259,17 +259,20 @@ func TestAnInstanceWithoutItsSiteRunsNoReactionOnADump(t *testing.T) {
 		dump := filepath.Join(t.TempDir(), "dump.db")
 		a.execAll(`VACUUM INTO '` + dump + `'`)
 
-		laptop := a.in("").with(func(o *service.Options) { o.Database = sqlite.At(dump) }).start(charging...)
-		laptop.put(funded{"a", 1})
-		settle()
-		require.Zero(t, charges.Load())
-		require.Contains(t, a.statusText(), "has no site, and uses a copy")
-		require.NoError(t, laptop.stop())
+		onLaptop := a.in("").with(func(o *service.Options) { o.Database = sqlite.At(dump) })
+		for version := 1; version <= 2; version++ {
+			laptop := onLaptop.version(version).start(charging...)
+			laptop.put(funded{"a", 1})
+			settle()
+			require.Zero(t, charges.Load())
+			require.Contains(t, a.statusText(), "has no site, and uses a copy")
+			require.NoError(t, laptop.stop())
+		}
 
 		// On the database itself, a forgotten site is only a risk.
-		a.in("").start(charging...)
+		a.in("").version(2).start(charging...)
 		settle()
-		require.EqualValues(t, 1, charges.Load())
+		require.EqualValues(t, 2, charges.Load())
 		require.Contains(t, a.statusText(), "has no site, but uses")
 		require.NotContains(t, a.statusText(), "uses a copy")
 	})
@@ -281,7 +284,7 @@ func TestAnInstanceWithoutItsSiteRecognizesItsDatabase(t *testing.T) {
 		require.NoError(t, s.in("a").start(bank...).stop())
 		require.Contains(t, s.sql(`SELECT record FROM waltz_service_records`)[0], `"places":[`)
 
-		s.start(bank...).put(funded{"a", 1})
+		s.version(2).start(bank...).put(funded{"a", 1})
 
 		require.Contains(t, s.statusText(), "has no site, but uses")
 		require.NotContains(t, s.statusText(), "uses a copy")

@@ -42,7 +42,7 @@ func (t *tally) addStopped(all []*Reaction) {
 	allHold := len(t.beats) > 0 && !slices.ContainsFunc(t.beats, func(b heartbeat.Beat) bool { return !b.Held })
 	declared := slices.ContainsFunc(all, func(r *Reaction) bool { return !r.Dropped && len(t.declaring(r)) > 0 })
 	if allHold && declared && len(byCause) == 0 {
-		add("All its instances run with --hold-reactions, WALTZ_HOLD_REACTIONS or Options.HoldReactions, so no task runs. To see what waits:", "list --open")
+		add("All its instances run with --hold-reactions, WALTZ_HOLD_REACTIONS or Options.HoldReactions, or without WALTZ_SITE on a copy of a database that has a site, so no task runs. To see what waits:", "list --open")
 		t.ReactionFindings[len(t.ReactionFindings)-1].Level = Warn
 	}
 	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
@@ -74,7 +74,7 @@ func (t *tally) causeOf(r *Reaction) string {
 	case len(all) == 0:
 		return "The running release lacks the reaction, as after a rollback. Deploy one that declares it." + drop
 	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held }):
-		return "The running instances hold their reactions. Restart one without --hold-reactions, WALTZ_HOLD_REACTIONS and Options.HoldReactions."
+		return "The running instances hold their reactions. Restart one without --hold-reactions, WALTZ_HOLD_REACTIONS and Options.HoldReactions, and with WALTZ_SITE if its database has a site."
 	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held && b.Waiting == "" && b.BehindMS == 0 }):
 		return "The instances that have the reaction are not ready: waltz service status says why."
 	case slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return len(b.Failures) > 0 }):

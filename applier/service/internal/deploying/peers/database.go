@@ -36,12 +36,17 @@ func (m *Member) Identify(ctx context.Context, proposed contract.Database, site 
 	ctx, cancel := context.WithTimeout(ctx, 2*samplesWait)
 	defer cancel()
 
+	var places []string
+	if m.locate != nil {
+		places, _ = m.locate(ctx) // the stored places stay, and the next call tries again
+	}
+
 	var stored, wanted contract.Identity
 	err := m.Note(ctx, func(o *registry.Observed) {
 		stored = o.Database
 		o.Database = cmp.Or(o.Database, proposed.Identity)
 		o.Database.Site = cmp.Or(site, o.Database.Site, proposed.Site)
-		o.Places = withPlaces(o.Places, m.places)
+		o.Places = withPlaces(o.Places, places)
 		wanted = o.Database
 	})
 	if err == nil && stored != wanted { // Note does not tell whether it could write

@@ -47,9 +47,9 @@ type Member struct {
 	record   *registry.Record // Join sets it, before the first claim
 	noted    bool             // the deploy metadata has HasPeers; only Run uses it
 
-	unstoredSite string   // Identify has not read it back yet; after Open, only Run uses it
-	places       []string // of the database, if the instance has a site
+	unstoredSite string // Identify has not read it back yet; after Open, only Run uses it
 	stray        contract.Stray
+	locate       func(context.Context) ([]string, error) // nil unless the instance has a site
 
 	build  atomic.Pointer[contract.Build] // with its samples; Join sets it, and from then on Run
 	joined atomic.Bool
@@ -95,7 +95,7 @@ type Seen struct {
 	Veteran bool              // see contract.Candidate
 
 	Database contract.Database // its identity is only a proposal: see [Member.Identify]
-	Places   []string          // that the deploy metadata of its own version has
+	Places   []string          // that the deploy metadata of any version has
 	Restarts bool              // the build has served on these tables
 	Raises   bool              // it must raise the fence, which only the running instance knows
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,9 @@ func checkOtherDatabases(ctx context.Context, f *inspection) (err error) {
 	catalog := cmp.Or(f.Peers.Catalog, &contract.Catalog{})
 	f.Peers.Database = contract.Database{Identity: f.identity(catalog), Partitions: f.Set, OneVersion: f.OwnDatabase}
 	f.Peers.Places = f.own.Record.Places
+	for _, v := range f.versions.All {
+		f.Peers.Places = slices.Concat(f.Peers.Places, v.Record.Places)
+	}
 	f.Peers.Restarts = f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
 
 	r := f.resident()

@@ -3,19 +3,26 @@ package app
 import (
 	"context"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/personal"
 	"github.com/waltz-log/waltz/applier/service/reports"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/ops/resume"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/pglog"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 type (
@@ -60,6 +67,20 @@ func execIn(t *testing.T, file, statement string) {
 	require.NoError(t, err)
 }
 
+// planOfWaltz returns what waltz resume lists for a database that has both the log and the tables.
+func planOfWaltz(t *testing.T, address string) string {
+	var output strings.Builder
+	asGuest := waltz.Options{Schemes: []waltz.Scheme{pglog.NewScheme(pglog.Options{Guest: true})}}
+	command := resume.Command{
+		DB: address, Stdout: &output, Stderr: &output, Complete: strings.Clone, Limit: context.WithCancel,
+		Dial:     func(ctx context.Context) (*waltz.Client, error) { return waltz.Dial(ctx, address, asGuest) },
+		Progress: func(context.Context, string) (func(string), func()) { return func(string) {}, func() {} },
+	}
+
+	require.ErrorContains(t, command.Run(t.Context()), "--yes")
+	return output.String()
+}
+
 func TestResumePromotesADump(t *testing.T) {
 	t.Parallel()
 	pair := dbtest.PostgreSQLPair(t)
@@ -79,6 +100,9 @@ func TestResumePromotesADump(t *testing.T) {
 
 	stdout, _ := exits(t, 1, in(loaded), "resume")
 	require.Regexp(t, `(?s)database: it may be a copy.*notes/mail runs, with 1 open task`, stdout)
+	assert.Contains(t, stdout, "not checked:\n  whether the former production still runs")
+	assert.NotContains(t, stdout, "lets notes destroy the keys", "the program lists these people itself")
+	assert.Contains(t, planOfWaltz(t, pair.URL(loaded)), "lets notes destroy the keys")
 	require.Zero(t, mails.Load())
 
 	stdout, _ = exits(t, 0, in(loaded), "resume", "--yes")
@@ -86,6 +110,28 @@ func TestResumePromotesADump(t *testing.T) {
 	require.Eventually(t, func() bool { return mails.Load() == 1 }, time.Minute, 5*time.Millisecond)
 	stdout, _ = exits(t, 0, in(loaded), "verify")
 	require.Contains(t, stdout, "report total: ok\nidempotency-keys: ok\npersonal-keys: ok\nno differences")
+}
+
+func TestResumePromotesNoDumpWhileProductionWritesTheArchive(t *testing.T) {
+	testrun.Long(t) // it watches the archive for 15 seconds
+	t.Parallel()
+	pair := dbtest.PostgreSQLPair(t)
+	former, loaded, archive := pair.CreateDatabase(t), pair.CreateDatabase(t), t.TempDir()
+	in := func(database string) *program {
+		return notes(environment{"WALTZ_LOG": pair.URL(database) + "&archive=" + archive, "WALTZ_DB": pair.URL(database)}, strings.Clone)
+	}
+	serving(t, in(former))
+	poll.Eventually(t, func() bool {
+		writer, _ := os.ReadFile(filepath.Join(archive, "writer"))
+		return strings.Contains(string(writer), `"running":true`)
+	}, time.Minute, 10*time.Millisecond)
+	require.NoError(t, pair.Load(loaded, pair.Dump(t, former)))
+	serving(t, in(loaded))
+
+	stdout, stderr := exits(t, 1, in(loaded), "resume", "--yes")
+
+	require.NotContains(t, stdout, "done:")
+	require.Contains(t, stderr, "another writer, which is running")
 }
 
 func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
@@ -98,12 +144,19 @@ func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
 		return stdout
 	}
 	url, signal, wait := serving(t, club(env, new(atomic.Int64)))
-	require.Contains(t, call("POST", url+"/notes", `{"ID":1}`), "200")
+	require.Contains(t, call("POST", url+"/notes", `{"ID":1,"Text":"a secret"}`), "200")
 	require.Contains(t, call("POST", url+"/members", `{"ID":"ann"}`), "200")
 	require.Contains(t, call("GET", url+"/notes/1", ""), "200")
 	signal()
 	require.Zero(t, wait())
 	require.Contains(t, verify(0, "--output", "json"), `"checks":[{"name":"report total"},{"name":"idempotency-keys"},{"name":"personal-keys"}]`)
+
+	// A user without a grant does not see the table either.
+	execIn(t, keys, `ALTER TABLE waltz_personal_keys RENAME TO hidden`)
+	require.Contains(t, verify(0), "not checked: personal-keys: the user sees no table")
+	execIn(t, keys, `CREATE TABLE waltz_personal_keys (name TEXT PRIMARY KEY, content TEXT)`)
+	require.Regexp(t, `personal-keys: WRONG\s+keys of personal data are missing`, verify(1))
+	execIn(t, keys, `INSERT INTO waltz_personal_keys SELECT * FROM hidden`)
 
 	execIn(t, keys, `UPDATE waltz_personal_keys SET content = 'erased' WHERE name LIKE 'person.%'`)
 	require.Regexp(t, `personal-keys: WRONG\s+the key was destroyed without an erasure in this log: "ann"`, verify(1))
@@ -113,7 +166,8 @@ func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
 	require.Contains(t, verify(0), "not checked: personal-keys: set WALTZ_KEYS_SECRET")
 
 	execIn(t, tables, `DELETE FROM `+reportTable(t, tables))
-	require.Contains(t, verify(1, "--record"), "report total: WRONG")
+	require.Regexp(t, `report total: WRONG\s+the report differs from its SELECT in at least 1 row`, verify(1, "--record"))
+	require.NotContains(t, verify(1), "a secret")
 	require.NotContains(t, verify(1, "--output", "json"), "known_damage", "the rows are sound")
 
 	execIn(t, tables, `DELETE FROM waltz_keys`)

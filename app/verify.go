@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/ops/servicecheck"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
 
 // The checks that --skip can name. What they find stays in the log, also after its correction.
@@ -152,7 +153,7 @@ func (p *program) verifyRequests(ctx context.Context) (check service.VerifiedChe
 func (p *program) verifyPeople(ctx context.Context, o service.Options) (check service.VerifiedCheck, _ error) {
 	const loadKeys = "Load the missing keys from a backup. If they are still missing then, erase those people with the command commit."
 	found, err := personal.Audit(ctx, o, p.events...)
-	if errors.Is(err, personal.ErrKeyMissing) { // the log has sealed values, and the table has no keys at all
+	if isEmpty := errors.Is(err, personal.ErrKeyMissing) && !errors.Is(err, keytable.ErrInvisible); isEmpty {
 		check.Problems = []string{err.Error()}
 		return check, nil
 	}
@@ -160,6 +161,7 @@ func (p *program) verifyPeople(ctx context.Context, o service.Options) (check se
 		return check, err
 	}
 
+	check.Unchecked = found.NotChecked
 	add := func(people []personal.MissingKey, problem, remedy string) {
 		for _, k := range people {
 			check.Problems = append(check.Problems, problem+": "+describeKey(k))

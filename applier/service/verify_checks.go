@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/verify"
+	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
 // VerifiedCheck is the result of a check beside the replay of the declared tables, such as that of a report.
@@ -64,9 +65,9 @@ func (v *Verification) addReports(ctx context.Context, c candidate) {
 			check.Unchecked = []string{"the program has wrapped its query, so only Report.Verify can compare it"}
 		} else if wrong, err := comparer.Compare(ctx, site, r); err != nil {
 			check.Unchecked = []string{err.Error()}
-		} else if len(wrong) > 0 {
-			check.Problems = wrong
-			check.Remedies = []string{"The report differs from its SELECT. Deploy the service with a higher Options.Version, which fills it again."}
+		} else if wrong > 0 { // the output may go to a pipeline's log, so it has no values
+			check.Problems = []string{"the report differs from its SELECT in at least " + plural.Count(wrong, "row") + ", which Report.Verify shows"}
+			check.Remedies = []string{"Deploy the service with a higher Options.Version, which fills it again."}
 		}
 		v.Add(check)
 	}

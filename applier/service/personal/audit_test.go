@@ -2,6 +2,7 @@ package personal
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -39,6 +40,37 @@ func TestAnAuditNamesWhoWasErasedOutsideTheLog(t *testing.T) {
 	found, err = Audit(t.Context(), o, events()...)
 	require.NoError(t, err)
 	require.Empty(t, found.Destroyed)
+}
+
+func TestAnAuditMissesNobodyWhomTheLogErases(t *testing.T) {
+	t.Parallel()
+	o, _ := newSite(t, "sqlite")
+	s, stop := start(t, o)
+	loadDump := dumpKeys(t, o)
+	join(t, s, "ann")
+	put(t, s, left{"ann"})
+	stop()
+	loadDump()
+
+	found, err := Audit(t.Context(), o, events()...)
+
+	require.NoError(t, err)
+	require.Zero(t, found)
+}
+
+func TestAnAuditDoesNotJudgeTheErasuresOfAnotherBuild(t *testing.T) {
+	t.Parallel()
+	o, _ := newSite(t, "sqlite")
+	s, _ := start(t, o, withPauses(byPausing())...)
+	join(t, s, "ann")
+	put(t, s, paused{"ann"})
+	awaitMarks(t, s)
+
+	found, err := Audit(t.Context(), o, withPauses()...)
+
+	require.NoError(t, err)
+	require.Empty(t, found.Destroyed)
+	require.Contains(t, fmt.Sprint(found), `the kind "paused"`)
 }
 
 func TestAnErasureThatFindsNoKeyIsLogged(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/pglog/identity"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
@@ -58,21 +57,16 @@ func Waiting(ctx context.Context, o service.Options, all ...service.Event) (held
 
 // erasable returns the subjects that the log erases, and that still have a key.
 func (f *follower) erasable(ctx context.Context) (subjects []string, _ error) {
-	erased := map[string]string{}
-	for e, err := range f.history(ctx, extension.Scanned{}) {
-		if err != nil {
-			return nil, err
-		}
-		for row, by := range f.vault.erasedBy(e.value) {
-			erased[row] = by.subject
-		}
+	a := newAudit(f)
+	if err := a.readErasures(ctx); err != nil {
+		return nil, err
 	}
 
-	rows, err := f.getAll(ctx, slices.Collect(maps.Keys(erased)))
+	rows, err := f.getAll(ctx, slices.Collect(maps.Keys(a.erased)))
 	if err != nil {
 		return nil, err
 	}
-	for row, subject := range erased {
+	for row, subject := range a.erased {
 		if keytable.KeyID(rows[row]) != "" {
 			subjects = append(subjects, subject)
 		}
@@ -88,6 +82,11 @@ func inspect(ctx context.Context, o service.Options, all []service.Event, do fun
 			return errors.New("the service has no keys of personal data, because its events lack personal.Keys")
 		}
 		f := v.store.(*follower)
+		if errors.Is(f.locked, ErrKeyMissing) {
+			if exists, err := f.Exists(ctx); err != nil || !exists {
+				return fmt.Errorf("%w; otherwise, %w", keytable.ErrInvisible, f.locked)
+			}
+		}
 		if f.locked != nil {
 			return f.locked
 		}

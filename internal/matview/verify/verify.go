@@ -35,7 +35,12 @@ type View struct {
 type Result struct {
 	Wrong      []string // some of the rows that differ
 	NotChecked string   // why it is not known whether the view is right
+	Doubt      string   // NotChecked without the values of its row
 	Forgiven   bool     // it is right, but breaks ties or rounds in another way
+}
+
+func doubtful(row, doubt string) Result {
+	return Result{NotChecked: row + ", but " + doubt, Doubt: doubt}
 }
 
 // checker compares one view.
@@ -73,7 +78,7 @@ func Compare(ctx context.Context, tx *sql.Tx, d sqldialect.Dialect, v View) (Res
 	if err != nil || len(lenient.Wrong) > 0 {
 		return lenient, err
 	}
-	return Result{NotChecked: strict.Wrong[0] + ", but the SELECT may show any of several strings that are equal under their collation"}, nil
+	return doubtful(strict.Wrong[0], "the SELECT may show any of several strings that are equal under their collation"), nil
 }
 
 // merging are the words with which a SELECT takes one of several equal values.
@@ -155,7 +160,7 @@ func (c *checker) judge(ctx context.Context, found difference) (Result, error) {
 		}
 	}
 	if doubt != "" {
-		return Result{NotChecked: found.rows[0] + ", but " + doubt}, nil
+		return doubtful(found.rows[0], doubt), nil
 	}
 	return Result{Wrong: found.rows}, nil
 }

@@ -32,6 +32,9 @@ const (
 // ErrKeyMissing means that a key was lost, although its person was not erased.
 var ErrKeyMissing = errors.New("keys of personal data are missing: check WALTZ_KEYS_DB and WALTZ_KEYS_SECRET, or load the keys from a backup or a dump of the table waltz_personal_keys")
 
+// ErrInvisible means that the table does not exist, or that the user has no right to see it.
+var ErrInvisible = errors.New("the user sees no table waltz_personal_keys, perhaps for lack of a grant")
+
 // Table is the table of keys. Each row has a name and a content.
 type Table struct {
 	DB      *sql.DB

@@ -16,61 +16,57 @@ import (
 // Verify implements [report.Keeper].
 func (k *keeper) Verify(ctx context.Context, r *model.Report) error {
 	began := time.Now()
-	wrong, notChecked, err := k.compare(ctx, r)
+	found, err := k.compare(ctx, r)
 	switch {
 	case err != nil:
 		return err
-	case len(wrong) > 0:
-		return errors.New("it differs from its SELECT:\n\t" + strings.Join(wrong, "\n\t"))
-	case notChecked != "":
-		k.Logger.Warn("a report could not be checked against its SELECT", "report", r.Name, "reason", notChecked, "took", time.Since(began))
+	case len(found.Wrong) > 0:
+		return errors.New("it differs from its SELECT:\n\t" + strings.Join(found.Wrong, "\n\t"))
+	case found.NotChecked != "":
+		k.Logger.Warn("a report could not be checked against its SELECT", "report", r.Name, "reason", found.NotChecked, "took", time.Since(began))
 	}
 	return nil
 }
 
 // Compare implements [report.Comparer]. Its keeper is never started, so it takes no lease.
-func (Query) Compare(ctx context.Context, s *report.Site, r *model.Report) ([]string, error) {
+func (Query) Compare(ctx context.Context, s *report.Site, r *model.Report) (wrong int, _ error) {
 	db, err := s.OpenDB()
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	defer db.Close()
 
 	k := &keeper{Site: s, db: db}
 	if err := k.compileAll(ctx, false); err != nil {
-		return nil, err
+		return 0, err
 	}
-	wrong, notChecked, err := k.compare(ctx, r)
-	if len(wrong) == 0 && notChecked != "" {
-		return nil, errors.New(notChecked)
+	found, err := k.compare(ctx, r)
+	if found.NotChecked != "" {
+		return 0, errors.New("a row differs from its SELECT, but " + found.Doubt)
 	}
-	return wrong, err
+	return len(found.Wrong), err
 }
 
-func (k *keeper) compare(ctx context.Context, r *model.Report) (wrong []string, notChecked string, _ error) {
+func (k *keeper) compare(ctx context.Context, r *model.Report) (verify.Result, error) {
 	db, err := k.OpenDB() // on MySQL, the settings stay with the connection
 	if err != nil {
-		return nil, "", err
+		return verify.Result{}, err
 	}
 	defer db.Close()
 	tx, err := sqltable.BeginSnapshot(ctx, db, k.Dialect)
 	if err != nil {
-		return nil, "", err
+		return verify.Result{}, err
 	}
 	defer func() { _ = tx.Rollback() }() // it has only read
 
 	c := sqltable.Standard(tx)
 	if err := sqltable.ExecAll(ctx, c, upkeep.Unlimited(k.Dialect)...); err != nil {
-		return nil, "", err
+		return verify.Result{}, err
 	}
 	if err := k.readable(ctx, c, r.Name); err != nil {
-		return nil, "", err
+		return verify.Result{}, err
 	}
 
 	v := k.plan.View(r.Name)
-	found, err := verify.Compare(ctx, tx, k.Dialect, verify.View{Columns: v.Columns, Stored: v.Select, Select: k.selects[v.Name], Clock: k.plan.ClockOf(v.Name)})
-	if err != nil {
-		return nil, "", err
-	}
-	return found.Wrong, found.NotChecked, nil
+	return verify.Compare(ctx, tx, k.Dialect, verify.View{Columns: v.Columns, Stored: v.Select, Select: k.selects[v.Name], Clock: k.plan.ClockOf(v.Name)})
 }

@@ -40,9 +40,9 @@ type ServerQuery interface {
 
 // Comparer is a [Query] that can verify a report without an instance.
 type Comparer interface {
-	// Compare returns some rows in which a report differs from its SELECT. An error means that it can't tell.
-	// It only reads, and needs no [Site.Tables].
-	Compare(ctx context.Context, s *Site, r *model.Report) (wrong []string, _ error)
+	// Compare returns the least number of rows in which a report differs from its SELECT. An error means that it
+	// can't tell, and names no row. It only reads, and needs no [Site.Tables].
+	Compare(ctx context.Context, s *Site, r *model.Report) (wrong int, _ error)
 }
 
 // Keeper keeps the reports of one instance. All methods may be called concurrently.

@@ -82,7 +82,12 @@ func (w *run[S]) commit(ctx context.Context) error {
 		}
 		if a, is := errors.AsType[*again](err); is {
 			w.res.Attempts--
-			err = cmp.Or(ctx.Err(), a.Wait(ctx))
+
+			// Again promises to call the function, even after the context has ended. The function may never
+			// block, and then does not notice that end.
+			ended := ctx.Err()
+			waitErr := a.Wait(ctx)
+			err = cmp.Or(ended, waitErr)
 		} else if executed {
 			err = w.awaitRetry(ctx, err)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
+	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -55,9 +56,6 @@ type Sandbox struct {
 	undelivered map[*reaction][]*model.Transaction // by subscription
 }
 
-// defaultLocksMax is how many locks a log allows, unless it is told otherwise.
-const defaultLocksMax = 256
-
 // NewSandbox returns a sandbox with empty tables. If Open would refuse the kinds, its methods return that error.
 func NewSandbox(all ...Event) *Sandbox {
 	b := &Sandbox{Now: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
@@ -73,7 +71,7 @@ func NewSandbox(all ...Event) *Sandbox {
 		e.program = program
 	}
 	decoder := project.NewDecoder(project.DecoderOptions{Program: e.program, Recent: new(model.Recent)})
-	b.decider = &decider{environment: e, decoder: decoder, locksMax: defaultLocksMax, sandbox: b}
+	b.decider = &decider{environment: e, decoder: decoder, locksMax: record.LocksDefault, sandbox: b}
 	b.reactions = reactions
 
 	part, failed := e.openExtension(context.Background(), new(Options), all, func(context.Context) *Decision { return b.deciding })

@@ -323,9 +323,12 @@ func (c *copier) end(ctx context.Context, t task, err error) {
 func (c *copier) addSettings(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.r.Timeout/2)
 	defer cancel()
+
+	// The settings are independent, so one that can't be read does not keep the others out of the backup.
 	retention, retentionErr := c.r.client.Retention(ctx)
-	kinds, err := c.r.client.Kinds(ctx)
-	err = cmp.Or(err, c.addHoles(ctx, retention))
+	kinds, kindsErr := c.r.client.Kinds(ctx)
+	holesErr := c.addHoles(ctx, retention)
+	err := cmp.Or(kindsErr, holesErr)
 	declarations, _, declarationsErr := c.r.client.Declarations(ctx)
 	if !errors.Is(declarationsErr, errors.ErrUnsupported) {
 		err = cmp.Or(err, declarationsErr)

@@ -239,12 +239,9 @@ func (w *Writer) setRetention(r *metadata.Retention) {
 	}
 }
 
-// defaultLocksMax is the limit of a log for which none was set.
-const defaultLocksMax = 256
-
 // setLocksMax puts the log's limit of locks into the manifest.
 func (w *Writer) setLocksMax(limit int) {
-	if limit == defaultLocksMax {
+	if limit == record.LocksDefault {
 		limit = 0
 	}
 	if limit != w.LocksMax {

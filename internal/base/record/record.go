@@ -17,6 +17,9 @@ const (
 	KeyMax     = 255 // bytes of a business key
 )
 
+// LocksDefault is how many locks a log allows in a transaction, unless it is told otherwise.
+const LocksDefault = 256
+
 const flagDataLeftOut = 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -1,7 +1,6 @@
 package pgstream
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -38,9 +37,13 @@ func Identify(ctx context.Context, conn *pgconn.PgConn) (capture.Position, error
 
 // DryRun runs the queries that come before a stream, without a slot.
 func DryRun(ctx context.Context, conn *pgconn.PgConn) error {
-	_, unidentified := Identify(ctx, conn)
-	_, unclaimed := Claim(ctx, conn, "dry run")
-	return cmp.Or(unidentified, unclaimed, conn.Exec(ctx, senderSQL).Close())
+	if _, err := Identify(ctx, conn); err != nil {
+		return err
+	}
+	if _, err := Claim(ctx, conn, "dry run"); err != nil {
+		return err
+	}
+	return conn.Exec(ctx, senderSQL).Close()
 }
 
 // unavailable reports whether a provider has removed or forbidden a function or a file, as Aurora does.

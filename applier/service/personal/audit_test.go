@@ -55,7 +55,7 @@ func TestAnAuditMissesNobodyWhomTheLogErases(t *testing.T) {
 	found, err := Audit(t.Context(), o, events()...)
 
 	require.NoError(t, err)
-	require.Zero(t, found)
+	require.Empty(t, found.Missing)
 }
 
 func TestAnAuditDoesNotJudgeTheErasuresOfAnotherBuild(t *testing.T) {

@@ -81,7 +81,8 @@ func TestResumeReleasesNothingAfterARefusalOfTheKeys(t *testing.T) {
 	}
 
 	require.ErrorIs(t, command.Run(t.Context()), refusal)
-	require.Contains(t, output.String(), `the keys of 1 person are destroyed for good, among them ["ann"]`)
+	require.Contains(t, output.String(), `erasures destroy the keys of 1 person for good: ["ann"]`)
+	require.Contains(t, output.String(), "erase everybody on your own list again")
 	require.NoError(t, s.CatchUp(t.Context()))
 	require.Contains(t, log.says(t, db, 1, "resume"), "the log was restored")
 

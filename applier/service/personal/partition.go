@@ -211,7 +211,7 @@ func (p *partition) flush(ctx context.Context) error {
 
 	// This is no error, because a person may have no sealed value.
 	for _, d := range p.keyless {
-		p.options.Logger.Warn("an erasure has found no key: if the person has sealed values, ErasedBy and Seal disagree on the ID, and the values still open",
+		p.options.Logger.Warn("an erasure has found no key: that is harmless if the person has no sealed value, or if their key was lost; otherwise, ErasedBy and Seal disagree on the ID, and the values still open",
 			"kind", d.kind, "partition", p.number, "transaction_id", d.cause)
 	}
 	if err := p.advance(ctx, false); err != nil {

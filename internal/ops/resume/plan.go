@@ -85,7 +85,11 @@ func (p *Plan) String() string {
 		follows = append(follows, "the promotion also lets the reactions of "+strings.Join(p.OtherServices, ", ")+" run: check their open tasks first")
 	}
 	if n := len(p.Erased); n > 0 {
-		follows = append(follows, fmt.Sprintf("the keys of %s are destroyed for good, among them %q", plural.People(n), p.Erased[:min(n, peopleShown)]))
+		shown := fmt.Sprintf("%q", p.Erased[:min(n, peopleShown)])
+		if n > peopleShown {
+			shown += " and others"
+		}
+		follows = append(follows, "erasures destroy the keys of "+plural.People(n)+" for good: "+shown)
 	}
 	for _, service := range p.OtherErasers {
 		follows = append(follows, "the promotion lets "+service+" destroy the keys of the people whom this log erases: resume in its own executable lists them")

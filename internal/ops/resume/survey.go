@@ -64,6 +64,9 @@ func (c *Command) survey(ctx context.Context, countsTasks bool) (*Plan, error) {
 	if s.promotes && s.formerArchive == nil {
 		s.NotChecked = append(s.NotChecked, "whether the former production still runs, so stop it before you confirm")
 	}
+	if goesBack := slices.ContainsFunc(s.Held, Hold.automatic); goesBack && s.Keys != nil {
+		s.NotChecked = append(s.NotChecked, "whether the log has lost erasures, so erase everybody on your own list again before you admit live traffic")
+	}
 
 	order := []string{heldDatabase, heldArchive, heldKeys, heldReactions}
 	slices.SortStableFunc(s.Held, func(a, b Hold) int { return slices.Index(order, a.What) - slices.Index(order, b.What) })

@@ -139,8 +139,9 @@ func (s *Storage) startOf(r *replica) txn.ID {
 }
 
 // Suffix returns about the first ID of the newest so many bytes of a replica. The records from it
-// on have at least that size, and at most 4 KiB and one frame more. If all records are smaller,
-// Suffix returns the local start. Errors: [ErrNoReplica], [ErrOutOfService].
+// on have at least that size, and at most 4 KiB and one frame more. A restart after a truncation
+// can add that truncated frame. If all records are smaller, Suffix returns the local start.
+// Errors: [ErrNoReplica], [ErrOutOfService].
 func (s *Storage) Suffix(_ context.Context, p txn.Partition, bytes int64) (txn.ID, error) {
 	s.mu.Lock()
 	r, err := s.servesLocked(p)
@@ -167,7 +168,7 @@ func tailSuffix(tail []replicas.Chunk, last txn.ID, bytes int64) (first txn.ID, 
 			break
 		}
 		first = c.First
-		bytes -= int64(max(c.Len, len(c.Frame)))
+		bytes -= int64(c.BytesMin())
 	}
 	return first, bytes
 }

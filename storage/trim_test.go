@@ -504,3 +504,23 @@ func TestOnlyTheFirstPartitionsKeepALargeSetting(t *testing.T) {
 	require.Len(t, s.Settings(), 1)
 	require.NoError(t, s.Close())
 }
+
+// A frame that waits for its segment keeps the records that a truncation has removed.
+func TestSuffixDoesNotCountTruncatedRecords(t *testing.T) {
+	const bytes = 5000
+	o := small(vfs.NewMem())
+	o.FlushBytes = 1 << 20
+	s := open(t, o)
+	defer func() { require.NoError(t, s.Close()) }()
+	m := join(t, s, 0, 1)
+	m.append(10, 1000)
+	m.append(10, 1000)
+	promise, err := s.Open(t.Context(), session.Open{Session: 2})
+	require.NoError(t, err)
+	require.NoError(t, s.Truncate(t.Context(), session.Truncate{Session: 2, Replica: promise.Replica, Last: 10}))
+
+	first, err := s.Suffix(t.Context(), 0, bytes)
+
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, len(from(readAll(t, s, 0, 1<<20), first)), bytes)
+}

@@ -71,8 +71,17 @@ type Chunk struct {
 	Frame       record.Frame   // nil if the frame is only in the journal
 	Buffer      *buffer.Buffer // memory of Frame, or nil if it is not used again
 	At          journal.Place
-	Len         int // size of the frame in the journal, if Frame is nil
-	Cost        int // bytes of memory that the chunk uses
+	Len         int  // size of the frame in the journal, if Frame is nil
+	Cost        int  // bytes of memory that the chunk uses
+	Truncated   bool // the frame has records above Last
+}
+
+// BytesMin returns the size of the records up to Last. It is 0 if only the journal could tell.
+func (c Chunk) BytesMin() int {
+	if c.Truncated {
+		return len(Cut(c.Frame, c.First, c.Last))
+	}
+	return max(c.Len, len(c.Frame))
 }
 
 // Hold returns a copy of chunks, whose frames can be read until [Release] is called for it.
@@ -217,6 +226,7 @@ func (r *State) truncate(last txn.ID) (freed int) {
 	r.Tail = r.Tail[:n]
 	if n := len(r.Tail); n > 0 && r.Tail[n-1].Last > last {
 		r.Tail[n-1].Last = last
+		r.Tail[n-1].Truncated = true
 	}
 	r.dropDamage(last)
 	return freed

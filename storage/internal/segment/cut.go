@@ -25,6 +25,7 @@ func (l *Log) Cut(end txn.ID) error {
 		return nil
 	}
 	l.w.positioned = true
+	l.w.cuts++
 	if err := l.detach(); err != nil {
 		return err
 	}

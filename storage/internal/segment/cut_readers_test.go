@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -72,4 +73,36 @@ func TestSeekWithAnExtentFromBeforeACut(t *testing.T) {
 			require.Empty(t, b.odd, "a truncation is no damage")
 		})
 	}
+}
+
+func TestSeekDuringTwoCuts(t *testing.T) {
+	b := twoSegments(t)
+	old := b.l.Extents()[0]
+	require.NoError(t, b.l.Cut(100))
+
+	// The second cut comes during the second lookup, whose probes are below those of the first.
+	var once sync.Once
+	got, _ := b.l.seek(old, func(x entry) bool {
+		if x.id < 60 {
+			once.Do(func() { require.NoError(t, b.l.Cut(20)) })
+		}
+		return true
+	})
+
+	require.InDelta(t, 18, int(got.id), 2)
+	require.Empty(t, b.odd, "a truncation is no damage")
+}
+
+func TestScrubOfAnExtentFromBeforeACut(t *testing.T) {
+	b := twoSegments(t)
+	old := b.l.Extents()[0]
+	x := b.l.openScrub(old)
+	defer x.close()
+	last, err := x.x.entry(old.entries - 1)
+	require.NoError(t, err)
+
+	require.NoError(t, b.l.Cut(50))
+	x.check(old.entries-1, last)
+
+	require.Empty(t, b.odd, "a truncation is no damage")
 }

@@ -57,6 +57,7 @@ type Extent struct {
 	First, Last txn.ID
 	Size        int64 // size in bytes; 0 means the size of the file
 	entries     int   // number of entries in the index; -1 means all in the file
+	cuts        int   // differs after each Cut of the segment, even if it has grown again
 }
 
 // Open lists the segments in a folder, but opens no file. The caller must then call Cut,

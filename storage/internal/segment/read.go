@@ -71,19 +71,20 @@ func (l *Log) damaged(e Extent, first, last txn.ID, off int64, why string) error
 // damaged, seek returns the start of the segment. It also reports the index, which is
 // then rebuilt.
 func (l *Log) seek(e Extent, before func(entry) bool) (at entry, next txn.ID) {
-	at, next, err := l.lookup(e, before)
-	if err == nil {
-		return at, next
-	}
+	for {
+		at, next, err := l.lookup(e, before)
+		if err == nil {
+			return at, next
+		}
 
-	// Cut may have shortened the index since the caller took the extent.
-	if now, exists := l.segmentAt(e.First); exists && now != e {
-		at, next, err = l.lookup(now, before)
+		// Cut may have shortened the index since the extent was taken.
+		now, exists := l.segmentAt(e.First)
+		if !exists || now.cuts == e.cuts {
+			l.suspectIndex(e, err)
+			return at, next
+		}
+		e = now
 	}
-	if err != nil {
-		l.suspectIndex(e.First, err)
-	}
-	return at, next
 }
 
 // segmentAt returns the current extent of the segment that begins with first.
@@ -117,12 +118,12 @@ func (l *Log) lookup(e Extent, before func(entry) bool) (at entry, next txn.ID, 
 }
 
 // suspectIndex notes that an index is damaged, so that Rebuild rebuilds it. It reports
-// the same index only once, and none of a segment that was removed during the read.
-func (l *Log) suspectIndex(first txn.ID, why error) {
-	if _, exists := l.segmentAt(first); !exists {
+// the same index only once, and none of a segment that was cut or removed during the read.
+func (l *Log) suspectIndex(e Extent, why error) {
+	if now, exists := l.segmentAt(e.First); !exists || now.cuts != e.cuts {
 		return
 	}
-	name := indexName(first)
+	name := indexName(e.First)
 	if old := l.suspect.Swap(&name); old == nil || *old != name {
 		l.c.Odd(l.path(name), why.Error())
 	}

@@ -173,7 +173,7 @@ func (l *Log) openScrub(e Extent) *indexScrub {
 func (s *indexScrub) fail(err error) {
 	if !s.bad {
 		s.bad = true
-		s.l.suspectIndex(s.e.First, err)
+		s.l.suspectIndex(s.e, err)
 	}
 }
 

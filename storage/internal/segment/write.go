@@ -18,6 +18,7 @@ const bufferMax = 1 << 20
 // writer is the state of the goroutine that writes the log.
 type writer struct {
 	positioned bool // Cut was called, so end is known
+	cuts       int  // calls of Cut that may have changed a file
 
 	end     txn.ID // last record that was written
 	active  *active
@@ -157,6 +158,7 @@ const writingMax = 2048
 
 // publish makes the new end of a segment visible to readers.
 func (l *Log) publish(e Extent) {
+	e.cuts = l.w.cuts
 	old := l.Extents()
 	all := make([]Extent, len(old), len(old)+1)
 	copy(all, old)

@@ -199,9 +199,12 @@ func (l linter) checkMaterialized() {
 				at = file.PlaceInSQL(l.text, d.SQL, p.At)
 			}
 		}
-		if p.Warning {
+		switch {
+		case p.Differs:
+			l.list.Warn(at, "SINK063", "%s", p.Text)
+		case p.Warning:
 			l.list.Warn(at, "SINK061", "%s", p.Text)
-		} else {
+		default:
 			l.list.Add(at, "SINK060", "%s", p.Text)
 		}
 	}

@@ -95,6 +95,7 @@ var codes = [][2]string{
 	{"SINK060", "a materialized view has SQL that can't be kept"},
 	{"SINK061", "a materialized view can be slow, or can stop the sink"},
 	{"SINK062", "the database has a plan for materialized views that this release can't follow"},
+	{"SINK063", "on MySQL or MariaDB, the result of a materialized view can differ from that of its SELECT"},
 	{binding.CodeKey, "a key that a sink can't have if its source is captured"},
 	{binding.CodeSelect, "a SELECT over a captured database has wrong syntax, or a name that the source does not have"},
 	{binding.CodeRefused, "a table or a column can't be captured, or the target can't store it"},

@@ -59,12 +59,12 @@ func refuse(at place, format string, args ...any) {
 }
 
 func (c *compiler) warn(at place, format string, args ...any) {
-	c.problems = union(c.problems, Problem{at.view, at.at, fmt.Sprintf(format, args...), true})
+	c.problems = union(c.problems, Problem{View: at.view, At: at.at, Text: fmt.Sprintf(format, args...), Warning: true})
 }
 
-// warned reports whether there is a warning for a place.
+// warned reports whether there is a warning of costs for a place.
 func (c *compiler) warned(at place) bool {
-	return slices.ContainsFunc(c.problems, func(p Problem) bool { return p.View == at.view && p.At == at.at })
+	return slices.ContainsFunc(c.problems, func(p Problem) bool { return p.View == at.view && p.At == at.at && !p.Differs })
 }
 
 // compile adds the last of some views to a plan.

@@ -51,6 +51,7 @@ type expr struct {
 	like   *like        // it is the null of that column's type
 
 	restored []string // by argument of a function that builds JSON: see [compiler.restoring]
+	rounded  *expr    // MySQL: the quotient that it returns, if that may have been stored; see [compiler.checkRounding]
 }
 
 type like struct {

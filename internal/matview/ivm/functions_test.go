@@ -167,13 +167,19 @@ func TestFunctionsGiveTheResultOfTheSelect(t *testing.T) {
 // choose returns the SQL of the cases that the database runs in a shape.
 func (j *judge) choose(cases []functionCase, kind string, s shape) (chosen []string) {
 	for _, c := range cases {
-		excepted := slices.Contains(c.except, j.letter+":"+s.name) || slices.Contains(c.except, j.release+":"+s.name)
-		if c.kind != kind || !strings.Contains(c.on, j.letter) || excepted {
+		if c.kind != kind || !strings.Contains(c.on, j.letter) || j.excepts(c, "absent") {
 			continue
+		}
+		if j.excepts(c, s.name) {
+			c.sql = withRemedy(c.sql)
 		}
 		if s == shapes[kind][0] || j.runs(s.around(j.dialect, c.sql)) {
 			chosen = append(chosen, c.sql)
 		}
 	}
 	return chosen
+}
+
+func (j *judge) excepts(c functionCase, name string) bool {
+	return slices.Contains(c.except, j.letter+":"+name) || slices.Contains(c.except, j.release+":"+name)
 }

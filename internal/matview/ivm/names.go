@@ -184,6 +184,7 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 	case e.Kind == sqltree.Cast && slices.Contains(catalogTypes, strings.TrimSuffix(e.Name, "[]")):
 		refuse(out.place, "the type %s reads the database's catalog: "+sqltree.Unmaterialize, e.Name)
 	}
+	c.checkRounding(out)
 	if c.Dialect == sqldialect.MySQL && out.divides() { // a division by zero gives null in a SELECT, but an error in an INSERT
 		t := c.typeOf(out.args[1])
 		t.null = true
@@ -204,6 +205,7 @@ func (c *compiler) bindColumn(e *sqltree.Expr, s *scope) *expr {
 	here := *braced(found)
 	here.place = at
 	here.whole = false
+	here.rounded = c.quotientIn(found) // the name of an output may stand for its stored value
 	return &here
 }
 
@@ -258,6 +260,7 @@ func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bo
 		refuse(out.place, "%s needs an argument", e.Name)
 	}
 	c.checkTimes(out)
+	c.checkRounding(out)
 	return out
 }
 

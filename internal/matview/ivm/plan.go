@@ -89,12 +89,13 @@ type Definition struct {
 	Indexes      [][]string
 }
 
-// Problem is something in a view that can't be kept, or that is slow.
+// Problem is something in a view that can't be kept, that is slow, or whose result may differ.
 type Problem struct {
 	View    string
 	At      int // offset in its SQL, in bytes; -1 if it is about its indexes
 	Text    string
 	Warning bool
+	Differs bool // the warning is that the result may differ from that of the SELECT
 }
 
 // Plan says how all materialized views of a sink are kept. Its JSON has what a batch needs, and is stored in

@@ -42,7 +42,19 @@ func (s *clauses) aggregated() bool {
 
 // query plans a SELECT.
 func (c *compiler) query(tree *sqltree.Select, env *environment) *query {
-	return c.finish(c.clauses(tree, env, nil))
+	s := c.clauses(tree, env, nil)
+	quotients := mapped(s.outs, c.quotientIn)
+	q := c.finish(s)
+
+	// The query that reads the result may get it from a temporary table.
+	q.outs = slices.Clone(q.outs)
+	for i, origin := range quotients {
+		if origin != nil {
+			q.outs[i] = placed(q.outs[i], q.outs[i].place)
+			q.outs[i].rounded = origin
+		}
+	}
+	return q
 }
 
 // clauses resolves the names of a SELECT. outer is for those of the query around it, and may be nil.
@@ -79,6 +91,7 @@ func (c *compiler) clauses(tree *sqltree.Select, env *environment, outer *correl
 	names.aliasesFirst = c.Dialect == sqldialect.MySQL
 	names.grouped = s.groupBy
 	s.having = conjuncts(c.bind(tree.Having, names))
+	c.checkRoundingOfKeys(s.groupBy, slices.Concat(s.exprs(), s.having))
 	c.restoreSubtypes(s)
 	c.groupingSets(s)
 	s.order = only(s.order, func(k sortKey) bool { return !k.constant() })

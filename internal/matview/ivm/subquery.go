@@ -29,8 +29,13 @@ func (c *compiler) bindSubquery(e *expr, tree *sqltree.Select, s *scope) {
 	around.aliases = nil
 	o := &correlation{scope: &around}
 	problems := c.problems
-	c.clauses(tree, s.environment, o) // only to find the columns
+	outs := c.clauses(tree, s.environment, o).outs // only to find the columns
 	c.problems = problems
+	if origin := c.firstQuotient(outs); origin != nil && e.name == "scalar" {
+		e.rounded = origin
+	} else if origin != nil && e.name != "exists" {
+		c.warnOfRounding(origin)
+	}
 	e.sub = &subquery{tree: tree, env: s.environment, tested: len(e.args), names: o.names, typ: typ{null: true}}
 	e.args = append(e.args, o.args...)
 	if e.name != "scalar" && e.name != "array" {
@@ -78,6 +83,7 @@ func (c *compiler) attachGuarded(b *block, e *expr, lenient bool, guards []*expr
 	}
 	c.checkJoins(e.place, b)
 	value.place = e.place
+	value.rounded = e.rounded
 	b.attached = append(b.attached, [2]*expr{key, &value})
 	return &value
 }

@@ -61,6 +61,7 @@ type column struct {
 	asText   bool               // see [table.storeAsText]
 	declared schema.Kind        // in a table of the sink
 	native   *schema.NativeType // likewise; nil for other kinds
+	rounded  *expr              // as in its expression
 
 	sum, distinct bool    // counter: it sums or counts the values of its expression
 	lookup        *lookup // lookedUp
@@ -95,7 +96,7 @@ func over(t *table) (*block, *item) {
 }
 
 func (it *item) col(c *column) *expr {
-	return &expr{place: it.place, kind: sqltree.Column, item: it, column: c}
+	return &expr{place: it.place, kind: sqltree.Column, item: it, column: c, rounded: c.rounded}
 }
 
 func (it *item) cols(all []*column) []*expr { return mapped(all, it.col) }
@@ -218,6 +219,9 @@ func (t *table) newColumn(name string, e *expr, c column) *column {
 	c.name = cmp.Or(name, "value")
 	for n := 2; slices.ContainsFunc(t.columns, func(other *column) bool { return other.name == c.name }); n++ {
 		c.name = fmt.Sprintf("%.50s_%d", cmp.Or(name, "value"), n)
+	}
+	if e != nil {
+		c.rounded = e.rounded
 	}
 	if c.typ.kind == quotient {
 		c.typ.kind = decimal

@@ -111,15 +111,20 @@ func (b *builder) build(ctx context.Context) error {
 	return b.sink.whileFilling(ctx, func() error { return b.sink.materialize(ctx, b.options.Refill) })
 }
 
-// buildIndexes builds the indexes that a rebuild has left out of a version which readers don't see yet.
+// buildIndexes builds the indexes that a rebuild has left out. Readers may see the version already, because
+// Waltz 0.6.0 promotes it without them.
 func (s *spec) buildIndexes(ctx context.Context, r *registry.Registry) error {
 	v, err := r.Find(ctx, s.rules.Name, s.rules.Version)
 	l := s.layout(r.Dialect, len(v.Start))
-	if err != nil || v.Shown || l.External || r.Dialect == sqldialect.SQLite {
+	if err != nil || l.External || r.Dialect == sqldialect.SQLite {
+		return err
+	}
+	lacks, err := l.LacksIndexes(ctx, sqltable.Standard(r.DB))
+	if err != nil || !lacks {
 		return err
 	}
 
-	r.Log.Info("building any missing indexes", "sink", v.Sink, "version", v.Version)
+	r.Log.Info("building the missing indexes", "sink", v.Sink, "version", v.Version)
 	return r.Locked(ctx, func(ctx context.Context) error {
 		return sqltable.InTransaction(ctx, r.DB, func(tx sqltable.Conn) error { return l.EnsureIndexes(ctx, tx) })
 	})

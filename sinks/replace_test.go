@@ -81,6 +81,26 @@ func TestReplace(t *testing.T) {
 	})
 }
 
+// Waltz 0.6.0 promotes a version whose rebuild was killed before it had built the indexes.
+func TestARebuildAddsTheMissingIndexesOfAShownVersion(t *testing.T) {
+	onServers(t, func(r report) {
+		log := waltztest.New(r.T, 1)
+		sell(log, `{"shop":"north","n":5}`)
+		s := r.sink(1, plainSum+", indexes: [[amount]]")
+		drop := "DROP INDEX sales__v1_1"
+		if r.on("mysql") {
+			drop += " ON sales__v1"
+		}
+		require.NoError(r, r.replace(log.Client(), s))
+		r.exec(drop)
+
+		_, err := s.Build(r.Context(), log.Client(), BuildOptions{})
+
+		require.NoError(r, err)
+		r.exec(drop) // it fails without the index
+	})
+}
+
 func TestAReplacementThatFailsLeavesTheOldTables(t *testing.T) {
 	t.Parallel()
 	r := newReport(t, "sqlite://"+t.TempDir()+"/view.db")

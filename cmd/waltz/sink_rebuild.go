@@ -24,6 +24,7 @@ func newSinkRebuild() *command {
 		Use:   "rebuild FILE",
 		Short: "Build the tables of a sink, while the old ones stay readable",
 		Long: `Build the tables of a sink, and exit when they have everything that is in the log.
+It also builds the indexes that a killed rebuild has left out.
 
 After you have changed the rules of a file, --replace builds new tables, lets readers see
 them when they are complete, and drops the old ones. A waltz sink run of that file

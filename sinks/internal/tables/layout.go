@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
@@ -107,6 +108,22 @@ func (l Layout) mayRefuse(v *rules.View, columns []string) bool {
 }
 
 func (l Layout) indexName(v *rules.View, i int) string { return fmt.Sprintf("%s_%d", l.Table(v), i+1) }
+
+// LacksIndexes reports whether an index is missing that a rebuild leaves for its end.
+func (l Layout) LacksIndexes(ctx context.Context, conn sqltable.Conn) (bool, error) {
+	for _, v := range l.NewTables() {
+		for i, columns := range v.Indexes {
+			state, err := sqlcatalog.On(conn, l.Dialect).Index(ctx, l.Table(v), l.indexName(v, i))
+			if err != nil {
+				return false, err
+			}
+			if state != sqlcatalog.IndexValid && !l.mayRefuse(v, columns) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
 
 // EnsureIndexes builds the indexes that a rebuild has left out.
 func (l Layout) EnsureIndexes(ctx context.Context, tx sqltable.Conn) error {

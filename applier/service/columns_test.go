@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -291,6 +292,31 @@ func TestAnOldInstanceMissesAValue(t *testing.T) {
 		s.refuses(missed, notingTheThird)
 		old.put(addA)
 	})
+}
+
+func TestAPassedCheckEndsTheSlowStart(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	excusing := notingTheThird.FromNowOn()
+	isSlow := func() bool {
+		return strings.Contains(s.sql(`SELECT record FROM waltz_service_records`)[0], "missed_by")
+	}
+	old := s.start(onPlainCards)
+	old.put(addA)
+	next, err := service.Open(t.Context(), s.Options, excusing)
+	require.NoError(t, err)
+	old.put(addA, addA)
+	require.NoError(t, old.stop())
+
+	ended := make(chan error, 1)
+	go func() { ended <- next.Run(t.Context()) }()
+	_, err = thirdCards.Get(t.Context(), next, "a")
+	require.Error(t, err)
+	require.ErrorContains(t, <-ended, "start this instance again")
+	require.True(t, isSlow())
+
+	s.after([]service.Event{excusing}, addA)
+	require.False(t, isSlow())
 }
 
 // The old release knows the whole transaction, so only the metadata can stop it.

@@ -173,14 +173,31 @@ func TestAPlanReadsTheLogOnce(t *testing.T) {
 	require.True(t, s.version(2).deployPlan(onPlainCards).OK())
 }
 
+func TestAPlanChecksEachSampleOnce(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	var calls atomic.Int64
+	_, counting := cardsWith(func(_ drawn, c *card) {
+		calls.Add(1)
+		c.N++
+	})
+	s.after([]service.Event{counting}, drawn{"a", "put"})
+	calls.Store(0)
+
+	require.True(t, s.deployPlan(counting).OK())
+
+	require.EqualValues(t, 2, calls.Load(), "one call is for the sample, and one for the replay")
+}
+
 func TestARestartChecksItsColumnsInTheBackground(t *testing.T) {
 	testrun.Long(t)
 	testrun.Also(testrun.WithRace)
 	t.Parallel()
-	for _, missed := range []bool{false, true} {
+	for _, missedBy := range []string{"", "an old instance", "a rollback"} {
 		s := newSite(t, "postgresql", 1).inEdition(2)
 		s.drawCards(10_000, 0)
-		s.after([]service.Event{onPlainCards}, addA)
+		old := s.start(onPlainCards)
+		old.put(addA)
 		var replay sync.Mutex
 		pauseReplay := func() context.CancelFunc {
 			replay.Lock()
@@ -198,8 +215,16 @@ func TestARestartChecksItsColumnsInTheBackground(t *testing.T) {
 			}
 		})
 		s.after([]service.Event{next}, addA)
-		if missed {
+		if missedBy == "an old instance" {
+			old.put(drawn{"x", "put"})
+		}
+		require.NoError(t, old.stop())
+
+		const reason = "transaction 10002 of partition 0 was applied without it"
+		if missedBy == "a rollback" { // the metadata shows that, so no decision reads the wrong null
 			s.after([]service.Event{onPlainCards}, drawn{"x", "put"})
+			s.refuses(reason, next)
+			continue
 		}
 
 		resume := pauseReplay()
@@ -209,8 +234,7 @@ func TestARestartChecksItsColumnsInTheBackground(t *testing.T) {
 		resume()
 		require.Equal(t, service.CodeUnavailable, r.CodeOf(firstValue), "it would stop the old release")
 
-		if missed {
-			const reason = "transaction 10002 of partition 0 was applied without it"
+		if missedBy != "" {
 			require.ErrorContains(t, r.ends(), reason)
 			s.refuses(reason, next)
 			s.start(onPlainCards).put(addA)

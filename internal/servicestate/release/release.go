@@ -135,6 +135,14 @@ func (l List) Resumes(r *Release) bool {
 	return l.EndsWith(r) || l.Contains(r) && !l[len(l)-1].Same(&r.Terms)
 }
 
+// LacksColumnSince reports whether a release that has started after a build lacks one of the columns among some parts.
+func (l List) LacksColumnSince(build string, parts []Part) bool {
+	later := l[slices.IndexFunc(l, func(r *Release) bool { return r.Build == build })+1:]
+	return slices.ContainsFunc(later, func(r *Release) bool {
+		return slices.ContainsFunc(parts, func(p Part) bool { return p.Sort == Column && !r.declares(p) })
+	})
+}
+
 // With returns the list with a release at its end, and without the oldest releases.
 func (l List) With(r *Release) List {
 	l = slices.DeleteFunc(slices.Clone(l), r.equal)

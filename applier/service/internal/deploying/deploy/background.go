@@ -16,7 +16,8 @@ import (
 )
 
 // The first start of a build checks its added columns before it serves. Its later starts leave that to the background,
-// because only what older instances have applied since can be wrong. A build that finds such a value loses that right.
+// because only what older instances have applied since can be wrong. A build waits again if it has found such a value, or if a
+// release without one of its columns has started since, as in a rollback.
 
 // postponeMin is the number of transactions from which the check would delay a start noticeably.
 const postponeMin = 10_000
@@ -30,7 +31,8 @@ func (d *deployment) mayPostpone(r *registry.Record) bool {
 	for _, mark := range d.past.marks {
 		applied += int64(mark + 1)
 	}
-	return d.Restarts && applied >= postponeMin && r.MissedBy != d.build()
+	suspect := r.MissedBy == d.build() || r.Releases.LacksColumnSince(d.build(), d.Parts())
+	return d.Restarts && applied >= postponeMin && !suspect
 }
 
 // NoteMissed makes the build's next start check before it serves, if this instance has found that a value is missing.

@@ -25,6 +25,8 @@ type addedColumns struct {
 	used    []atomic.Bool          // for each column: the metadata is known to have it
 	replays []*nullcheck.Partition // of the partitions that have rows, the first ones of the set
 
+	missedBefore bool // an earlier instance of the build has found that the tables lack a value
+
 	postponed atomic.Pointer[deployment] // the start that has left the check to the background, until that has passed
 	missed    atomic.Bool                // the running instance has found that the tables lack a value
 }
@@ -66,6 +68,7 @@ func (d *deployment) checkColumns(ctx context.Context, r *registry.Record) error
 		return nil
 	}
 	d.added.used = make([]atomic.Bool, len(d.added.all))
+	d.added.missedBefore = r.MissedBy == d.build()
 	o := nullcheck.Options{
 		Program: d.Program, Signature: d.Signature, Columns: d.added.all, Log: d.Log, Slowly: d.ColumnsPending,
 		Understand: d.Understand, Observe: d.Observe, BytesMax: membudget.Fit(replayBytesMax) / len(partitions), Logger: d.Logger,
@@ -132,7 +135,15 @@ func (d *deployment) finishColumns(ctx context.Context) error {
 	if len(d.added.all) == 0 || d.ColumnsPending() {
 		return nil
 	}
-	return d.settleColumns(ctx)
+	if err := d.settleColumns(ctx); err != nil || !d.added.missedBefore {
+		return err
+	}
+
+	// The check has passed, so the build's next start may leave it to the background again.
+	return d.edit(ctx, func(r *registry.Record) error {
+		r.MissedBy = ""
+		return nil
+	})
 }
 
 // settleColumns checks what was applied since the replay of the past, and records the results.

@@ -92,7 +92,7 @@ func (f *inspection) compareFunctions(ctx context.Context, v *survey.Version) er
 			e.Samples, err = samples.CheckKeys(ctx, f.Functions(), &v.Record.Functions)
 			return err
 		}
-		if e.Samples, err = samples.Check(ctx, f.Functions(), &v.Record.Functions); err != nil || len(e.Samples.Edited) > 0 {
+		if e.Samples, err = f.checkSamples(ctx, v); err != nil || len(e.Samples.Edited) > 0 {
 			return err
 		}
 		return f.checkUnapplied(ctx, e.Samples)
@@ -162,7 +162,7 @@ func (f *inspection) joinFunctions(ctx context.Context, v *survey.Version) (err 
 
 	o := f.replayOf(v)
 	if !o.Rebuild {
-		sampled, err := samples.Check(ctx, f.Functions(), &v.Record.Functions)
+		sampled, err := f.checkSamples(ctx, v)
 		if err != nil {
 			return err
 		}
@@ -170,6 +170,19 @@ func (f *inspection) joinFunctions(ctx context.Context, v *survey.Version) (err 
 	}
 	f.joined.functions[v], err = replay.Start(ctx, o)
 	return err
+}
+
+// checkSamples runs the functions on the samples of a version, unless that has succeeded before.
+func (f *inspection) checkSamples(ctx context.Context, v *survey.Version) (*samples.Report, error) {
+	if report := f.sampled[v]; report != nil {
+		return report, nil
+	}
+
+	report, err := samples.Check(ctx, f.Functions(), &v.Record.Functions)
+	if err == nil {
+		f.sampled[v] = report
+	}
+	return report, err
 }
 
 func refusesDeclaration(one findings.Finding) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -29,6 +30,7 @@ type inspection struct {
 	pools    map[int]*sql.DB // by version
 	scan     replay.Scan
 	joined   readers
+	sampled  map[*survey.Version]*samples.Report
 
 	planning bool // checks may read the whole log
 	patient  bool // checks wait for a log that is away
@@ -60,6 +62,7 @@ func inspect(ctx context.Context, c *Candidate, now occasion) (_ *inspection, er
 	f.decoder = c.NewDecoder(func(t *waltz.Committed) (*fence.Terms, error) { return f.termsOf(ctx, t) })
 	f.scan = replay.Scan{Memory: replay.Memory{BytesMax: c.ReplayBytesMax, Logger: c.Logger.Logger}, Log: c.Log, Recent: f.decoder.Recent}
 	f.joined.functions = map[*survey.Version]*replay.Replay{}
+	f.sampled = map[*survey.Version]*samples.Report{}
 	return f, nil
 }
 

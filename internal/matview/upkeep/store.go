@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // Store names the tables of one set of views in a database.
@@ -129,14 +130,9 @@ func (s Store) takeTurn() []string {
 // Unlimited returns the statements that prepare a transaction to compute whole views. They lift the
 // time limits, and give expressions the same settings as in a batch.
 func Unlimited(d sqldialect.Dialect) []string {
-	switch d {
-	case sqldialect.PostgreSQL:
-		return []string{
-			"SELECT " + setLocal(sameEverywhere),
-			"SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'lock_timeout', 'transaction_timeout')",
-		}
-	case sqldialect.MySQL: // these last until the connection is closed
-		return []string{"SET SESSION sql_big_selects = 1 /*M! , max_statement_time = 0 */ /*!80000 , max_execution_time = 0 */"}
+	statements := sqlviews.Untimed(d)
+	if d == sqldialect.PostgreSQL {
+		statements = append(statements, "SELECT "+setLocal(sameEverywhere), "SELECT set_config('lock_timeout', '0', true)")
 	}
-	return nil
+	return statements
 }

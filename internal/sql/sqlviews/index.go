@@ -24,7 +24,7 @@ func DropIndex(name string) string {
 	return "DROP INDEX CONCURRENTLY IF EXISTS " + sqldialect.PostgreSQL.Quote(name)
 }
 
-// Untimed returns the statements that lift the limits on the time of a transaction's DDL.
+// Untimed returns the statements that lift the limits on the time of a transaction and of its statements.
 func Untimed(d sqldialect.Dialect) []string {
 	return map[sqldialect.Dialect][]string{
 		sqldialect.PostgreSQL: {"SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')"},

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -81,7 +82,7 @@ func (b Batch) Unlimit(ctx context.Context) error {
 	if b.Dialect != sqldialect.PostgreSQL {
 		return nil
 	}
-	return sqltable.ExecAll(ctx, b.Conn(), "SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')")
+	return sqltable.ExecAll(ctx, b.Conn(), sqlviews.Untimed(b.Dialect)...)
 }
 
 // applyPiece applies changes that concern one row each.

@@ -91,7 +91,7 @@ func (c *overdueCheck) judgeTasks(r *Reaction, l *backlog.State) {
 	if l.Open == 0 {
 		// An instance that searches a long past for the next event looks the same, so this is no proof.
 		if uncounted := l.Claim.Filling() && l.More; uncounted && c.now.Sub(l.ClaimedAt) >= grace {
-			r.add(Warn, "It shows no progress with the past, which could not be counted in time. Check that an instance runs it, and that the archive answers.", "")
+			r.add(Warn, "It is delivering past events, but has recorded no progress recently. It may still be searching the log for its next event. If this lasts, check that an instance runs it, and that the archive answers.", "")
 		}
 		return
 	}

@@ -5,7 +5,6 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -38,7 +37,7 @@ type Log interface {
 // Load reads the catalog of a log. If this release can't use it, or the log's servers keep none, the error
 // wraps [errors.ErrUnsupported].
 func Load(ctx context.Context, log Log) (*Catalog, error) {
-	return Update(ctx, log, func(*Catalog) error { return nil })
+	return new(Cache).Load(ctx, log)
 }
 
 // Parse returns the catalog in a backup's document. It is empty if this release can't read the document.
@@ -51,33 +50,10 @@ func Parse(document []byte) *Catalog {
 }
 
 // Update changes the catalog atomically, and writes only if it has changed. change may be called several times,
-// also with its own result. If only the write fails, the changed catalog is returned with the error.
+// also with its own result. It may replace a [Kind], a [Table] or a [Sample], but must not edit one.
+// If only the write fails, the changed catalog is returned with the error.
 func Update(ctx context.Context, log Log, change func(*Catalog) error) (*Catalog, error) {
-	for {
-		document, version, err := log.Declarations(ctx)
-		if err != nil {
-			return nil, err
-		}
-		c, err := decode(document)
-		if err != nil {
-			return nil, fmt.Errorf("%w: the published declarations can't be read: %w", errors.ErrUnsupported, err)
-		}
-		c.prune(time.Now())
-
-		before := c.marshal()
-		if err := change(c); err != nil {
-			return nil, err
-		}
-		c.prune(time.Now())
-		after := c.marshal()
-		if bytes.Equal(before, after) {
-			return c, nil
-		}
-
-		if replaced, err := log.ReplaceDeclarations(ctx, compress(after), version); replaced || err != nil {
-			return c, err
-		}
-	}
+	return new(Cache).Update(ctx, log, change)
 }
 
 // ForBackup returns a document without the part of the comparison that changes under any traffic, so that a backup

@@ -2,6 +2,7 @@ package viewstate
 
 import (
 	"context"
+	"crypto/sha256"
 	"database/sql"
 	"fmt"
 
@@ -14,6 +15,24 @@ func (s Store) Metadata(ctx context.Context, service string) (string, error) {
 	var text string
 	err := s.each(ctx, MetadataTable, `SELECT record FROM waltz_service_records WHERE service = ?`, []any{service}, []any{&text}, nil)
 	return text, err
+}
+
+// RefreshMetadata is like [Store.Metadata], for a caller that has read the metadata before. The database sends
+// the metadata only if it differs from known.
+func (s Store) RefreshMetadata(ctx context.Context, service, known string) (string, error) {
+	hash := []string{
+		sqldialect.SQLite:     `''`, // it has no hash function, and no network
+		sqldialect.MySQL:      `sha2(record, 256)`,
+		sqldialect.PostgreSQL: `encode(sha256(convert_to(record, 'UTF8')), 'hex')`,
+	}[s.dialect]
+	query := `SELECT CASE WHEN ` + hash + ` = ? THEN NULL ELSE record END FROM waltz_service_records WHERE service = ?`
+
+	changed := sql.NullString{Valid: true} // stays so without a row
+	err := s.each(ctx, MetadataTable, query, []any{fmt.Sprintf("%x", sha256.Sum256([]byte(known))), service}, []any{&changed}, nil)
+	if !changed.Valid {
+		return known, err
+	}
+	return changed.String, err
 }
 
 // AllMetadata returns the deploy metadata of all services, by name.

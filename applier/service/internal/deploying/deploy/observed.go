@@ -20,17 +20,17 @@ func (m *Metadata) Note(ctx context.Context, tables *store.Store, change func(*r
 		change(new(registry.Observed))
 		return nil
 	}
-	var r *registry.Record
-	err := tables.AnySnapshot(connlimit.Urgent(ctx), func(ctx context.Context, v model.View) (err error) {
-		r, err = m.Read(ctx, v)
-		return err
+	var was registry.Observed
+	err := m.poll(connlimit.Urgent(ctx), tables, func(r *registry.Record) error {
+		was = r.Observed.Clone()
+		return nil
 	})
 	if err != nil {
 		return err
 	}
-	was := r.String()
-	change(&r.Observed)
-	if r.String() == was || !tables.HasAside() {
+	changed := was.Clone()
+	change(&changed)
+	if changed.Equal(&was) || !tables.HasAside() {
 		return nil
 	}
 	wait := noteWait

@@ -98,12 +98,10 @@ func (m *Metadata) Lacks(ctx context.Context, tables *store.Store, serving *rele
 	if !m.stored || !tables.HasAside() {
 		return false, nil
 	}
-	err := tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
-		return m.Inspect(ctx, v, func(r *registry.Record) error {
-			lacksBuilds := records > 0 && len(m.declared.Indexes) > 0 && len(r.IndexBuilds) == 0 // an earlier release drops them
-			lacks = r.Format > 0 && (r.Building || lacksBuilds || r.Admitted < records || r.Releases.Lacks(serving))
-			return nil
-		})
+	err := m.poll(ctx, tables, func(r *registry.Record) error {
+		lacksBuilds := records > 0 && len(m.declared.Indexes) > 0 && len(r.IndexBuilds) == 0 // an earlier release drops them
+		lacks = r.Format > 0 && (r.Building || lacksBuilds || r.Admitted < records || r.Releases.Lacks(serving))
+		return nil
 	})
 	return lacks, err
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
@@ -60,6 +61,26 @@ func (m *Metadata) Inspect(ctx context.Context, v model.View, look func(*registr
 	if err != nil {
 		return err
 	}
+	return m.inspect(text, look)
+}
+
+// poll is like Inspect, for a job that also runs while the instance is idle. The database sends the metadata only
+// if it has changed.
+func (m *Metadata) poll(ctx context.Context, tables *store.Store, look func(*registry.Record) error) error {
+	m.mu.Lock()
+	known := m.text
+	m.mu.Unlock()
+
+	return tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
+		text, err := viewstate.On(v.Conn(), m.Dialect).RefreshMetadata(ctx, m.Service, known)
+		if err != nil {
+			return err
+		}
+		return m.inspect(text, look)
+	})
+}
+
+func (m *Metadata) inspect(text string, look func(*registry.Record) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.parseLocked(text); err != nil {

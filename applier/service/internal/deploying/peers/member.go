@@ -31,6 +31,7 @@ import (
 type Options struct {
 	Build   *contract.Build
 	Log     contract.Log
+	Cache   *contract.Cache // of Log; nil: a new one
 	Sampler *samples.Sampler
 	Digests *digests.Recorder
 	Fenced  func() bool
@@ -76,6 +77,7 @@ const (
 
 // NewMember returns a member that has not joined yet.
 func NewMember(o Options) *Member {
+	o.Cache = cmp.Or(o.Cache, new(contract.Cache))
 	m := &Member{
 		Options: o, instance: rand.Text()[:8],
 		wake: make(chan struct{}, 1), offers: make(chan string, offersMax), claims: make(chan *refusing, 1),
@@ -270,7 +272,7 @@ func (m *Member) update(ctx context.Context, wait time.Duration, change func(con
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 
-	c, err := contract.Update(limited, m.Log, func(c *contract.Catalog) error { return change(limited, c) })
+	c, err := m.Cache.Update(limited, m.Log, func(c *contract.Catalog) error { return change(limited, c) })
 	if ctx.Err() == nil {
 		m.away.Store(err != nil && !Unusable(err))
 	}

@@ -33,6 +33,7 @@ type Candidate struct {
 	Reactions []Reaction
 	Metadata  *deploy.Metadata // keeps what the checks have learnt for the start
 	Peers     peers.Seen       // likewise
+	Catalogs  contract.Cache   // likewise
 	Decoding  project.DecoderOptions
 	Extension extension.Part
 

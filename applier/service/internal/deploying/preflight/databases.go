@@ -52,7 +52,7 @@ func checkOtherDatabases(ctx context.Context, f *inspection) (err error) {
 
 	// A lone database that was lost looks alive until somebody asks. So a start stores its question, and the result.
 	return f.soon(ctx, func(ctx context.Context) error {
-		_, err := contract.Update(ctx, f.Log, func(c *contract.Catalog) error {
+		_, err := f.Catalogs.Update(ctx, f.Log, func(c *contract.Catalog) error {
 			c.Ask(r, refusedStart, time.Now())
 			return nil
 		})

@@ -6,7 +6,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
-	"github.com/waltz-log/waltz/internal/servicestate/contract"
 )
 
 // readers are the checks that have joined the scan of the log. A field is nil until then.
@@ -31,7 +30,7 @@ func shareScan(ctx context.Context, f *inspection) error {
 
 	f.collectErasures()
 
-	catalog, err := contract.Load(ctx, f.Log)
+	catalog, err := f.Catalogs.Load(ctx, f.Log)
 	if b := f.Contract(); err == nil && catalog.Listed(b) == nil && f.needsRewrite(ctx, catalog, b) {
 		_ = f.joinRewrite(ctx)
 	}

@@ -22,7 +22,7 @@ func checkOtherServices(ctx context.Context, f *inspection) error {
 	f.Peers.Veteran = f.serving != nil && !f.serving.Record.Building
 	f.Peers.Record = cmp.Or(f.serving, f.own).Record
 	err := f.soon(ctx, func(ctx context.Context) (err error) {
-		f.Peers.Catalog, err = contract.Load(ctx, f.Log)
+		f.Peers.Catalog, err = f.Catalogs.Load(ctx, f.Log)
 		return err
 	})
 	if peers.Unusable(err) {

@@ -1,6 +1,8 @@
 package registry
 
 import (
+	"bytes"
+	"encoding/json"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
@@ -23,6 +25,20 @@ type Observed struct {
 	Database contract.Identity `json:"database,omitzero"`
 	// Places are where instances with a site have found the database. Releases before 0.8.0 drop them.
 	Places []string `json:"places,omitempty"`
+}
+
+// Clone returns a copy that shares nothing.
+func (o *Observed) Clone() (copied Observed) {
+	_ = json.Unmarshal(o.marshal(), &copied) // it reads its own form
+	return copied
+}
+
+// Equal reports whether both have the same stored form.
+func (o *Observed) Equal(other *Observed) bool { return bytes.Equal(o.marshal(), other.marshal()) }
+
+func (o *Observed) marshal() []byte {
+	text, _ := json.Marshal(o) // its types can't fail
+	return text
 }
 
 // violationsMax keeps the record small, because each batch reads it.

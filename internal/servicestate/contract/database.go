@@ -94,6 +94,22 @@ func (c *Catalog) Ask(r Resident, asker string, now time.Time) {
 	}
 }
 
+// Answered returns the residents that have answered a question which was open in an earlier catalog. A crashed instance
+// stays listed for a while, but never answers. Call it before [Catalog.Ask], which asks again.
+func (c *Catalog) Answered(service, asker string, earlier *Catalog) (all []Resident) {
+	s := c.Entry(service)
+	for _, d := range s.Databases {
+		for instance, p := range d.Instances {
+			was := cmp.Or(earlier.Entry(service).DatabaseOf(instance), &Database{}).Instances[instance]
+			answered := !was.Asked[asker].IsZero() && p.Asked[asker].IsZero()
+			if b := s.buildOf(instance); answered && b != nil {
+				all = append(all, Resident{Build: b, In: d, Waiting: p.Waiting})
+			}
+		}
+	}
+	return all
+}
+
 // Withdraw forgets an asker's questions, because the others may have been unable to answer.
 func (s *Service) Withdraw(asker string) {
 	for _, d := range s.Databases {

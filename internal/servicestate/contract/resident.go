@@ -57,31 +57,36 @@ func (c *Catalog) Protected(r Resident) []Resident {
 	})
 }
 
-// stranded returns the protected residents in whose place no instance would continue. An instance that only waits
-// has nothing to lose, so waiting instances never hold each other up.
-func (c *Catalog) stranded(r Resident, continues func(Resident) bool) []Resident {
-	s := c.Entry(r.Service)
-	all := s.Residents(s.Databases)
-	return slices.DeleteFunc(c.Protected(r), func(old Resident) bool {
-		return old.Waiting || slices.ContainsFunc(all, func(next Resident) bool { return next.replaces(old) && continues(next) })
-	})
+// serving returns the protected residents that have something to lose. So waiting instances never hold each other up.
+func (c *Catalog) serving(r Resident) []Resident {
+	return slices.DeleteFunc(c.Protected(r), func(other Resident) bool { return other.Waiting })
 }
 
-// TakeoverWait says for whom the takeover of a resident must wait, or returns "".
+// TakeoverWait says for whom the takeover of a resident must wait, or returns "". It takes each listed instance for
+// alive, so it only predicts. [Catalog.TakeoverWaitAmong] decides.
 func (c *Catalog) TakeoverWait(r Resident) string {
-	behind := c.stranded(r, func(other Resident) bool { return other.sameTerms(r.Build) })
+	s := c.Entry(r.Service)
+	return c.TakeoverWaitAmong(r, s.Residents(s.Databases))
+}
+
+// TakeoverWaitAmong is like TakeoverWait, but only some residents count as successors: see [Catalog.Answered].
+func (c *Catalog) TakeoverWaitAmong(r Resident, alive []Resident) string {
+	behind := slices.DeleteFunc(c.serving(r), func(old Resident) bool {
+		succeeds := func(next Resident) bool { return next.replaces(old) && next.sameTerms(r.Build) }
+		return old.sameTerms(r.Build) || slices.ContainsFunc(alive, succeeds)
+	})
 	if len(behind) == 0 {
 		return ""
 	}
 	return "the takeover waits, because " + xslices.Join(behind, ", and ", Resident.String) + ": " + deployThere
 }
 
-// UseWaits returns why a resident's transactions with some new uses would stop another database.
+// UseWaits returns why a resident's transactions with some new uses would stop an instance on another database.
+// A successor there does not end the wait, because it may have crashed. The old instances must have gone.
 func (c *Catalog) UseWaits(r Resident, uses []Use) (all []Conflict) {
 	uses = slices.DeleteFunc(slices.Clone(uses), func(u Use) bool { return slices.Contains(c.Entry(r.Service).Writes, u) })
-	applies := func(other Resident) bool { return other.sameTerms(r.Build) && len(r.ofOwnUses(other, uses)) == 0 }
 
-	for _, other := range c.stranded(r, applies) {
+	for _, other := range c.serving(r) {
 		if other.sameTerms(r.Build) { // otherwise the fence stops one of the two
 			all = append(all, r.ofOwnUses(other, uses)...)
 		}

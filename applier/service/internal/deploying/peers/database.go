@@ -76,20 +76,25 @@ func (m *Member) attend(c *contract.Catalog) {
 	c.Ask(r, m.instance, time.Now())
 }
 
-// AwaitDatabases returns a [lifecycle.Waiting] while a takeover would stop another database of the service.
+// AwaitDatabases returns a [lifecycle.Waiting] while a takeover would stop another database of the service. A
+// successor there counts only if it has given a sign of life since this instance last looked.
 func (m *Member) AwaitDatabases(ctx context.Context) error {
-	if c := m.last.Load(); c.TakeoverWait(m.resident()) == "" {
+	earlier := m.last.Load()
+	if earlier.TakeoverWaitAmong(m.resident(), nil) == "" {
 		return nil
 	}
 
+	var reason string
 	err := m.update(ctx, metadataWait, func(_ context.Context, c *contract.Catalog) error {
+		alive := c.Answered(m.Build.Service, m.instance, earlier)
 		m.signOn(c)
+		reason = c.TakeoverWaitAmong(m.resident(), alive)
 		return nil
 	})
 	if Unusable(err) { // it can't ask, so it would wait for a lost database forever
 		return nil
 	}
-	if reason := m.last.Load().TakeoverWait(m.resident()); err == nil && reason != "" {
+	if err == nil && reason != "" {
 		return lifecycle.Waiting(reason)
 	}
 	return err

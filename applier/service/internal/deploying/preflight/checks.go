@@ -69,6 +69,7 @@ func checksFor(now occasion) []check {
 		{name: "changes by hand", when: inPlan, stored: checkChangesByHand},
 		{name: "indexes and grants by hand", when: inPlan, stored: checkAdditions},
 		{name: "other services", when: inPlan | atOpen, stored: checkOtherServices},
+		{name: "committed kinds", when: inPlan, stored: checkCommits},
 		{name: "other databases", when: inPlan | atOpen, stored: checkOtherDatabases},
 		{name: "other copies", when: inPlan, stored: checkCopies},
 		{name: "keys of personal data", when: inPlan | atOpen, stored: checkKeys},

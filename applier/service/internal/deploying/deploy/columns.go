@@ -117,12 +117,12 @@ func (d *deployment) replay(ctx context.Context, step func(*nullcheck.Partition,
 
 func (m *Metadata) remedy(missed *nullcheck.Missed) error {
 	switch rebuild := registry.Rebuild(m.declared.Next() - 1); {
-	case missed.Kind.FromNowOn:
+	case missed.Kind.FromNowOn && m.declared.OtherDatabase == "":
 		return fmt.Errorf("%w: start this instance again, which stops those without the column", missed)
 	case missed.Failure != nil:
 		return fmt.Errorf("%w: the column is null in old rows, and old transactions must change the same rows as before", missed)
 	default:
-		reason := fmt.Errorf("%w: %s; or set the column only from a new field or kind; or, if the past does not matter, declare the kind with FromNowOn", missed, rebuild)
+		reason := fmt.Errorf("%w: %s; or set the column only from a new field or kind; %s", missed, rebuild, m.declared.Alternative())
 		return findings.WithEdit(reason, findings.Edit{Version: m.declared.Next()})
 	}
 }
@@ -213,8 +213,9 @@ func (a applied) Excuses(k *model.Kind, c nullcheck.Column) bool {
 		return false
 	}
 
-	// Excusing an unused column stops the old release, and only a start may do that.
-	if d.ColumnsPending() && !slices.Contains(d.unchecked, recorded(c)) {
+	// Excusing an unused column stops the old release, and only a start on the service's only database may do that.
+	mayStopOthers := !d.ColumnsPending() && d.declared.OtherDatabase == ""
+	if !mayStopOthers && !slices.Contains(d.unchecked, recorded(c)) {
 		return false
 	}
 	d.excused = xslices.AppendNew(d.excused, recorded(c))

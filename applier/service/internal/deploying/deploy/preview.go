@@ -22,6 +22,7 @@ type Preview struct {
 	Versions    *survey.Survey
 	NextVersion int // for the remedies
 	Found       *findings.List
+	OtherDatabase string // see registry.Program
 	// Thorough adds what a start does by itself before it changes anything: the replay for added columns, and the
 	// warnings that it logs.
 	Thorough bool
@@ -35,6 +36,7 @@ func (m *Metadata) previewOn(v *survey.Version, p *Preview) *deployment {
 	d.DB = v.DB
 	d.stored = true
 	d.declared.NextVersion = p.NextVersion
+	d.declared.OtherDatabase = p.OtherDatabase
 	d.markOf = func(_ context.Context, n waltz.Partition) (waltz.ID, error) { return v.Marks[n], nil }
 	d.past = d.newPast()
 	return d
@@ -45,6 +47,7 @@ func (m *Metadata) previewOn(v *survey.Version, p *Preview) *deployment {
 // privilege to create or change tables.
 func (m *Metadata) Preview(ctx context.Context, v Preview) (changes bool, _ error) {
 	m.declared.NextVersion = v.NextVersion
+	m.declared.OtherDatabase = v.OtherDatabase
 	d := m.previewOn(v.Versions.Own, &v)
 	d.past.searches = m.searches
 	defer d.added.close()

@@ -71,6 +71,7 @@ func checksFor(now occasion) []check {
 		{name: "other services", when: inPlan | atOpen, stored: checkOtherServices},
 		{name: "committed kinds", when: inPlan, stored: checkCommits},
 		{name: "other databases", when: inPlan | atOpen, stored: checkOtherDatabases},
+		{name: "FromNowOn elsewhere", when: inPlan, stored: checkFromNowOn},
 		{name: "other copies", when: inPlan, stored: checkCopies},
 		{name: "keys of personal data", when: inPlan | atOpen, stored: checkKeys},
 		{name: "withdrawn releases", when: inPlan, stored: checkWithdrawn},

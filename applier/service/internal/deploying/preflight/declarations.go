@@ -26,7 +26,9 @@ func (f *inspection) isNewVersion() bool { return f.serving != nil && f.serving.
 
 // checkDeclarations compares the program with the deploy metadata and the tables of its version.
 func checkDeclarations(ctx context.Context, f *inspection) error {
-	changes, err := f.Metadata.Preview(ctx, f.preview())
+	preview := f.preview()
+	preview.OtherDatabase = f.otherDatabase(ctx)
+	changes, err := f.Metadata.Preview(ctx, preview)
 	f.needsOwner = f.needsOwner || changes
 	return err
 }

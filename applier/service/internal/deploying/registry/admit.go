@@ -163,8 +163,8 @@ func (a *admission) kind(k *Declared) {
 	}
 	a.Kinds[k.Header], was.Name = was, k.Name
 	if was.State == skipped {
-		if !k.FromNowOn {
-			a.object(len(k.Changes) > 0, "the kind %q is new to these tables, but such transactions have passed, and the tables lack them: %s; or, if the past does not matter, declare the kind with FromNowOn", k.Name, a.rebuild())
+		if !a.program.skipsPast(k) {
+			a.object(len(k.Changes) > 0, "the kind %q is new to these tables, but such transactions have passed, and the tables lack them: %s; %s", k.Name, a.rebuild(), a.program.Alternative())
 		}
 		was.State, was.Fields = declared, nil
 	}
@@ -194,10 +194,10 @@ func (a *admission) fields(k *Declared, was *Kind, first State) {
 		case part == nil:
 			part = &Part{State: first}
 			put(&was.Fields, f.Path, part)
-		case part.State == withdrawn, part.State == skipped && k.FromNowOn:
+		case part.State == withdrawn, part.State == skipped && a.program.skipsPast(k):
 			part.State = declared
 		case part.State == skipped:
-			a.object(k.Keeps, "the field %s of the kind %q is new to these tables, but transactions with it have passed: %s; or, if the past does not matter, declare the kind with FromNowOn", f.Path, k.Name, a.rebuild())
+			a.object(k.Keeps, "the field %s of the kind %q is new to these tables, but transactions with it have passed: %s; %s", f.Path, k.Name, a.rebuild(), a.program.Alternative())
 		case gotype.JSONDiffers(part.Type, f.Type) && a.used(&part.State, k.Header, f.Path):
 			a.refuse("the field %s of the kind %q is a %s, but the log has transactions in which it is a %s: keep its type, and add another field", f.Path, k.Name, f.Type, part.Type)
 		}
@@ -251,7 +251,7 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 			a.lost(k, was, id, len(gained) > 0 && past())
 		}
 	}
-	if len(gained) > 0 && len(a.refusals) == refused && !k.FromNowOn && past() {
+	if len(gained) > 0 && len(a.refusals) == refused && !a.program.skipsPast(k) && past() {
 		a.gained(k, gained)
 	}
 	for name := range a.New {
@@ -270,15 +270,15 @@ func (a *admission) gained(k *Declared, gained []Subject) {
 	for _, s := range gained {
 		a.about(findings.Table, s.Name)
 		if s.Sort == Kept {
-			a.refuse("the kind %q now changes the %s, which lacks the transactions that have passed: %s; or, if the past does not matter, declare the kind with FromNowOn", k.Name, s.ID(), a.rebuild())
+			a.refuse("the kind %q now changes the %s, which lacks the transactions that have passed: %s; %s", k.Name, s.ID(), a.rebuild(), a.program.Alternative())
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(a.New)) {
 			if a.New[name] {
-				a.refuse("the kind %q now changes the %s, and the new table %s would lack the transactions that have passed: fill it with a further statement in Tables; or %s; or, if the past does not matter, declare the kind with FromNowOn", k.Name, s.ID(), name, a.rebuild())
+				a.refuse("the kind %q now changes the %s, and the new table %s would lack the transactions that have passed: fill it with a further statement in Tables; or %s; %s", k.Name, s.ID(), name, a.rebuild(), a.program.Alternative())
 			}
 		}
-		if a.Migrated {
+		if a.Migrated && !k.FromNowOn {
 			a.object(false, "the kind %q now changes the %s: if that reads a new table, fill it with what the earlier transactions would have written; then declare the kind with FromNowOn", k.Name, s.ID())
 			a.warnings[len(a.warnings)-1].Edition = edition.Second
 		}

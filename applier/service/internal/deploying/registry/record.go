@@ -155,6 +155,7 @@ type Program struct {
 
 	// Its start finds these out.
 	NextVersion int             // the lowest Version above all that have tables; 0 if that is unknown
+	OtherDatabase string // of the service, if a new build starts beside one; FromNowOn then excuses nothing new
 	Conflicts   map[string]bool // tables in which the database has an added column with another type
 	Added       []Column        // unused columns that the database has, and that the log leaves null
 }

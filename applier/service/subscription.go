@@ -71,8 +71,8 @@ func StableKeyOf(ctx context.Context, m Message) (string, error) {
 // Only nil settles a batch. After any error, also [Decline] and [Invalid], or after a panic, the partition waits and
 // is tried again until deliver succeeds or an operator discards the event. [RetryAfter] and [AttemptOf] work as in an [Effect].
 //
-// A kind that a later release adds is delivered from then on. A release that lacks a kind leaves the subscription
-// waiting, so a rollback loses nothing. To remove a kind, name it in [Event.Ignoring].
+// A kind that a later release adds is delivered from then on. A release that lacks a kind waits at the first
+// event of that kind, so a rollback loses nothing. To remove a kind, name it in [Event.Ignoring].
 func Subscribe(name string, deliver func(ctx context.Context, batch []Message) error, kinds ...any) Event {
 	bind := func(r *reaction, p *model.Program) error { return r.bindSubscription(p, kinds) }
 	return Event{reaction: &reaction{name: name, deliver: deliver, bind: bind, source: records.SubscriptionSource}}

@@ -68,6 +68,16 @@ func (l Lane) Causes(c *Claim) Causes {
 	return Causes{kinds: Kinds{c.Header: txn.None}, prefix: l.prefix(duePrefix)}
 }
 
+// With returns causes that also have all transactions of some kinds, and reports whether one of those is new.
+func (c Causes) With(kinds Kinds) (_ Causes, grown bool) {
+	wider := Kinds{}
+	for h := range kinds {
+		wider[h] = txn.None
+	}
+	maps.Copy(wider, c.kinds)
+	return Causes{kinds: wider, prefix: c.prefix}, len(wider) > len(c.kinds)
+}
+
 // Has reports whether a transaction is a cause.
 func (c Causes) Has(t *waltz.Committed) bool {
 	if after, listed := c.kinds[t.Header]; listed {

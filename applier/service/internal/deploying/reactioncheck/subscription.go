@@ -39,15 +39,15 @@ func (r *Release) describeKinds(ctx context.Context, d *Declared, in *Recorded) 
 
 	for _, h := range d.Subscription.Headers {
 		if _, has := claim.Kinds[h]; !has {
-			r.tell(findings.Change, d.Name, "also gets the kind %q %s, without its past. After a rollback, the whole subscription waits "+
-				"for a release that has the kind, and loses nothing", name(h), r.beginning())
+			r.tell(findings.Change, d.Name, "also gets the kind %q %s, without its past. After a rollback, the subscription waits "+
+				"at the first event of that kind for a release that has it, and loses nothing", name(h), r.beginning())
 		}
 	}
 	for _, h := range slices.Sorted(maps.Keys(claim.Kinds)) {
 		if slices.Contains(d.Subscription.Dropped, h) {
 			r.tell(findings.Change, d.Name, "no longer gets the kind %q, including its events that still wait", name(h))
 		} else if !slices.Contains(d.Subscription.Headers, h) {
-			r.tell(findings.Warning, d.Name, "has the kind %q, and this release lacks it, so the whole subscription waits for a release that has it: "+
+			r.tell(findings.Warning, d.Name, "has the kind %q, and this release lacks it, so the subscription waits at the next event of that kind for a release that has it: "+
 				"add the kind to Subscribe; or, to skip its events, add .Ignoring(%[1]q) to the subscription", name(h))
 		}
 	}

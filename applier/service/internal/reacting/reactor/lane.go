@@ -23,7 +23,7 @@ type lane struct {
 	*shared
 	r         *Reactor
 	clock     *clock
-	causes    reaction.Causes
+	causes    atomic.Pointer[reaction.Causes] // see watchKinds
 	inbox     inbox
 	origin    atomic.Pointer[waltz.Committed] // the cause of the fan-out of the last attempt
 	oldestDue atomic.Int64                    // after Reactor.began; 0 unless this instance owns the lane and a task is open
@@ -90,7 +90,7 @@ const forever = time.Duration(1<<63 - 1)
 func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l := &lane{Lane: reaction.Lane{Service: cmp.Or(s.MovedFrom, r.Service), Reaction: s.Name, Partition: c.partition}, shared: s, r: r, clock: c}
 	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
-	l.causes = l.Causes(new(s.blankClaim()))
+	l.causes.Store(new(l.Causes(new(s.blankClaim()))))
 	l.size = BatchMax
 	l.delivered = waltz.None
 	l.reserved.wake = make(chan struct{}, 1)
@@ -186,7 +186,7 @@ func (l *lane) work(ctx, cut context.Context) {
 	for slot := false; ; { // a slot is used only after another look at the news and the lease
 		wait, step := l.plan()
 		next, in := l.next(l.r.backoffTime(), l.dueIn)
-		over := ctx.Err() != nil || l.refused || l.stalled() || l.paused() || l.lacksKinds()
+		over := ctx.Err() != nil || l.refused || l.stalled() || l.paused() || l.blockedByKind()
 		// A crash repeats the calls whose outcomes are not in the log yet, so they must not run far ahead.
 		ready := step == nil && l.owned() && next != nil && l.running < 2*l.Concurrency && !over
 		switch {
@@ -290,6 +290,7 @@ func (l *lane) plan() (time.Duration, step) {
 		l.hear()
 		l.read, begins = l.inbox.take(l.read, l.accept)
 	}
+	l.skipRemovedKinds()
 	s := l.standing()
 	l.noteTrimming(s.now)
 	l.noteTimers(s.oldest != nil)

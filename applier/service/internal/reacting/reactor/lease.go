@@ -116,7 +116,7 @@ func (l *lane) claimFor(ctx context.Context, owner string) error {
 		l.asked = time.Now()
 	}
 	next := l.claim
-	next.Number, next.Owner, next.Settled, next.Log = next.Number+1, owner, l.claimable(), l.r.Log.LogID()
+	next.Number, next.Owner, next.Settled, next.Log = next.Number+1, owner, l.settled(), l.r.Log.LogID()
 	next.By = l.r.Service
 	next.Draining = l.drainingCalls(owner == "")
 	switch {

@@ -30,7 +30,8 @@ func (l *lane) load(ctx context.Context, last waltz.ID) error {
 // take has all causes, also with an error.
 func (l *lane) scan(ctx context.Context, first, last waltz.ID, take func(*waltz.Committed) bool) (waltz.ID, error) {
 	end := first - 1
-	feed, err := l.r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: first, Headers: l.causes.Headers(), BufferBytes: feedBytes})
+	causes := l.causes.Load()
+	feed, err := l.r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: first, Headers: causes.Headers(), BufferBytes: feedBytes})
 	if err != nil {
 		return end, err
 	}
@@ -42,7 +43,7 @@ func (l *lane) scan(ctx context.Context, first, last waltz.ID, take func(*waltz.
 		}
 		end = min(b.HighWaterMark, last)
 		for i := 0; i < len(b.Transactions) && b.Transactions[i].ID <= end; i++ {
-			if c := &b.Transactions[i]; l.causes.Has(c) && !take(c) {
+			if c := &b.Transactions[i]; causes.Has(c) && !take(c) {
 				return c.ID - 1, nil
 			}
 		}

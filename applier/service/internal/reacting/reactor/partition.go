@@ -277,6 +277,7 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 		return Final(err)
 	}
 	if l.Subscription != nil {
+		l.watchKinds(c.Kinds)
 		c, err = l.recordKinds(ctx, c)
 	}
 	if err == nil && p.StableKeys {
@@ -347,20 +348,27 @@ func (p *partition) recall(ctx context.Context) error {
 	return err
 }
 
-// follow passes what is committed after a transaction to the lanes, until ctx ends.
-func (p *partition) follow(ctx context.Context, at waltz.ID) {
-	headers := append([]waltz.Header{reaction.Header, horizon.Header}, p.clock.headers...)
+// headers returns the kinds that the lanes need.
+func (p *partition) headers() []waltz.Header {
+	all := append([]waltz.Header{reaction.Header, horizon.Header}, p.clock.headers...)
 	for _, f := range p.finders {
 		if f.Timers != nil {
-			headers = append(headers, f.Timers.Writers...)
+			all = append(all, f.Timers.Writers...)
 		}
 	}
-	slices.Sort(headers)
-	headers = slices.Compact(headers)
+	for _, l := range p.lanes {
+		all = append(all, l.causes.Load().Headers()...)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// follow passes what is committed after a transaction to the lanes, until ctx ends.
+func (p *partition) follow(ctx context.Context, at waltz.ID) {
 	job := retry.Job{Name: fmt.Sprint("follow partition ", p.number, " for its reactions"), Logger: p.Logger, Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
 	defer job.Reset()
 	read := func() error {
-		feed, err := p.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: at + 1, Headers: headers, BufferBytes: feedBytes})
+		feed, err := p.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: at + 1, Headers: p.headers(), BufferBytes: feedBytes})
 		if err != nil {
 			return err
 		}
@@ -371,6 +379,9 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 				return err
 			}
 			job.Reset()
+			if p.watchKinds(&b) {
+				return nil // the next feed begins at the same transaction
+			}
 			p.clock.observe(&b)
 			for i := range b.Transactions { // claims come first, so that nobody starts what belongs to the next owner
 				if c := &b.Transactions[i]; steersLanes(c) {
@@ -380,14 +391,16 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 				}
 			}
 			for _, l := range p.lanes {
-				l.inbox.offer(&b, l.causes)
+				l.inbox.offer(&b, *l.causes.Load())
 				l.watchTimers(&b)
 			}
 			at = b.HighWaterMark
 		}
 	}
 	for ctx.Err() == nil {
-		_ = job.Wait(ctx, read()) // it fails only if ctx has ended
+		if err := read(); err != nil {
+			_ = job.Wait(ctx, err) // it fails only if ctx has ended
+		}
 	}
 }
 

@@ -61,7 +61,7 @@ func (l *lane) following(first *task) (all []waltz.Committed) {
 	bytes := first.cause.DataLen
 	for e := first.element.Next(); e != nil && len(all)+1 < l.size; e = e.Next() {
 		t := e.Value.(*task)
-		if bytes += t.cause.DataLen; bytes > batchBytesMax || l.mayBeSettled(t) {
+		if bytes += t.cause.DataLen; bytes > batchBytesMax || l.mayBeSettled(t) || l.lacks(t) {
 			break
 		}
 		t.tried = true
@@ -141,35 +141,9 @@ func (l *lane) lastClaim(ctx context.Context) (c reaction.Claim, _ error) {
 	return l.fetchClaim(ctx, id)
 }
 
-// claimable returns what the next claim may settle. The lane passes the events of kinds that it lacks, and
-// the checkpoint must not.
-func (l *lane) claimable() waltz.ID {
-	settled := l.settled()
-	for _, h := range l.Subscription.Lacks(l.claim.Kinds) {
-		settled = min(settled, max(l.claim.Kinds[h], l.claim.Settled))
-	}
-	return settled
-}
-
 // needsCheckpoint reports whether a subscription has finished a batch, or the past, since its last claim.
 func (l *lane) needsCheckpoint() bool {
-	finished := l.delivered > l.claim.Settled || l.claim.Filling() && l.settled() >= l.claim.Start
-	return finished && !l.lacksKinds()
-}
-
-func (l *lane) lacksKinds() bool { return l.Subscription.Lacks(l.claim.Kinds) != nil }
-
-// awaitKinds leaves the lane to other instances while it has a kind that this release lacks, or until ctx ends.
-func (l *lane) awaitKinds(ctx context.Context) {
-	if l.lacksKinds() && l.kindsWarning.due() {
-		l.r.Logger.Warn("a subscription has a kind that this release lacks, so it waits for a release that has it: plan has the remedy", "reaction", l.Name)
-	}
-	for ; l.lacksKinds() && ctx.Err() == nil; l.hear() {
-		select {
-		case <-l.inbox.wake:
-		case <-ctx.Done():
-		}
-	}
+	return l.delivered > l.claim.Settled || l.claim.Filling() && l.settled() >= l.claim.Start
 }
 
 // hasDelivered reports whether the checkpoint of a subscription has passed a task.

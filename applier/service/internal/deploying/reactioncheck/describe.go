@@ -32,6 +32,7 @@ func (r *Release) Describe(ctx context.Context, in *Recorded, now time.Time) err
 		default:
 			r.describeKept(&d, in, open[d.Name])
 			r.describeTimers(ctx, &d, in, now)
+			r.describeBeginning(ctx, &d, in)
 			if err := r.describeSchedule(ctx, &d, in, now); err != nil {
 				return err
 			}

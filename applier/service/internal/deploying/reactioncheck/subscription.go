@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -52,4 +54,46 @@ func (r *Release) describeKinds(ctx context.Context, d *Declared, in *Recorded) 
 		}
 	}
 	return nil
+}
+
+// describeBeginning warns if FromBeginning was added to a subscription that has begun without it.
+func (r *Release) describeBeginning(ctx context.Context, d *Declared, in *Recorded) {
+	if d.Subscription == nil || !d.Subscription.FromBeginning {
+		return
+	}
+
+	skipped, err := in.skippedPast(ctx, d.Name)
+	if err != nil {
+		r.tell(findings.Unchecked, d.Name, "may have begun without FromBeginning, which would then do nothing: %v", err)
+	} else if skipped {
+		r.tell(findings.Warning, d.Name, "has begun without FromBeginning, so adding it does nothing: "+
+			"to deliver the past, give the subscription a new name, and add service.Ignore(%q); otherwise remove FromBeginning", d.Name)
+	}
+}
+
+// firstClaimsWait limits the wait for first claims, which may be only in an archive.
+const firstClaimsWait = 10 * time.Second
+
+// skippedPast reports whether the first claims of a subscription show that it has left out earlier transactions.
+func (r *Recorded) skippedPast(ctx context.Context, name string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, firstClaimsWait)
+	defer cancel()
+
+	lane := r.lane(name)
+	if _, isRecent := r.later[lane]; isRecent {
+		first, err := r.fetchClaim(ctx, lane, r.later)
+		return first.Settled != waltz.None, err
+	}
+
+	for _, lane.Partition = range r.Index.Set() {
+		id, err := r.Index.Claim(ctx, lane, 0)
+		if err != nil || id == waltz.None {
+			return false, err
+		}
+		first, err := backlog.FetchClaim(ctx, backlog.Records(r.Log, r.Index), lane, id)
+		if hadPast := first.Start != waltz.None; err != nil || hadPast {
+			return first.Settled != waltz.None, err
+		}
+	}
+	return false, nil
 }

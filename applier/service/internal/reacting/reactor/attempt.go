@@ -41,6 +41,10 @@ type Attempt struct {
 	freed  bool
 
 	offered bool // as its task was at the start
+
+	// These describe the call of the application, once it has returned.
+	took     time.Duration
+	timedOut bool
 }
 
 // result is the end of an attempt.
@@ -175,6 +179,7 @@ func (a *Attempt) Limit(ctx context.Context, call func(context.Context) error) (
 		return errTakenOver
 	}
 
+	began := time.Now()
 	limit := a.l.Timeout
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -189,7 +194,9 @@ func (a *Attempt) Limit(ctx context.Context, call func(context.Context) error) (
 		if v := recover(); v != nil {
 			err = &PanicError{v, debug.Stack()}
 		}
-		a.l.quotas.noteCall(a.task.subject, isTimeout(err) || isTimeout(ctx.Err()))
+		a.took = time.Since(began)
+		a.timedOut = isTimeout(err) || isTimeout(ctx.Err())
+		a.l.quotas.noteCall(a.task.subject, a.timedOut)
 	}()
 	return call(ctx)
 }

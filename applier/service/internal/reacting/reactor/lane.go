@@ -91,7 +91,7 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l := &lane{Lane: reaction.Lane{Service: cmp.Or(s.MovedFrom, r.Service), Reaction: s.Name, Partition: c.partition}, shared: s, r: r, clock: c}
 	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
 	l.causes.Store(new(l.Causes(new(s.blankClaim()))))
-	l.size = BatchMax
+	l.size = newBatchSize()
 	l.delivered = waltz.None
 	l.reserved.wake = make(chan struct{}, 1)
 	l.expired = waltz.None

@@ -16,7 +16,7 @@ const BatchMax, batchBytesMax = 500, 1 << 20
 
 // delivery is the state of a subscription's lane.
 type delivery struct {
-	size      int      // of the next batch, at most
+	size      batchSize
 	delivered waltz.ID // the last event that this instance has delivered, or None
 
 	batch       atomic.Pointer[Attempt] // that runs, or nil
@@ -59,7 +59,7 @@ func (l *lane) following(first *task) (all []waltz.Committed) {
 	}
 
 	bytes := first.cause.DataLen
-	for e := first.element.Next(); e != nil && len(all)+1 < l.size; e = e.Next() {
+	for e := first.element.Next(); e != nil && len(all)+1 < l.size.next; e = e.Next() {
 		t := e.Value.(*task)
 		if bytes += t.cause.DataLen; bytes > batchBytesMax || l.mayBeSettled(t) || l.lacks(t) {
 			break
@@ -70,16 +70,20 @@ func (l *lane) following(first *task) (all []waltz.Committed) {
 	return all
 }
 
-// batchEnded settles a batch that was delivered. After a failure, batches begin again with one event and double,
-// which finds the event that fails.
+// batchEnded settles a batch that was delivered, and adapts the size of the next one.
 func (l *lane) batchEnded(r result) {
-	l.batch.Swap(nil).cancel()
+	a := l.batch.Swap(nil)
+	a.cancel()
+	events := len(a.Following) + 1
 	if !r.settled {
-		l.size = 1
+		l.size.failed()
+		if a.timedOut {
+			l.size.timedOut(events, a.took)
+		}
 		return
 	}
 
-	l.size = min(2*l.size, BatchMax)
+	l.size.succeeded(events, a.took)
 	l.delivered = r.through
 	l.settleThrough(r.through)
 }

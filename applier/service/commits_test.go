@@ -148,3 +148,16 @@ func TestAKindForOwnColumnsNeedsNoOtherTeam(t *testing.T) {
 		theirs.emptied().named("late").after(bank, funded{"a", 1})
 	})
 }
+
+func TestPlanNamesACommittedKindThatCommitsLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1).inEdition(2)
+		s.after(bank, funded{"a", 1})
+
+		require.Contains(t, s.findingsAt("warning", committing(bank, "sent")...), `has been committing the kind "funded"`)
+		require.Empty(t, s.findingsAt("warning", committing(bank, "funded")...), "nobody has committed the other kind")
+
+		s.after(committing(bank, "sent"), sent{"a", "a", 1})
+		require.Empty(t, s.findingsAt("warning", committing(bank, "sent")...), "the service has given the kind up")
+	})
+}

@@ -200,6 +200,7 @@ func TestALaptopNeitherStopsNorBlocksProduction(t *testing.T) {
 		serving.put(funded{"a", 1})
 
 		a.start(extended...).put(fundedNoted{Wallet: "a", Amount: 1})
+		require.NoError(t, serving.stop())
 		laptop.put(penalized{"a", 1})
 		a.fenced(1).after(extended, penalized{"a", 1})
 	})

@@ -204,6 +204,8 @@ func (e Event) OptionalFields(names ...string) Event {
 // FromNowOn returns a kind that does not need the transactions which the tables have passed already. Without it,
 // Open refuses a kind, a field or a table that comes too late. A rebuild applies the past all the same.
 //
+// A service with several databases can't add anything in this way, because each would begin at another transaction.
+//
 // For a new reaction, FromNowOn says that it does not continue a reaction with the same causes that [Ignore] drops.
 // Without it, edition 2 refuses the pair as a renamed reaction.
 func (e Event) FromNowOn() Event {

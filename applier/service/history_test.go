@@ -152,6 +152,48 @@ func TestHistorySaysWhyItIsNotExact(t *testing.T) {
 	}
 }
 
+func TestHistoryDoubtsOnlyWhatFromNowOnCanHaveAffected(t *testing.T) {
+	t.Parallel()
+	onAnySystem(t, 2, func(t *testing.T, s site) {
+		s = s.inEdition(2)
+		copies := service.NewTable[string, wallet]("copies")
+		late := settingIn(wallets, copies).FromNowOn()
+		s.after([]service.Event{settingIn(wallets)}, funded{"old", 1})
+		s.after([]service.Event{late}, funded{"new", 2}, funded{"old", 3})
+		r := s.start(late)
+
+		for _, key := range []string{"old", "new"} {
+			_, err := stepsOf(r, wallets, key)
+			require.NoError(t, err, key)
+		}
+		_, err := stepsOf(r, copies, "new")
+		require.NoError(t, err)
+		_, err = stepsOf(r, copies, "old")
+		require.ErrorContains(t, err, "a kind with FromNowOn", "the table never had the first step")
+	})
+}
+
+func TestHistoryDoubtsOnlyTheRowsThatAreOlderThanAColumn(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).inEdition(2)
+	noted := service.NewTable[string, walletWithNote]("wallets")
+	late := settingFrom(noted, func(f funded) (string, walletWithNote) { return f.Wallet, walletWithNote{f.Amount, &f.Wallet} }).FromNowOn()
+	s.after([]service.Event{settingIn(wallets)}, funded{"old", 1})
+	s.after([]service.Event{late}, funded{"new", 2}, funded{"old", 3})
+	r := s.start(late)
+
+	_, err := stepsOf(r, noted, "new")
+	require.NoError(t, err)
+	_, err = stepsOf(r, noted, "old")
+	require.ErrorContains(t, err, "a kind with FromNowOn")
+
+	// The last release drops what tells the two rows apart.
+	require.NoError(t, r.stop())
+	s.execAll(`UPDATE waltz_service_records SET record = replace(record, '"gap"', '"dropped"')`)
+	_, err = stepsOf(s.start(late), noted, "old")
+	require.ErrorContains(t, err, "a kind with FromNowOn")
+}
+
 func TestHistoryDoubtsAPolicyThatReorders(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -174,6 +175,76 @@ func TestAddedKindSurvivesItsDeployAndARollback(t *testing.T) {
 	// When the kind is removed on purpose, the old release continues.
 	s.held().after(bankWith(got.subscribe(funded{}).Ignoring("sent")), sent{"a", "b", 4}, funded{"b", 5})
 	got.awaits(t, append(want, funded{"b", 5})...)
+}
+
+func TestWithdrawnCanaryStopsNoSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1).inEdition(2)
+		var got receiver
+		narrow := bankWith(got.subscribe(funded{}))
+		old := s.start(narrow...)
+		old.put(funded{"a", 9})
+		requireDelivered := func(want ...any) {
+			t.Helper()
+			settle()
+			require.Equal(t, want, got.events())
+		}
+
+		s.held().after(bankWith(got.subscribe(funded{}, sent{})), funded{"a", 1})
+		requireDelivered(funded{"a", 9}, funded{"a", 1})
+
+		// A restart finds the kind in the last claim, and waits exactly at its first event.
+		require.NoError(t, old.stop())
+		s.held().after(narrow, funded{"a", 2}, sent{"a", "a", 1}, funded{"a", 3})
+		s.start(narrow...)
+		requireDelivered(funded{"a", 9}, funded{"a", 1}, funded{"a", 2})
+
+		s.held().after(bankWith(got.subscribe(funded{}).Ignoring("sent")), sent{"a", "a", 2}, funded{"a", 4})
+		requireDelivered(funded{"a", 9}, funded{"a", 1}, funded{"a", 2}, funded{"a", 3}, funded{"a", 4})
+	})
+}
+
+func TestPlanSaysThatALateFromBeginningDoesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got receiver
+		all := bankWith(got.subscribe(funded{}).FromBeginning())
+
+		late := onSQLite(t, 3).inEdition(2)
+		late.after(bank, funded{"a", 1})
+		late.after(bankWith(got.subscribe(funded{})), funded{"a", 2})
+		require.Contains(t, late.plannedReactions(all...), "warning: the reaction feed has begun without FromBeginning")
+
+		timely := onSQLite(t, 3).inEdition(2)
+		timely.after(bank, funded{"a", 1})
+		timely.after(all, funded{"a", 2})
+		require.NotContains(t, timely.plannedReactions(all...), "FromBeginning")
+	})
+}
+
+func TestSlowReceiverGetsBatchesThatItCanFinish(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const backlog = 1500
+		s := onSQLite(t, 1).inEdition(2)
+		s.fundRaw(0, backlog)
+		var calls, delivered atomic.Int64
+
+		s.start(bankWith(service.Subscribe("feed", func(ctx context.Context, batch []service.Message) error {
+			for range batch {
+				select {
+				case <-time.After(110 * time.Millisecond):
+					calls.Add(1)
+				case <-ctx.Done():
+					return errNo
+				}
+			}
+			delivered.Add(int64(len(batch)))
+			return nil
+		}, funded{}).FromBeginning())...)
+		time.Sleep(6 * time.Minute)
+
+		require.EqualValues(t, backlog, delivered.Load())
+		require.Less(t, calls.Load(), int64(backlog+300), "only the first batch repeats")
+	})
 }
 
 func TestCheckpointStopsAtAKindThatItsOwnerLacks(t *testing.T) {

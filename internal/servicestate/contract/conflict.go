@@ -105,7 +105,6 @@ const SafeWays = "to change the rule from now on, keep its function, and let all
 const (
 	untilLost   = "if that database is lost, it stops counting within a minute of this build's first start"
 	deployThere = "start this release there, too, or stop the instances there; " + untilLost
-	replaceThere = "deploy this release there, too, and stop the old instances there; " + untilLost
 	agreeThere  = "deploy the function that runs there; to change it, follow the plan for that database, and raise Options.Fence; " + untilLost +
 		", or at once with waltz service retire --force"
 
@@ -146,7 +145,7 @@ func (c Conflict) Remedy() string {
 	if c.Database != "" && c.Sort == OtherResult {
 		return agreeThere
 	} else if c.Database != "" {
-		return replaceThere
+		return "the first use waits until those instances have gone: " + deployThere
 	}
 
 	_, remedy := c.Sort.templates()

@@ -123,8 +123,11 @@ func (l List) Lacks(r *Release) bool {
 
 // Ignores reports whether the last release names a kind or a reaction in Ignore.
 func (l List) Ignores(name string) bool {
-	return len(l) > 0 && l[len(l)-1].declares(Part{Sort: Ignored, Kind: txn.HeaderOf(name)})
+	return l.LastDeclares(Part{Sort: Ignored, Kind: txn.HeaderOf(name)})
 }
+
+// LastDeclares reports whether the last release has a part.
+func (l List) LastDeclares(p Part) bool { return len(l) > 0 && l[len(l)-1].declares(p) }
 
 // EndsWith reports whether [List.With] would change nothing.
 func (l List) EndsWith(r *Release) bool { return len(l) > 0 && l[len(l)-1].equal(r) }

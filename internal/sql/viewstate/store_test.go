@@ -114,7 +114,11 @@ func testStore(t *testing.T, conn sqltable.Conn, d sqldialect.Dialect) {
 	require.NoError(t, s.DeleteFailures(ctx, "s_:"))
 	require.Equal(t, map[string]viewstate.Failure{"sx:1": failure}, must(s.Failures(ctx, []string{"s_:1", "sx:1"})))
 
+	require.Empty(t, must(s.RefreshMetadata(ctx, "shop", "{}")))
 	require.NoError(t, s.InsertMetadata(ctx, "shop", "{}"))
+	for _, known := range []string{"", "{}", "{ }"} {
+		require.Equal(t, "{}", must(s.RefreshMetadata(ctx, "shop", known)))
+	}
 	require.Equal(t, viewstate.Batch{Metadata: "{}", HighWaterMark: 20, Epoch: 3}, must(s.Batch(ctx, "shop", 1)))
 	_, err = s.Batch(ctx, "shop", 2)
 	require.ErrorIs(t, err, sql.ErrNoRows)

@@ -84,6 +84,7 @@ func (b *bank) play(steps int) {
 	}
 
 	b.startAll()
+	b.playSites()
 	b.requireCompared()
 	b.requireConfirmed()
 	b.audit()

@@ -52,6 +52,9 @@ func (m *Metadata) CheckColumns(ctx context.Context, db *sql.DB) error {
 	if err == nil {
 		err = d.settleColumns(ctx)
 	}
+	if err == nil {
+		err = d.closeGaps(ctx)
+	}
 	if _, is := errors.AsType[*nullcheck.Missed](err); is {
 		m.added.missed.Store(true)
 		return &model.Stop{Text: err.Error()}

@@ -127,12 +127,14 @@ func (m *Metadata) remedy(missed *nullcheck.Missed) error {
 	}
 }
 
-// finishColumns ends a start.
-func (d *deployment) finishColumns(ctx context.Context) error {
-	if len(d.added.all) == 0 || d.ColumnsPending() {
-		return nil
+// finish ends a start.
+func (d *deployment) finish(ctx context.Context) error {
+	if len(d.added.all) > 0 && !d.ColumnsPending() {
+		if err := d.settleColumns(ctx); err != nil {
+			return err
+		}
 	}
-	return d.settleColumns(ctx)
+	return d.closeGaps(ctx)
 }
 
 // settleColumns checks what was applied since the replay of the past, and records the results.

@@ -50,7 +50,7 @@ func (d *deployment) complete(ctx context.Context) error {
 	if _, err := d.commit(ctx, p); err != nil {
 		return err
 	}
-	return d.finishColumns(ctx)
+	return d.finish(ctx)
 }
 
 // firstUses returns the added columns whose first use is the start itself.

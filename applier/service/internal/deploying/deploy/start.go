@@ -113,7 +113,7 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 		m.deferred.Store(d)
 		return p.applied, nil
 	}
-	return p.applied, d.finishColumns(ctx)
+	return p.applied, d.finish(ctx)
 }
 
 // warningsOf returns the warnings about the program's types, and those of a plan.

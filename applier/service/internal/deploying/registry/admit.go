@@ -162,6 +162,7 @@ func (a *admission) kind(k *Declared) {
 		was = &Kind{State: declared}
 	}
 	a.Kinds[k.Header], was.Name = was, k.Name
+	gaps := a.planGaps(k, was)
 	if was.State == skipped {
 		if !a.program.skipsPast(k) {
 			a.object(len(k.Changes) > 0, "the kind %q is new to these tables, but such transactions have passed, and the tables lack them: %s; %s", k.Name, a.rebuild(), a.program.Alternative())
@@ -183,6 +184,9 @@ func (a *admission) kind(k *Declared) {
 		a.decodable(k, doubt)
 	}
 	a.changes(k, was, first)
+	for table, gap := range gaps {
+		was.keptPart(table).Gap = gap
+	}
 }
 
 // fields compares the fields of a kind with the record. first is the state of new ones.

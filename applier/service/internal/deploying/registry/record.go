@@ -107,6 +107,7 @@ type Part struct {
 	// Guards means that a program without this part would leave a table incomplete.
 	Guards  bool    `json:"guards,omitempty"`
 	GoTypes GoTypes `json:"go_types,omitempty"` // of a field
+	Gap *Gap `json:"gap,omitempty"` // of a table that a kind with FromNowOn changes
 }
 
 // Table is the record of a table that Waltz keeps.

@@ -224,7 +224,7 @@ func (p *pass) traceUnnamed(ctx context.Context) error {
 func (p *pass) explain(row unnamed, c *waltz.Committed, terms *fence.Terms, f Function) {
 	t := row.table
 	parsed, _ := Parse(f, c) // the pass has counted the error
-	if excuse := p.excuse(c, terms, parsed); excuse != "" {
+	if excuse := p.excuse(c, terms, parsed, f.Kind.FromNowOn); excuse != "" {
 		t.Excused[excuse]++
 		t.Wrong[Surplus]--
 		t.Examples = slices.DeleteFunc(t.Examples, func(e Example) bool { return e.Key == row.key })

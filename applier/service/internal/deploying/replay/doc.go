@@ -20,7 +20,7 @@
 //
 // # Excused rows
 //
-// Some declarations allow the tables to differ from a rebuild, such as FromNowOn and Ignoring. Nothing
-// records from which transaction on they have applied. So a row that such a transaction has changed is
-// still compared, but a difference is counted separately, with the reason.
+// Some declarations allow the tables to differ from a rebuild, such as FromNowOn and Ignoring. A row that
+// such a transaction has changed is still compared, but a difference is counted separately, with the reason.
+// The history of a single [Row] also asks the deploy metadata which transactions FromNowOn can have affected.
 package replay

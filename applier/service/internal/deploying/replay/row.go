@@ -132,7 +132,8 @@ func (r *Row) decode(c *waltz.Committed, terms *fence.Terms, k *model.Kind) (eve
 	}
 
 	exact := r.pass.signature.Exact(c)
-	switch excuse := r.pass.excuse(c, terms, parsed); {
+	mayBePast := k.FromNowOn && r.pass.state.record.MayLack(r.use.Of.Table.Name, c)
+	switch excuse := r.pass.excuse(c, terms, parsed, mayBePast); {
 	case writes == nil && !c.Took(r.use.Lock):
 		if hadOtherFunction := excuse == ignored || excuse == Withdrawn; hadOtherFunction && !exact {
 			doubt = excuse.ofRow()

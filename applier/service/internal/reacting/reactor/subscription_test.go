@@ -155,5 +155,6 @@ func TestBusyOwnerLetsAnotherInstanceAddAKind(t *testing.T) {
 	next.SetPaused(true)
 	next.start()
 	require.NotEmpty(t, records(t, next.Log, reaction.Yield))
-	soon(t, "the owner lacks the kind, and leaves", func() bool { return owner(t, next.Log) == "" })
+	log.Append(0, waltz.Transaction{Header: causeHeader + 1})
+	soon(t, "the owner lacks the kind, and leaves at its event", func() bool { return owner(t, next.Log) == "" })
 }

@@ -1,0 +1,145 @@
+package deploys
+
+import (
+	"errors"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+)
+
+// playSites lets one team, in the state that the series has left, have the ordinary mishaps of a deploy.
+func (b *bank) playSites() {
+	who := b.joined()[b.random.IntN(len(b.joined()))]
+	moves := []func(*team){b.addRecent, b.crashSuccessor, b.forgetCommit}
+	for _, i := range b.random.Perm(len(moves)) {
+		b.trade(nil)
+		moves[i](who)
+		b.audit()
+	}
+}
+
+func (s bankSource) recentEvents() []service.Event {
+	if s.Recent == absent {
+		return nil
+	}
+
+	recent := service.NewTable[int64, profile]("recent")
+	counting := service.Follow("visited", func(w *service.Writes, v visit) {
+		recent.Upsert(w, v.Account, func(p *profile) { p.Visits++ })
+	}, recent)
+	if s.Recent == ignored {
+		counting = counting.FromNowOn()
+	}
+	return []service.Event{counting}
+}
+
+func (b *bank) visit(who *team) {
+	require.NoError(b.t, who.running.put(b.t.Context(), visit{}))
+	b.receipts = append(b.receipts, visit{})
+	b.audit()
+}
+
+// addRecent adds a table for an old kind, with FromNowOn if the plan allows that.
+func (b *bank) addRecent(who *team) {
+	b.visit(who)
+	code := who.current
+	code.Recent = ignored
+	if who.second == nil {
+		require.Empty(b.t, b.deploy(who, code))
+		b.visit(who)
+		require.Equal(b.t, []row{{"id": "0", "visits": "1"}}, who.database.dump(code.Version, "recent")["recent"])
+		return
+	}
+
+	require.Contains(b.t, b.deploy(who, code), "deploy that in every site")
+	b.rebuildRecent(who)
+	b.visit(who)
+	version := who.current.Version
+	require.ElementsMatch(b.t, who.database.dump(version, "recent")["recent"], who.second.dump(version, "recent")["recent"])
+}
+
+// rebuildRecent is the remedy for FromNowOn with several sites.
+func (b *bank) rebuildRecent(who *team) {
+	code := who.current
+	code.Recent = declared
+	code.Version = who.versions + 1
+	require.Empty(b.t, b.deploy(who, code))
+}
+
+// needSite gives a team its second database, and follows the advice of that database's plan.
+func (b *bank) needSite(who *team) {
+	if who.second == nil && who.current.Recent == ignored {
+		o := b.optionsOf(who, who.current)
+		o.Site = "b"
+		o.Database = newDatabase(b.t, "sqlite").Database
+		plan, err := service.Plan(b.t.Context(), o, b.eventsOf(who, who.current)...)
+		require.NoError(b.t, err)
+		require.Contains(b.t, textsAt(plan, "warning"), "remove FromNowOn, and raise Options.Version")
+		b.rebuildRecent(who)
+	}
+	b.addSite(who)
+}
+
+// forgetCommit plans a release whose Commits lacks a kind that each team commits.
+func (b *bank) forgetCommit(who *team) {
+	code := who.current
+	code.Lists = true
+	require.NotContains(b.t, textsAt(b.plan(who, code), "warning"), "Commits lacks")
+
+	code.Forgets = true
+	require.Contains(b.t, textsAt(b.plan(who, code), "warning"), `committing the kind "withdrawn"`)
+}
+
+// crashSuccessor starts a release with a new kind in both sites. It crashes in the second, and is then withdrawn.
+func (b *bank) crashSuccessor(who *team) {
+	if !b.virtual {
+		return
+	}
+	b.needSite(who)
+
+	type probe struct{}
+	events := append(b.eventsOf(who, who.current), service.Apply("probed", func(*service.Writes, probe) {}))
+	if who.current.Lists {
+		events = append(events, service.Commits("probed"))
+	}
+	o := b.optionsOf(who, who.current)
+	canary, err := b.launch(o, events)
+	require.NoError(b.t, err)
+	o.Site = "b"
+	o.Database = who.second.Database
+	crashed, err := b.launch(o, events)
+	require.NoError(b.t, err)
+	b.pass(5 * time.Second)
+	require.NoError(b.t, errors.Join(canary.Check(b.t.Context()), crashed.Check(b.t.Context())))
+
+	b.kill(who, crashed)
+	b.pass(time.Duration(b.random.IntN(30)) * time.Second)
+	require.ErrorIs(b.t, canary.put(b.t.Context(), probe{}), service.ErrIncompatible)
+
+	canary.stop()
+	b.pass(time.Minute)
+}
+
+// kill stops an instance, and puts its entry back into the catalog.
+func (b *bank) kill(who *team, in *teamInstance) {
+	before, err := contract.Load(b.t.Context(), b.client())
+	require.NoError(b.t, err)
+	in.stop()
+
+	_, err = contract.Update(b.t.Context(), b.client(), func(c *contract.Catalog) error {
+		was := before.Service(who.name)
+		for _, build := range was.Builds {
+			for instance := range build.Instances {
+				if c.Service(who.name).DatabaseOf(instance) == nil {
+					c.SignOn(build, instance, time.Now())
+					c.Attend(contract.Resident{Build: build, In: was.DatabaseOf(instance)}, instance)
+				}
+			}
+		}
+		return nil
+	})
+	require.NoError(b.t, err)
+}

@@ -17,7 +17,9 @@ type document struct {
 	version int64
 }
 
-func (d *document) Declarations(context.Context) ([]byte, int64, error) { return d.data, d.version, nil }
+func (d *document) Declarations(context.Context) ([]byte, int64, error) {
+	return d.data, d.version, nil
+}
 
 func (d *document) ReplaceDeclarations(_ context.Context, data []byte, version int64) (bool, error) {
 	if version != d.version {

@@ -18,10 +18,10 @@ import (
 
 // Preview is a start that only reads.
 type Preview struct {
-	Site        // without DB, Tables and CheckIndexes
-	Versions    *survey.Survey
-	NextVersion int // for the remedies
-	Found       *findings.List
+	Site          // without DB, Tables and CheckIndexes
+	Versions      *survey.Survey
+	NextVersion   int // for the remedies
+	Found         *findings.List
 	OtherDatabase string // see registry.Program
 	// Thorough adds what a start does by itself before it changes anything: the replay for added columns, and the
 	// warnings that it logs.

@@ -107,7 +107,7 @@ type Part struct {
 	// Guards means that a program without this part would leave a table incomplete.
 	Guards  bool    `json:"guards,omitempty"`
 	GoTypes GoTypes `json:"go_types,omitempty"` // of a field
-	Gap *Gap `json:"gap,omitempty"` // of a table that a kind with FromNowOn changes
+	Gap     *Gap    `json:"gap,omitempty"`      // of a table that a kind with FromNowOn changes
 }
 
 // Table is the record of a table that Waltz keeps.
@@ -155,10 +155,10 @@ type Program struct {
 	Indexes    []Index           // that decisions read
 
 	// Its start finds these out.
-	NextVersion int             // the lowest Version above all that have tables; 0 if that is unknown
-	OtherDatabase string // of the service, if a new build starts beside one; FromNowOn then excuses nothing new
-	Conflicts   map[string]bool // tables in which the database has an added column with another type
-	Added       []Column        // unused columns that the database has, and that the log leaves null
+	NextVersion   int             // the lowest Version above all that have tables; 0 if that is unknown
+	OtherDatabase string          // of the service, if a new build starts beside one; FromNowOn then excuses nothing new
+	Conflicts     map[string]bool // tables in which the database has an added column with another type
+	Added         []Column        // unused columns that the database has, and that the log leaves null
 }
 
 // Declared is a kind of a program.

@@ -21,44 +21,56 @@ func (b *bank) playSites() {
 	}
 }
 
-func (s bankSource) recentEvents() []service.Event {
-	if s.Recent == absent {
-		return nil
-	}
+type (
+	ping    struct{ Account int64 }
+	counter struct{ Pings int64 }
+)
 
-	recent := service.NewTable[int64, profile]("recent")
-	counting := service.Follow("visited", func(w *service.Writes, v visit) {
-		recent.Upsert(w, v.Account, func(p *profile) { p.Visits++ })
+// recentEvents returns a kind that only one team has, and the table that it may gain.
+func (s bankSource) recentEvents(team string) []service.Event {
+	recent := service.NewTable[int64, counter](team + "_recent")
+	counting := service.Apply(team+"_pinged", func(w *service.Writes, p ping) {
+		recent.Upsert(w, p.Account, func(c *counter) { c.Pings++ })
 	}, recent)
-	if s.Recent == ignored {
-		counting = counting.FromNowOn()
-	}
-	return []service.Event{counting}
+
+	return map[stance][]service.Event{
+		private:  {service.Apply(team+"_pinged", func(*service.Writes, ping) {})},
+		declared: {counting},
+		ignored:  {counting.FromNowOn()},
+	}[s.Recent]
 }
 
-func (b *bank) visit(who *team) {
-	require.NoError(b.t, who.running.put(b.t.Context(), visit{}))
-	b.receipts = append(b.receipts, visit{})
+// ping commits a team's own kind, and waits for each of its databases.
+func (b *bank) ping(who *team) {
+	require.NoError(b.t, who.running.put(b.t.Context(), ping{}))
 	b.audit()
+}
+
+func (b *bank) requirePings(who *team, in *database, want string) {
+	table := who.name + "_recent"
+	require.Equal(b.t, []row{{"id": "0", "pings": want}}, in.dump(who.current.Version, table)[table])
 }
 
 // addRecent adds a table for an old kind, with FromNowOn if the plan allows that.
 func (b *bank) addRecent(who *team) {
-	b.visit(who)
 	code := who.current
+	code.Recent = private
+	require.Empty(b.t, b.deploy(who, code))
+	b.ping(who)
+
 	code.Recent = ignored
 	if who.second == nil {
 		require.Empty(b.t, b.deploy(who, code))
-		b.visit(who)
-		require.Equal(b.t, []row{{"id": "0", "visits": "1"}}, who.database.dump(code.Version, "recent")["recent"])
+		b.ping(who)
+		b.requirePings(who, who.database, "1")
 		return
 	}
 
 	require.Contains(b.t, b.deploy(who, code), "deploy that in every site")
 	b.rebuildRecent(who)
-	b.visit(who)
-	version := who.current.Version
-	require.ElementsMatch(b.t, who.database.dump(version, "recent")["recent"], who.second.dump(version, "recent")["recent"])
+	b.ping(who)
+	b.requirePings(who, who.database, "2")
+	b.requirePings(who, who.second, "2")
 }
 
 // rebuildRecent is the remedy for FromNowOn with several sites.

@@ -32,7 +32,7 @@ type bankSource struct {
 	Spent    stance // a table that sums the payments
 	Limits   stance // a table that only this team needs
 	Notes    stance // a kind that sets only this team's column of a shared table
-	Recent   stance // a table that counts the visits; ignored stands for FromNowOn
+	Recent   stance // an own kind: without a table if private, and with FromNowOn if ignored
 	Confirms stance // an effect that moves between the teams
 
 	Lists      bool // it has Commits
@@ -160,7 +160,7 @@ func (s bankSource) events(team string, remind func(cents int64)) []service.Even
 
 	// All releases are in one executable, so only a declaration can tell them apart.
 	all = append(all, service.Ignore(fmt.Sprint("release ", s)))
-	return slices.Concat(all, s.profileEvents(team), s.recentEvents(), s.billEvents(team, remind))
+	return slices.Concat(all, s.profileEvents(team), s.recentEvents(team), s.billEvents(team, remind))
 }
 
 const largeDeposit = 1000
@@ -169,6 +169,7 @@ func (s bankSource) commits(team string) (kinds []string) {
 	for kind, commits := range map[string]bool{
 		"withdrawn": !s.Forgets, "visited": true, "deposited": !s.NoDeposits, "charged": s.Charge == declared,
 		"paid": team == "cards", "billed": team == "cards", team + "_limit": s.Limits != absent, team + "_noted": s.Notes != absent,
+		team + "_pinged": s.Recent != absent,
 	} {
 		if commits {
 			kinds = append(kinds, kind)

@@ -5,7 +5,7 @@ import "time"
 // batchSize chooses how many events a subscription's next batch may have.
 //
 // After a failure, batches begin again with one event and double, which finds the event that fails. After a timeout,
-// they stop doubling at half of the batch that has timed out.
+// they stop doubling at half of the batch that has timed out, or earlier if their durations ask for that.
 type batchSize struct {
 	next  int
 	limit int
@@ -38,5 +38,11 @@ func (s *batchSize) succeeded(events int, took time.Duration) {
 		s.limit = min(2*s.limit, BatchMax)
 		s.delivered = 0
 	}
-	s.next = min(2*s.next, s.limit)
+
+	grown := 2 * s.next
+	if s.tooLong > 0 && took > 0 { // half of the batch that has timed out may still be too much
+		fitting := int(s.tooLong * 4 / 5 * time.Duration(events) / took)
+		grown = min(grown, max(s.next+1, fitting))
+	}
+	s.next = min(grown, s.limit)
 }

@@ -4,6 +4,9 @@ import "context"
 
 const declarationsKey = "declarations"
 
+// DeclarationsBytesMax is the size of the largest document. Its value is JSON, which has the document in base64.
+const DeclarationsBytesMax = (ValueBytesMax - len(`{"document":""}`)) / 4 * 3
+
 // declarations is what the services of a log have published. Only services and tools read the document.
 type declarations struct {
 	Document []byte `json:"document"`

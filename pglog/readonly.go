@@ -13,6 +13,17 @@ import (
 // writableEvery is how often an instance tries whether its read-only database takes writes again.
 const writableEvery = 500 * time.Millisecond
 
+// openAsReader opens a log for [Options.OrReadOnly].
+func openAsReader(ctx context.Context, u *url.URL, o Options) (*Log, error) {
+	o.ReadOnly = true
+	o.Replicated = true // tables must not get what a failover would lose
+	l, err := open(ctx, u, o)
+	if err == nil {
+		l.options.Logger.Info("the role may only read the log, so this process appends nothing, and does not serve the log", "database", l.db.Address())
+	}
+	return l, err
+}
+
 // startReader starts the one node of [Options.ReadOnly].
 func (l *Log) startReader(ctx context.Context) error {
 	standby, err := l.db.CheckWhole(ctx)

@@ -42,12 +42,12 @@ func dial(ctx context.Context, cmd *invocation, more ...grpc.DialOption) (*waltz
 // dialLog connects to a log, which must exist unless the command creates one in PostgreSQL.
 // If clusterKey is set, the log must have it.
 func dialLog(ctx context.Context, cmd *invocation, addr, clusterKey string, more ...grpc.DialOption) (*waltz.Client, error) {
-	return dialWith(ctx, cmd, addr, clusterKey, schemes.ExistingFolder(), more...)
+	return dialWith(ctx, cmd, addr, clusterKey, schemes.ExistingFolder(), cmd.mayRead, more...)
 }
 
-// dialWith is [dialLog] with the options for a log in a folder.
-func dialWith(ctx context.Context, cmd *invocation, addr, clusterKey string, inFolder embedded.Options, more ...grpc.DialOption) (*waltz.Client, error) {
-	all, err := logSchemes(cmd, addr, inFolder)
+// dialWith is [dialLog] with the options for a log in a folder. For orReadOnly, see [pglog.Options].
+func dialWith(ctx context.Context, cmd *invocation, addr, clusterKey string, inFolder embedded.Options, orReadOnly bool, more ...grpc.DialOption) (*waltz.Client, error) {
+	all, err := logSchemes(cmd, addr, inFolder, orReadOnly)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func dialWith(ctx context.Context, cmd *invocation, addr, clusterKey string, inF
 
 // logSchemes returns the schemes for an address. A command that would create a log in a folder also creates
 // one in PostgreSQL, unless --cluster names a certain log.
-func logSchemes(cmd *invocation, addr string, inFolder embedded.Options) ([]waltz.Scheme, error) {
+func logSchemes(cmd *invocation, addr string, inFolder embedded.Options, orReadOnly bool) ([]waltz.Scheme, error) {
 	inFolder.Edition = cmp.Or(cmd.process.edition, edition.Latest) // a short command begins no check before its time
 	creates := cmd.createsLog || inFolder.Mode != embedded.OpenExisting
 	inDatabase := pglog.Options{Existing: !creates || cmd.cluster != "", Guest: cmd.served == nil}
@@ -65,12 +65,13 @@ func logSchemes(cmd *invocation, addr string, inFolder embedded.Options) ([]walt
 		inDatabase.Spare = true
 	}
 	inDatabase.ReadOnly = cmd.readsLog
+	inDatabase.OrReadOnly = orReadOnly
 	inDatabase.Replicated = cmd.path == "waltz backup run"
 	all, err := schemes.For(addr, cmd.tls, inFolder, inDatabase, cmd.logger)
 	if err != nil {
 		return nil, usagef("%w", err)
 	}
-	return all, nil
+	return append(all, cmd.moreSchemes...), nil
 }
 
 // onLog connects to the log that the flags name, calls do, and closes the connection.

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/viewedit"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -26,7 +27,8 @@ func newDeadDiscard() *command {
 		Short: "Discard a dead letter permanently, and record why",
 		Long: `Discard a dead letter: the view will never have the effects of this transaction.
 The dead letter stays in the table as a record, with the reason. It no longer makes the
-view incomplete, and the transactions that were held behind it are applied.
+view incomplete, and the transactions that were held behind it are applied. Other sites
+and services keep the transaction, and waltz status reports that difference.
 
 With --log, the command also discards the transaction before which a view has stopped or
 waits. That is recorded in the same way. Then start a stopped view again.`,
@@ -60,6 +62,7 @@ func (flags *deadDiscardFlags) run(ctx context.Context, cmd *invocation, _ []str
 		if !found {
 			return servicedb.NoLetter(ctx, db, r, id)
 		}
+		warnOfOtherCopies(cmd, db.Service(r.Ref))
 		return printObject(cmd, discardResult{id, true, reason})
 	})
 }
@@ -85,5 +88,15 @@ func discardNext(ctx context.Context, cmd *invocation, db *servicedb.Letters, r 
 	if !viewstate.IsAwaited(r.Code) {
 		warnf(cmd, "the view has stopped: start its process again")
 	}
+	warnOfOtherCopies(cmd, db.Service(r.Ref))
 	return printObject(cmd, discardResult{id, true, reason})
+}
+
+// warnOfOtherCopies says that a discard reaches only one copy of a service's tables. v may be nil.
+func warnOfOtherCopies(cmd *invocation, v *servicedb.Version) {
+	if v == nil || !v.HasPeers {
+		return
+	}
+	warnf(cmd, "this has discarded the transaction only in %s; if another site or service has applied it to the same tables, the copies now differ, "+
+		"and the status reports that once an instance runs: see %s", v.Copy(), runbook.ServicesDisagree.URL())
 }

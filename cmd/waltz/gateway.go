@@ -40,6 +40,7 @@ that it has accepted, and ends with exit code 0.`,
 	})
 	logFlags(cmd)
 	cmd.createsLog = true
+	cmd.mayRead = true
 	cmd.served = new(schemes.Served)
 	flags.addHTTPFlags(cmd, "127.0.0.1:7180")
 	cmd.Flags().BoolVar(&flags.httpTrustLoopback, "http-trust-loopback", false, "without --policy, let every program of this machine use the log with the roles of --tls-cert")

@@ -37,8 +37,11 @@ type invocation struct {
 
 	// What the command does with a log in PostgreSQL. By default, it is a guest of an existing log.
 	readsLog   bool            // it only reads; see logReaders
+	mayRead    bool            // it works without appends, if its role may only read
 	createsLog bool            // it may be the first writer
 	served     *schemes.Served // set if it keeps running, and so serves the log while no service does
+
+	moreSchemes []waltz.Scheme // with which a test reaches a log in its own process
 
 	exitByVerdict bool // --check of a status command
 

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -129,4 +130,28 @@ func TestCommandsAndTheVerdictOnALogInPostgreSQL(t *testing.T) {
 
 	l.says(0, "", "log seal --log $PG")
 	l.says(1, "the log is sealed", "status --log $PG")
+}
+
+func TestASinkAndAGatewayWorkWithARoleThatMayOnlyRead(t *testing.T) {
+	l := newDatabaseLog(t)
+	l.says(0, "", `log append --log $PG {"a":1}`)
+	require.NoError(t, sqldb.Exec(t.Context(), l.address, "CREATE ROLE only_reads LOGIN PASSWORD 'p' IN ROLE pg_read_all_data"))
+	reader := l.address + "&user=only_reads&password=p"
+	file := writeSink(t, t.TempDir(), reader, sqliteFile(t))
+
+	l.says(0, "", "sink rebuild "+file)
+	serveWithPages(t, "sink", "run", file)
+	l.says(0, "", `log append --log $PG {"a":4711}`)
+	commandSoonSays(t, 0, "4711", "sink", "export", file, "--table", "t")
+
+	ready, _ := serveHere(t, "gateway", "--log", reader, "--http-listen", "127.0.0.1:0")
+	transactions := fmt.Sprint(ready["url"], "/v1/partitions/0/transactions")
+	pageShows(t, transactions, http.StatusOK, "4711")
+	pageShows(t, strings.TrimSuffix(fmt.Sprint(ready["metrics"]), "/metrics")+"/readyz", http.StatusOK)
+
+	answer, err := http.Post(transactions, "application/json", strings.NewReader(`{"data":{"a":2}}`)) //nolint:noctx // the gateway answers at once
+	require.NoError(t, err)
+	defer answer.Body.Close()
+	require.Equal(t, http.StatusForbidden, answer.StatusCode)
+	l.says(1, "GRANT SELECT, INSERT", "log append x --log "+reader)
 }

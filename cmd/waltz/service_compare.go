@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/servicediff"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -108,7 +109,7 @@ func (flags *serviceCompareFlags) compare(ctx context.Context, cmd *invocation) 
 	case err != nil, unrecorded != nil:
 		return errors.Join(err, unrecorded)
 	case slices.ContainsFunc(report.Tables, func(t *servicediff.Table) bool { return t.Different > 0 }):
-		return errors.New("the services disagree: see https://github.com/waltz-log/waltz/blob/main/docs/services/several-services.md#correcting-the-past")
+		return errors.New("the services disagree: see " + runbook.ServicesDisagree.URL())
 	case slices.ContainsFunc(report.Tables, func(t *servicediff.Table) bool { return t.Unsettled > 0 }):
 		return errors.New("some rows were never at one position in both services: let both catch up, or raise --wait")
 	}

@@ -49,7 +49,8 @@ func newServiceRetire() *command {
 		Use:   "retire NAME",
 		Short: "Let the other services of a log disregard a stopped service",
 		Long: `A stopped service keeps the others from committing what it could not apply. Retire it to
-end that. Its tables stay. If it starts again, it must agree with the others.`,
+end that, and its alarms in waltz status. Its tables stay. If it starts again, it must
+agree with the others.`,
 		Example: "  waltz service retire cards --log waltz://127.0.0.1:7171",
 		Args:    cobra.ExactArgs(1),
 	})

@@ -37,14 +37,14 @@ func withLogTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // dialSink connects to the existing log of a sink.
 func dialSink(ctx context.Context, cmd *invocation, s *sinks.Sink) (*waltz.Client, error) {
-	return dialSinkWith(ctx, cmd, s, schemes.ExistingFolder())
+	return dialSinkWith(ctx, cmd, schemes.ExistingFolder(), s)
 }
 
 // dialToRun connects to the log of sinks that are about to run together. If one of them captures its source
 // itself, a log in a folder or in PostgreSQL is created if need be, and keeps what the captured sinks still need.
 func dialToRun(ctx context.Context, cmd *invocation, together ...*sinks.Sink) (*waltz.Client, error) {
 	if !slices.ContainsFunc(together, (*sinks.Sink).OwnsCapture) {
-		return dialSink(ctx, cmd, together[0])
+		return dialSinkWith(ctx, cmd, schemes.ExistingFolder(), together...)
 	}
 	var holds []func(waltz.Partition) waltz.ID
 	for _, s := range together {
@@ -54,7 +54,7 @@ func dialToRun(ctx context.Context, cmd *invocation, together ...*sinks.Sink) (*
 	}
 	inFolder := embedded.CaptureOptions(holds[0], holds[1:]...)
 	inFolder.Mode = embedded.OpenOrCreate
-	c, err := dialSinkWith(ctx, cmd, together[0], inFolder)
+	c, err := dialSinkWith(ctx, cmd, inFolder, together...)
 	if err != nil || !pgaddress.IsURL(together[0].Log()) {
 		return c, err
 	}
@@ -64,11 +64,14 @@ func dialToRun(ctx context.Context, cmd *invocation, together ...*sinks.Sink) (*
 	return c, nil
 }
 
-func dialSinkWith(ctx context.Context, cmd *invocation, s *sinks.Sink, inFolder embedded.Options) (*waltz.Client, error) {
+func dialSinkWith(ctx context.Context, cmd *invocation, inFolder embedded.Options, together ...*sinks.Sink) (*waltz.Client, error) {
+	s := together[0]
 	if s.Log() == "" {
 		return nil, usagef("no log: write source: { log: waltz://host:port } in the file, or give --log, or set WALTZ_LOG")
 	}
-	c, err := dialWith(ctx, cmd, s.Log(), "", inFolder)
+
+	appends := slices.ContainsFunc(together, (*sinks.Sink).Captured) // such a sink asks for its copies through the log
+	c, err := dialWith(ctx, cmd, s.Log(), "", inFolder, !appends)
 	if errors.Is(err, waltz.ErrAddress) {
 		return nil, usagef("the address of the log: %w", err)
 	}

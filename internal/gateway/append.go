@@ -28,6 +28,10 @@ func (g *gateway) append(c *call) error { return g.serveAppend(c, true) }
 func (g *gateway) appendOne(c *call) error { return g.serveAppend(c, false) }
 
 func (g *gateway) serveAppend(c *call, arrays bool) error {
+	if log, is := g.client.Extension().(interface{ ReadOnly() bool }); is && log.ReadOnly() {
+		return problem.New(http.StatusForbidden, "denied", "this gateway's role in PostgreSQL may only read the log: to append, restart it with a role that may write")
+	}
+
 	size, err := g.checkHeaders(c)
 	if err != nil {
 		return err

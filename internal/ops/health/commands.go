@@ -11,6 +11,9 @@ import (
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
+// unknownLog names the log in a command whose author has no address.
+const unknownLog = `--log "$LOG"`
+
 // NameLog sets the flags with which commands in findings name the log, and what else its address tells.
 // Set TLSFlags and Environ first.
 func (o *Options) NameLog(address string) {
@@ -33,6 +36,10 @@ func (o *Options) NameLog(address string) {
 
 // pasteable returns the command of a finding as its reader types it.
 func (o *Options) pasteable(f Finding) string {
+	if before, is := strings.CutSuffix(f.Command, unknownLog); is {
+		f.Command = before + o.LogFlags
+	}
+
 	command := f.Command
 	if o.Program != "" && !o.OwnReaction {
 		command = strings.Replace(command, "waltz reaction ", o.Program+" reaction ", 1)

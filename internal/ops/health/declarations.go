@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/pglog/identity"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/metadata"
 )
 
 // Declarations is what the services of a log have published, as waltz service list and the console show it.
@@ -59,6 +61,7 @@ func Describe(c *contract.Catalog) Declarations {
 	d.Differences = c.Differences()
 	d.Comparisons = c.Tallies(time.Now())
 	d.Findings = append(d.Findings, differenceFindings(d.Differences)...)
+	d.Findings = append(d.Findings, gapFindings(d.Comparisons)...)
 
 	add := func(level Level, conflict contract.Conflict, lead string) {
 		text := fmt.Sprintf("%s %q: %s. Remedy: %s.", lead, conflict.Reader, conflict.Text(), conflict.Remedy())
@@ -100,7 +103,7 @@ func databaseFindings(c *contract.Catalog, s *contract.Service) (all []Finding) 
 		if slices.ContainsFunc(c.Protected(r), mayBeStray) {
 			warn(fmt.Sprintf("Beside another database, %s, and may run effects. Stop its instances, or give each database its own WALTZ_SITE", r))
 		} else if r.In.Site != "" || len(s.Databases) > 1 {
-			all = append(all, Finding{Level: Note, Text: fmt.Sprintf("In use: %s.", r)})
+			all = append(all, Finding{Level: Note, Text: fmt.Sprintf("In use: %s.", r), inventory: true})
 		}
 
 		if wait := c.TakeoverWait(r); r.Waiting && wait != "" {
@@ -176,6 +179,31 @@ func (m *Monitor) Declarations(ctx context.Context, patience time.Duration) (Dec
 		} else if err != nil {
 			return Declarations{}, err
 		}
-		return Describe(c), nil
+
+		d := Describe(c)
+		if len(problems(d.Findings)) > 0 && identity.Of(m.o.Client).MayBeCopy(ctx) {
+			for i, f := range d.Findings {
+				d.Findings[i].Text = contract.InCopiedLog(f.Text)
+			}
+		}
+
+		document, _, err := m.o.Client.Declarations(ctx) // the client has kept it
+		d.Findings = append(d.Findings, sizeFindings(len(document))...)
+		return d, err
 	})
+}
+
+// makeRoom is the remedy for declarations that are too large.
+const makeRoom = "run waltz service retire for each service that has stopped for good, or move a service that shares no table to another log"
+
+// sizeFindings warns before the declarations reach their limit. The instances report when a write is refused.
+func sizeFindings(bytes int) []Finding {
+	if bytes <= metadata.DeclarationsBytesMax/2 {
+		return nil
+	}
+	const text = "They have %d of at most %d bytes. At that limit, all checks between services and databases end. To make room, %s. This lists the services:"
+	return []Finding{{
+		Level: Warn, About: "declarations", Text: fmt.Sprintf(text, bytes, metadata.DeclarationsBytesMax, makeRoom),
+		Command: "waltz service list " + unknownLog, Runbook: runbook.ServicesDisagree,
+	}}
 }

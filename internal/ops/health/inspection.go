@@ -244,7 +244,8 @@ func viewsPart(seen []sourceResult) Part {
 		findings = append(findings, within(r.Kind()+" "+r.Title(), problems(r.inspection.value.Findings))...)
 		for _, v := range r.inspection.value.Views {
 			own := problems(v.Findings)
-			findings = append(findings, within(fmt.Sprintf("%s %s, version %d", v.kind, v.Name, v.Version), slices.Concat(own, v.notices))...)
+			located := r.locate(v.Name, slices.Concat(own, v.notices), seen)
+			findings = append(findings, within(fmt.Sprintf("%s %s, version %d", v.kind, v.Name, v.Version), located)...)
 			if v.Role == Retired {
 				continue
 			}

@@ -219,7 +219,7 @@ func (v *View) addStill(lacks string, p waltz.Partition) {
 	switch {
 	case v.awaitsSuccessor():
 		v.add(Warn, fmt.Sprintf("%s. Readers see this old state until version %d has replaced it.", lacks, v.successor.Version), "")
-	case slices.ContainsFunc(v.process.Failures, func(f retry.Failure) bool { return f.Job != heartbeat.JobDecide && f.Job != heartbeat.JobKeepUp }): // they have findings of their own
+	case slices.ContainsFunc(v.process.Failures, mayStopView):
 		v.add(v.outage(), text+", because its process keeps failing.", "")
 	case v.process.Waiting != "":
 		v.add(v.outage(), fmt.Sprintf("%s. Its process reports %q.", text, v.process.Waiting), "")
@@ -230,6 +230,11 @@ func (v *View) addStill(lacks string, p waltz.Partition) {
 	default:
 		v.add(v.outage(), text+". Is its process running?", v.start)
 	}
+}
+
+// mayStopView reports whether a failing job can be the reason why a view stands still.
+func mayStopView(f retry.Failure) bool {
+	return !slices.Contains([]string{heartbeat.JobDecide, heartbeat.JobKeepUp, heartbeat.JobPublish, heartbeat.JobReadDeclarations}, f.Job)
 }
 
 // outage returns how serious it is if the view does not follow the log.

@@ -24,7 +24,7 @@ func (m *Monitor) identityFindings(ctx context.Context, served bool) (all []Find
 	case v.Unconfirmed() && !v.Standby:
 		level := map[identity.Policy]Level{identity.Hold: Bad, identity.Warn: Warn}[v.Record.Policy]
 		result := map[Level]string{Bad: ", so reactions are held", Warn: ", and reactions of edition 1 run all the same"}[level]
-		add(cmp.Or(level, Note), fmt.Sprintf("Its database may be a copy%s: %s. %s:", result, v.Doubt, identity.Advice), identity.Command+" "+m.o.LogFlags)
+		add(cmp.Or(level, Note), fmt.Sprintf("Its database may be a copy%s: %s. %s the command resume, which lists and ends all holds, or only:", result, v.Doubt, identity.Advice), identity.Command+" "+m.o.LogFlags)
 	}
 
 	if hosts := m.logDB.Client().Follower().Primaries(ctx); len(hosts) > 1 {

@@ -96,7 +96,7 @@ func NewMonitor(o Options) *Monitor {
 	if o.now == nil {
 		o.now = time.Now
 	}
-	o.LogFlags = cmp.Or(o.LogFlags, `--log "$LOG"`)
+	o.LogFlags = cmp.Or(o.LogFlags, unknownLog)
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	m := &Monitor{o: o, runner: newRunner(o.Timeout), watches: map[sourceKey]*watch{}}
 	m.archive.rest = archiveRest
@@ -182,7 +182,7 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 		}
 	}
 	asking.Wait()
-	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen, declared.value.WithComparisons()), m.backupPart(backups, archived))
+	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen, declared.value.forVerdict()), m.backupPart(backups, archived))
 	if log.err == nil && log.value.Sight == InDatabase {
 		log.value.nameProcesses(&v.Parts[0], seen)
 	}

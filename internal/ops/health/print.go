@@ -47,7 +47,7 @@ func (p Printed) String() string {
 }
 
 // placeholder matches a variable in a finding's command that the reader may have to set.
-var placeholder = regexp.MustCompile(`"\$(DB|DB_V\d+|LOG|FILE)"`)
+var placeholder = regexp.MustCompile(`"\$(DB|DB_V\d+|FIRST_DB|SECOND_DB|LOG|FILE)"`)
 
 // Paragraphs returns a paragraph for each cause. Only the first finding of a runbook has its address.
 func Paragraphs(all []Finding) string {

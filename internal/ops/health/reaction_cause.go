@@ -19,16 +19,17 @@ func (t *tally) addStopped(all []*Reaction) {
 		t.ReactionFindings = append(t.ReactionFindings, Finding{Level: Bad, About: "service " + t.view.Name, Text: text, Command: command})
 	}
 	held := slices.ContainsFunc(all, func(r *Reaction) bool { return r.AwaitsRelease && !r.Dropped })
+	const resume = " Then run the command resume, which lists and ends all holds. Or end only this one:"
 	if t.lost {
-		add("The log has lost committed transactions, as after a failover of its database, so any reactions are held. Find out what callers and providers were told. Then:", "release")
+		add("The log has lost committed transactions, as after a failover of its database, so any reactions are held. Find out what callers and providers were told."+resume, "release")
 		t.ReactionFindings[len(t.ReactionFindings)-1].Runbook = runbook.LostTail
 	} else if held && t.copied {
 		t.ReactionFindings = append(t.ReactionFindings, Finding{
 			Level: Bad, About: "service " + t.view.Name, Runbook: runbook.DatabaseCopy, Command: identity.Command + " " + t.o.LogFlags,
-			Text: "Its reactions are held, because the log's database may be a copy. If this is production, compare the open tasks with what providers have done. Then:",
+			Text: "Its reactions are held, because the log's database may be a copy. If this is production, compare the open tasks with what providers have done." + resume,
 		})
 	} else if held {
-		add("The log was restored, so its reactions are held. Unless this is a trial, compare the open tasks with what providers have done. Then:", "release")
+		add("The log was restored, so its reactions are held. Unless this is a trial, compare the open tasks with what providers have done."+resume, "release")
 	}
 	byCause := map[string][]string{}
 	deliberate := map[string]bool{} // the instances lack the reaction, or hold it

@@ -25,6 +25,12 @@ func retrying(about string, f retry.Failure) Finding {
 	case f.Job == heartbeat.JobFindKeys, f.Job == heartbeat.JobDestroyKeys, f.Job == heartbeat.JobOpenValues:
 		found.Level = Bad
 		found.stage = 0
+	case f.Job == heartbeat.JobPublish:
+		const text = "It can't %s, so it is no longer checked against other services and databases. The error: %.300q. If they are too large, %s. Otherwise let its role append."
+		found = Finding{Level: Bad, About: about, Text: fmt.Sprintf(text, f.Job, f.Error, makeRoom), Runbook: runbook.ServicesDisagree}
+	case f.Job == heartbeat.JobReadDeclarations:
+		const text = "It can't %s, so it is not checked against other services and databases. The error: %.300q."
+		found = Finding{Level: Warn, About: about, Text: fmt.Sprintf(text, f.Job, f.Error), Runbook: runbook.ServicesDisagree}
 	case strings.HasPrefix(f.Job, "log in to "):
 		found.stage = blocked
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/outline"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -34,7 +35,18 @@ func (in *inspector) services(ctx context.Context) error {
 	for _, name := range in.names() {
 		versions := found.Of(name)
 		if active := slices.IndexFunc(versions, func(v servicedb.Version) bool { return v.Active }); active >= 0 {
-			in.addFleet(ctx, versions)
+			f := in.readFleet(ctx, versions)
+			if in.isRetired(ctx, f) {
+				for _, v := range in.named(name) {
+					v.kind = "service"
+					v.Role = Retired
+					v.notice("", "It is retired, so its tables no longer follow the log.")
+				}
+				continue
+			}
+
+			in.fleets = append(in.fleets, f)
+			in.beats = append(in.beats, f.Beats...)
 			for _, v := range in.named(name) {
 				own := xslices.Find(versions, func(one servicedb.Version) bool { return one.Version == v.Version })
 				v.ofService(versions[active].Version, own.Serving, db)
@@ -51,6 +63,19 @@ func (in *inspector) services(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// isRetired reports whether a service has stopped, and the log says that it was retired. The readers of its reports
+// must still learn that those are out of date.
+func (in *inspector) isRetired(ctx context.Context, f fleet) bool {
+	if len(f.alive()) > 0 || in.o.Client == nil || in.source.Only != "" {
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, in.o.Timeout/8)
+	defer cancel()
+	c, err := contract.Load(ctx, in.o.Client) // without an answer, the service counts as down
+	return err == nil && c.Entry(f.name).Retired
 }
 
 // ConcernsService reports whether a finding of a verdict is about a service, its reactions or its whole

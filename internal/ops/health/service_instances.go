@@ -22,8 +22,9 @@ type fleet struct {
 	servicedb.Instances
 	err        error // why they could not be read
 	name       string
+	site       string
 	unnamed    bool // the active version has tables, but no fixed names
-	served     bool // a version has once been ready
+	served     bool // a version has once been ready, and has transactions
 	partitions []waltz.Partition
 	partial    bool   // the log has further partitions
 	logID      string // "" without a log
@@ -31,13 +32,16 @@ type fleet struct {
 	logFlags   string
 }
 
-// addFleet reads the instances of a service's versions.
-func (in *inspector) addFleet(ctx context.Context, versions []servicedb.Version) {
+// readFleet reads the instances of a service's versions.
+func (in *inspector) readFleet(ctx context.Context, versions []servicedb.Version) fleet {
 	f := fleet{name: versions[0].Service, dbFlag: in.source.dbFlag(), logFlags: in.o.LogFlags}
 	f.Instances, f.err = servicedb.InstancesOf(ctx, versions)
 	for _, v := range versions {
-		f.served = f.served || v.Served
+		// A first version counts as served from its creation, although its first start may never end.
+		applied := slices.ContainsFunc(v.Marks, func(m viewstate.Mark) bool { return m.HighWaterMark != waltz.None })
+		f.served = f.served || v.Served && applied
 		if v.Active {
+			f.site = v.Copy().Database.Site
 			f.unnamed = len(v.Tables) > 0 && v.Names == nil
 			f.partitions = xslices.Map(v.Marks, func(m viewstate.Mark) waltz.Partition { return m.Partition })
 		}
@@ -46,8 +50,24 @@ func (in *inspector) addFleet(ctx context.Context, versions []servicedb.Version)
 		f.logID = log.LogID()
 		f.partial = len(f.partitions) < log.Partitions()
 	}
-	in.fleets = append(in.fleets, f)
-	in.beats = append(in.beats, f.Beats...)
+	return f
+}
+
+// locate adds the site and the database to the findings about a service, unless there can be no doubt about them.
+func (r sourceResult) locate(service string, findings []Finding, seen []sourceResult) []Finding {
+	isService := func(f fleet) bool { return f.name == service }
+	f := xslices.Find(r.inspection.value.fleets, isService)
+	elsewhere := slices.ContainsFunc(seen, func(other sourceResult) bool {
+		return other.DB != r.DB && other.inspection.err == nil && slices.ContainsFunc(other.inspection.value.fleets, isService)
+	})
+
+	switch {
+	case f.site != "":
+		return within(fmt.Sprintf("site %s, %s", f.site, r.Title()), findings)
+	case f.name != "" && elsewhere:
+		return within(r.Title(), findings)
+	}
+	return findings
 }
 
 func servicesPart(seen []sourceResult, conflicts []Finding) Part {
@@ -65,10 +85,15 @@ func servicesPart(seen []sourceResult, conflicts []Finding) Part {
 	}
 	findings := slices.Clone(conflicts)
 	deciding := 0
-	for _, f := range fleets {
-		deciding += len(f.deciding())
-		if len(f.deciding()) > 0 || !slices.ContainsFunc(fleets, f.replacedBy) {
-			findings = append(findings, within("service "+f.name, f.findings())...)
+	for _, r := range seen {
+		if r.inspection.err != nil {
+			continue
+		}
+		for _, f := range r.inspection.value.fleets {
+			deciding += len(f.deciding())
+			if len(f.deciding()) > 0 || !slices.ContainsFunc(fleets, f.replacedBy) {
+				findings = append(findings, within("service "+f.name, r.locate(f.name, f.findings(), seen))...)
+			}
 		}
 	}
 	p := newPart(PartServices, "no service", findings)
@@ -234,7 +259,8 @@ func (f *fleet) nobodyDecides() Finding {
 	case b.Error != "":
 		down.Text += " Remove that cause, and start it again."
 	case !b.Alive():
-		down.Text += " Start an instance. If its start is refused, as that of a wrong release is, its output says why. If the service was retired, or rolled back to a release before 0.5.0, use waltz service forget."
+		down.Text += " Start an instance. If its start is refused, as that of a wrong release is, its output says why. " +
+			"If the service has stopped for good, use waltz service retire. After a rollback to a release before 0.5.0, use waltz service forget."
 	case len(b.Admit) > 0 && !usesOtherLog(b, f.logID):
 		down.Text += " Start the release that the fence admits, and stop this one. Or, if no other release serves, admit this one. With --dry-run, the command says what that costs:"
 		down.Command = f.command("fence", b.Admit...)

@@ -49,7 +49,8 @@ type Finding struct {
 	// CausedBy is the Text of the problem from which this one follows, or "".
 	CausedBy string `json:"caused_by,omitempty"`
 
-	stage stage
+	stage     stage
+	inventory bool // it is a note that only describes copies, so the verdict folds all such notes into one
 }
 
 // MarshalJSON adds the address of the runbook.

@@ -26,7 +26,7 @@ import (
 const (
 	Active   = "active"   // readers see it
 	Building = "building" // it is to replace the active one
-	Retired  = "retired"  // it was replaced, so nothing about it is a problem
+	Retired  = "retired"  // it was replaced, or its service was retired, so nothing about it is a problem
 )
 
 // View is one version of a view, summed over its partitions.

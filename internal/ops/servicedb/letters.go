@@ -27,8 +27,9 @@ type placedRow struct {
 	driver.Row
 	place   driver.Letters
 	stored  driver.Ref
-	address string // of the place
-	later   bool   // it is not in the database that the address names
+	address string   // of the place
+	later   bool     // it is not in the database that the address names
+	service *Version // nil for any other view
 }
 
 // OpenLetters opens the dead letters of a database, and reads its high-water marks.
@@ -89,6 +90,7 @@ func (l *Letters) add(ctx context.Context, p viewdb.Place, services []Version) e
 		placed.Number = int64(len(l.rows))
 		if i := slices.IndexFunc(services, func(v Version) bool { return v.Service == r.Name }); i >= 0 && r.Version == 1 {
 			placed.Version = services[i].Version
+			placed.service = &services[i]
 		} else if placed.later {
 			continue
 		}
@@ -114,6 +116,9 @@ func (l *Letters) Rows(_ context.Context, name string) ([]driver.Row, error) {
 func (l *Letters) Stored(r driver.Ref) (version int, later bool) {
 	return l.rows[r.Number].stored.Version, l.rows[r.Number].later
 }
+
+// Service returns the version of a service to which a row belongs, or nil.
+func (l *Letters) Service(r driver.Ref) *Version { return l.rows[r.Number].service }
 
 // Address returns the address of the database that has a row.
 func (l *Letters) Address(r driver.Ref) string { return l.rows[r.Number].address }

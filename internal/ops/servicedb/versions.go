@@ -6,12 +6,14 @@ package servicedb
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/viewfit"
@@ -32,6 +34,13 @@ type Version struct {
 	// different logs, the higher one counts as admitted later. If that version was rolled back by stopping
 	// its instances, the mark goes to the version that has continued, although the fixed names don't.
 	Serving bool
+}
+
+// Copy returns the name under which the log's catalog knows the version's tables.
+func (v *Version) Copy() contract.Copy {
+	c := contract.Copy{Service: v.Service, Version: v.Version}
+	_ = json.Unmarshal(v.Database, &c.Database) // releases before 0.7.0 store none
+	return c
 }
 
 // Fit compares each partition of the version with a log, which may be nil.

@@ -3,7 +3,8 @@
 //
 // It holds a snapshot of each database. Under traffic, their high-water marks are rarely equal. But a row
 // whose lock no transaction between the marks has taken is the same at both, so it can be compared.
-// The other rows are postponed, and compared by the same rule in later snapshots.
+// The other rows are postponed, and compared by the same rule in later snapshots. A followed table has no locks, so
+// all its rows are postponed if one of its kinds is between the marks.
 package servicediff
 
 import (
@@ -17,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -35,13 +37,16 @@ type Report struct {
 	Tables     []*Table `json:"tables"`
 	NotChecked []string `json:"not_checked,omitempty"`
 	Recorded   bool     `json:"recorded,omitempty"`
+
+	discards [2]contract.Discards // from before the first snapshots
 }
 
 type comparison struct {
 	Options
 	Report
 	sides   [2]snapshot
-	changed map[uint64]bool // the hashes of the locks between the marks
+	changed map[uint64]bool       // the hashes of the locks between the marks
+	between map[waltz.Header]bool // the kinds between the marks
 }
 
 // Run compares two services. An error means that there is no result.
@@ -54,13 +59,35 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 
 	return &c.Report, viewdb.With(o.Versions[0].Place.Address, func(first viewdb.DB) error {
 		return viewdb.With(o.Versions[1].Place.Address, func(second viewdb.DB) error {
-			c.sides = [2]snapshot{{db: first, service: o.Versions[0].Service}, {db: second, service: o.Versions[1].Service}}
+			for i, db := range []viewdb.DB{first, second} {
+				if err := c.addSide(ctx, i, db); err != nil {
+					return err
+				}
+			}
+
 			defer c.sides[0].close()
 			defer c.sides[1].close()
 			return c.run(ctx)
 		})
 	})
 }
+
+func (c *comparison) addSide(ctx context.Context, i int, db viewdb.DB) (err error) {
+	v := &c.Versions[i]
+	c.sides[i] = snapshot{db: db, service: v.Service, name: v.Service}
+	if c.oneService() {
+		c.sides[i].name = v.Copy().String()
+	}
+
+	c.discards[i].Copy = v.Copy()
+	if readable, err := db.Catalog().Readable(ctx, viewstate.LettersTable); err != nil || !readable {
+		return err
+	}
+	c.discards[i].Groups, err = contract.ReadDiscards(ctx, db.State(), v.Service)
+	return err
+}
+
+func (c *comparison) oneService() bool { return c.Versions[0].Service == c.Versions[1].Service }
 
 func (c *comparison) run(ctx context.Context) error {
 	scanned := false

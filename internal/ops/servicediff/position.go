@@ -25,6 +25,7 @@ var errApart = errors.New("the services did not reach one position: let both cat
 type snapshot struct {
 	db      viewdb.DB
 	service string
+	name    string // for people
 	tx      *sql.Tx
 	marks   []driver.Row
 }
@@ -64,7 +65,7 @@ func (c *comparison) align(ctx context.Context) error {
 	for i, s := range before {
 		if s.tx == nil || !slices.EqualFunc(s.marks, before[1-i].marks, reached) {
 			if err := c.renew(ctx, &c.sides[i]); err != nil {
-				return fmt.Errorf("service %q: %w", s.service, err)
+				return fmt.Errorf("service %s: %w", s.name, err)
 			}
 		}
 	}
@@ -73,6 +74,7 @@ func (c *comparison) align(ctx context.Context) error {
 	}
 
 	c.changed = map[uint64]bool{}
+	c.between = map[waltz.Header]bool{}
 	for i, a := range c.sides[0].marks {
 		if err := c.addLocks(ctx, a, c.sides[1].marks[i]); err != nil {
 			return err
@@ -103,6 +105,7 @@ func (c *comparison) addLocks(ctx context.Context, a, b driver.Row) error {
 		if len(c.changed) > locksMax || c.mayLackLocks(&tx) {
 			return errApart
 		}
+		c.between[tx.Header] = true
 		for _, hash := range tx.LockHashes() {
 			c.changed[hash] = true
 		}
@@ -114,7 +117,7 @@ func (c *comparison) addLocks(ctx context.Context, a, b driver.Row) error {
 func (c *comparison) mayLackLocks(tx *waltz.Committed) bool {
 	signed := func(s snapshot) bool { return tx.Took(waltz.LockName(txn.ServiceLock).Text(s.service)) }
 	unmarked := func(t *Table) bool {
-		return slices.Contains(t.kinds, tx.Header) && !tx.Took(waltz.LockName(txn.ChangesLock).Text(t.Name))
+		return !t.followed && slices.Contains(t.kinds, tx.Header) && !tx.Took(waltz.LockName(txn.ChangesLock).Text(t.Name))
 	}
 	return !slices.ContainsFunc(c.sides[:], signed) && slices.ContainsFunc(c.Tables, unmarked)
 }

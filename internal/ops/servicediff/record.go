@@ -2,7 +2,6 @@ package servicediff
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -12,25 +11,32 @@ import (
 
 // Record stores in the log's catalog which columns differ, and which agree. began is when the comparison began.
 func (r *Report) Record(ctx context.Context, o Options, began time.Time) error {
-	var copies [2]contract.Copy
-	for i := range copies {
-		v := &o.Versions[i]
-		copies[i] = contract.Copy{Service: v.Service, Version: v.Version}
-		_ = json.Unmarshal(v.Database, &copies[i].Database) // releases before 0.7.0 store none
-	}
+	copies := [2]contract.Copy{o.Versions[0].Copy(), o.Versions[1].Copy()}
 
 	differs := map[string]bool{}
+	complete := true
 	for _, t := range r.Tables {
+		complete = complete && t.Unsettled == 0
 		for _, column := range t.Columns {
 			if different := slices.Contains(t.differing, column); different || t.Unsettled == 0 {
-				differs[t.Name+"."+column] = different
+				name := t.Name + "." + column
+				differs[name] = differs[name] || different // a followed table may have the name of another's locks
 			}
 		}
 	}
 
 	ctx, cancel := o.Limit(ctx)
 	defer cancel()
-	if _, err := contract.Update(ctx, o.Log, func(c *contract.Catalog) error { return c.Record(copies, differs, began) }); err != nil {
+	_, err := contract.Update(ctx, o.Log, func(c *contract.Catalog) error {
+		if err := c.Record(copies, differs, began); err != nil {
+			return err
+		}
+		if complete {
+			c.RecordComplete(r.discards, began)
+		}
+		return nil
+	})
+	if err != nil {
 		return fmt.Errorf("record the result: %w", err)
 	}
 	r.Recorded = true

@@ -19,6 +19,12 @@ const pageRows, examplesMax = 500, 10
 
 // scan compares all rows. Databases sort keys in different ways, so it looks each key up instead of merging.
 func (c *comparison) scan(ctx context.Context, t *Table) error {
+	t.unscanned = t.followed && slices.ContainsFunc(t.kinds, func(h waltz.Header) bool { return c.between[h] })
+	if t.unscanned {
+		t.Unsettled = 1 // at least the row that has changed
+		return nil
+	}
+
 	for side, s := range c.sides {
 		index := sqltable.Table{Dialect: s.db.Dialect, Name: t.in[side].Name, Keys: t.in[side].Keys}
 		index.Columns = t.in[side].Columns[:index.Keys]
@@ -48,6 +54,10 @@ func (c *comparison) scan(ctx context.Context, t *Table) error {
 }
 
 func (c *comparison) recheck(ctx context.Context, t *Table) error {
+	if t.unscanned {
+		return c.scan(ctx, t)
+	}
+
 	keys := t.postponed
 	t.postponed = nil
 	return c.compare(ctx, t, keys, false)
@@ -73,6 +83,8 @@ func (c *comparison) compare(ctx context.Context, t *Table, keys [][]schema.Valu
 			text := rowkey.Text(keyColumns, key)
 			switch lock := waltz.LockName(t.Name); {
 			case secondPass && rows[0][text] != nil:
+			case t.followed: // scan has found it unchanged
+				c.judge(t, text, rows[0][text], rows[1][text])
 			case c.changed[lock.Text(text).Hash()], c.changed[lock.Int(key[0].Int).Hash()]: // the key's Go type chooses one
 				t.postponed = append(t.postponed, key)
 			default:
@@ -88,7 +100,7 @@ func (c *comparison) compare(ctx context.Context, t *Table, keys [][]schema.Valu
 func (c *comparison) judge(t *Table, key string, a, b []schema.Value) {
 	var found []string
 	if lacking := slices.Index([]int{len(a), len(b)}, 0); len(a) != len(b) {
-		found = append(found, "missing in "+c.sides[lacking].service)
+		found = append(found, "missing in "+c.sides[lacking].name)
 		t.differing = slices.Clone(t.Columns)
 	}
 	for i := range min(len(a), len(b)) {

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Table is the result for a shared table.
@@ -26,22 +27,34 @@ type Table struct {
 	kinds     []txn.Header // that change it
 	postponed [][]schema.Value
 	differing []string // columns
+	followed  bool     // it has no locks
+	unscanned bool     // it is followed, and has changed between the marks of all snapshots so far
 }
 
 // findTables finds the shared tables and columns in the deploy metadata.
 func (c *comparison) findTables() {
 	a, b := &c.Versions[0], &c.Versions[1]
-	for _, lock := range slices.Sorted(maps.Keys(a.Locked)) {
-		ours := a.Locked[lock]
-		theirs, shared := b.Locked[lock]
+	c.addTables(a.Locked, b.Locked, false)
+	if c.oneService() { // a followed table is private to its service
+		c.addTables(a.Followed, b.Followed, true)
+	}
+}
+
+func (c *comparison) addTables(first, second map[string]viewstate.Locked, followed bool) {
+	a, b := &c.Versions[0], &c.Versions[1]
+	for _, lock := range slices.Sorted(maps.Keys(first)) {
+		ours := first[lock]
+		theirs, shared := second[lock]
 		if !shared {
 			continue
 		}
 
-		t := &Table{Name: lock, Examples: map[string]string{}, kinds: slices.Concat(ours.Kinds, theirs.Kinds)}
+		t := &Table{Name: lock, Examples: map[string]string{}, kinds: slices.Concat(ours.Kinds, theirs.Kinds), followed: followed}
 		key := columnlist.Key(a.Columns[ours.Table])
 		t.in = [2]sqltable.Table{{Name: ours.Table, Keys: len(key)}, {Name: theirs.Table, Keys: len(key)}}
 		switch {
+		case followed && len(a.Marks) > 1:
+			c.NotChecked = append(c.NotChecked, lock+": it is followed, and each database applies the partitions in its own order")
 		case ours.Table == "" || theirs.Table == "":
 			c.NotChecked = append(c.NotChecked, lock+": a service keeps it with its own SQL")
 		case !slices.ContainsFunc(ours.Kinds, func(h txn.Header) bool { return slices.Contains(theirs.Kinds, h) }):
@@ -68,8 +81,7 @@ func (c *comparison) addColumns(t *Table, ours, theirs []columnlist.Column) {
 }
 
 func (c *comparison) isOwn(t *Table, column string) bool {
-	oneService := c.Versions[0].Service == c.Versions[1].Service
-	return !oneService && slices.ContainsFunc(c.Builds, func(b *contract.Build) bool {
+	return !c.oneService() && slices.ContainsFunc(c.Builds, func(b *contract.Build) bool {
 		compared := b.Service == c.Versions[0].Service || b.Service == c.Versions[1].Service
 		return compared && b.Table(t.Name) != nil && slices.Contains(b.Table(t.Name).OwnColumns, column)
 	})

@@ -89,6 +89,14 @@ func (k *Keeper) Read(ctx context.Context) (Verdict, error) {
 	return k.update(ctx, nil)
 }
 
+// MayBeCopy reports whether the log is in staging, or is not known to be production. It is only for advice.
+func (k *Keeper) MayBeCopy(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, checkMax)
+	defer cancel()
+	v, err := k.Read(ctx)
+	return err != nil || v.Staging || v.Doubt != ""
+}
+
 // update judges the database. Unless change is nil, it then changes the verdict, and stores its record.
 func (k *Keeper) update(ctx context.Context, change func(v *Verdict) error) (Verdict, error) {
 	facts, data, version, err := k.Database.Identify(ctx)

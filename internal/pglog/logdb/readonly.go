@@ -7,6 +7,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
+// NoWriterError means that the role lacks a privilege that a writer of the log needs. It may be able to read.
+type NoWriterError struct{ error }
+
 // ReadOnly returns [Options.ReadOnly].
 func (db *DB) ReadOnly() bool { return db.readOnly }
 

@@ -51,7 +51,7 @@ func (db *DB) ensureSchema(ctx context.Context, conn *pgdial.Conn, create bool) 
 			return denied("read", "GRANT USAGE ON SCHEMA {schema} TO %[1]s; GRANT SELECT ON ALL TABLES IN SCHEMA {schema} TO %[1]s;")
 		}
 		if !state.MayUse {
-			return denied("use", "GRANT USAGE ON SCHEMA {schema} TO %[1]s; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO %[1]s;")
+			return NoWriterError{denied("use", "GRANT USAGE ON SCHEMA {schema} TO %[1]s; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO %[1]s;")}
 		}
 		if !state.MayCall {
 			return denied("use", "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA {schema} TO %[1]s;")

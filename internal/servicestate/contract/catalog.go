@@ -90,7 +90,7 @@ func ForBackup(document []byte) []byte {
 
 	c.Comparison.keep(func(*Window) bool { return false })
 	for _, t := range c.Comparison.Tallies {
-		*t = Tally{Copies: t.Copies, Known: t.Known}
+		*t = Tally{Copies: t.Copies, Known: t.Known, Gap: t.Gap, CheckedDiscards: t.CheckedDiscards}
 	}
 	return compress(c.marshal())
 }

@@ -18,7 +18,8 @@ type Comparison struct {
 	Layouts     map[string]Layout `json:"layouts,omitempty"`
 	Tallies     []*Tally          `json:"tallies,omitempty"`
 	Differences []*Difference     `json:"differences,omitempty"` // the newest first
-	// Revision counts the changes of Differences, so that an instance can tell that some were lost.
+	Discards    []*Discards       `json:"discards,omitempty"`
+	// Revision counts the changes of Differences and the comparisons of all rows, so that an instance can tell that some were lost.
 	Revision int64 `json:"revision,omitempty"`
 }
 
@@ -33,6 +34,14 @@ type Tally struct {
 	Partial bool `json:"partial,omitempty"`
 	// Known has the columns that samples showed to differ when the two services met.
 	Known []string `json:"known,omitempty"`
+
+	// Met means that the copies had no predecessors that were compared, so neither had to hash before Since.
+	Met bool `json:"met,omitempty"`
+	// Gap is the end of the last window with changes that was missed when they met. A comparison of all rows clears it.
+	Gap time.Time `json:"gap,omitzero"`
+	// Checked is when all rows were last compared, and CheckedDiscards are the discards that were unequal then.
+	Checked         time.Time `json:"checked,omitzero"`
+	CheckedDiscards string    `json:"checked_discards,omitempty"`
 }
 
 const (
@@ -122,10 +131,29 @@ func (c *Catalog) tallyOf(p copyPair) *Tally {
 	if earlier := xslices.Find(all, sameServices); earlier != nil {
 		known = earlier.Known
 	}
-	return &Tally{Copies: p.copies, Since: time.Now().UTC(), Known: known}
+
+	t := &Tally{Copies: p.copies, Since: time.Now().UTC(), Known: known, Met: true}
+	if earlier := xslices.Find(all, func(t *Tally) bool { return matchPair(p.copies, t.Copies, Copy.succeeds) }); earlier != nil {
+		t.Met = false
+		t.Gap = earlier.Gap
+	}
+	return t
+}
+
+// noteGap records a missed window if it is from the time in which a running copy had not yet noticed the new one.
+func (t *Tally) noteGap(w *Window) {
+	// The new copy can commit shortly before its tally exists, and the other notices it at its next renewal.
+	end := w.Start().Add(WindowLength)
+	atMeeting := t.Met && end.After(t.Since.Add(-WindowLength)) && w.Start().Before(t.Since.Add(RenewEvery+WindowLength))
+	if atMeeting && end.After(t.Checked) && end.After(t.Gap) {
+		t.Gap = end
+	}
 }
 
 func (t *Tally) count(w *Window, o outcome) {
+	if o.matters && !o.compared {
+		t.noteGap(w)
+	}
 	if tooEarly := !o.compared && w.Start().Before(t.Since); tooEarly || !o.matters {
 		return
 	}

@@ -116,6 +116,21 @@ const (
 		"if a database has missed the deploy, start the new build there first, which catches up although it is fenced"
 )
 
+// InCopiedLog rewrites the remedies in a text for a log that may be a copy, as in staging. The catalog of such a log
+// lists production's databases until an instance has asked them for a sign of life.
+func InCopiedLog(text string) string {
+	const leave = "this log may be a copy that still lists production's databases: leave those alone, " +
+		"because they stop counting within a minute of this build's first start"
+	const onOwn = leave + "; only on the databases that use this copy, "
+
+	return strings.NewReplacer(
+		deployThere, onOwn+"start this release, too",
+		agreeThere, onOwn+"deploy the same function",
+		AgreeAgain, onOwn+"deploy the right function, with a higher Fence and Version",
+		RollbackEverywhere, onOwn+"run the command with each --db",
+	).Replace(text)
+}
+
 func (c Conflict) expand(template string) string {
 	column := "a shared column"
 	if c.Column != "" {

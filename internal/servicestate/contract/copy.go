@@ -29,6 +29,19 @@ func (c Copy) mayBe(other Copy) bool {
 	return sameDatabase && c.Service == other.Service && c.Version == other.Version
 }
 
+// renamed reports whether a stored copy has become another by a new name of its site. A loaded dump has the ID of its
+// original, too, but that original is still listed.
+func (c *Catalog) renamed(stored, now Copy) bool {
+	listed := slices.ContainsFunc(c.Entry(stored.Service).Databases, func(d *Database) bool { return d.Identity == stored.Database })
+	stored.Database.Site = now.Database.Site
+	return stored == now && !listed
+}
+
+// succeeds reports whether a copy has taken the place of another: in its database, or in its site.
+func (c Copy) succeeds(old Copy) bool {
+	return c.Service == old.Service && (c.Database.ID == old.Database.ID || c.Database.Site == old.Database.Site)
+}
+
 // Copy returns the tables on which a resident runs.
 func (r Resident) Copy() Copy { return Copy{r.Service, r.In.Identity, r.Terms.Version} }
 
@@ -66,6 +79,7 @@ func (b *Build) SharedColumns(other *Build) (all []string) {
 // copyPair is two copies that must agree.
 type copyPair struct {
 	copies     [2]Copy
+	builds     [2]*Build
 	partitions [2]partset.Set
 	shared     []string
 	partial    bool // see Tally
@@ -74,6 +88,14 @@ type copyPair struct {
 // shares reports whether a column must be equal. Within one service, that includes the tables that Follow changes.
 func (p copyPair) shares(column string) bool {
 	return p.copies[0].Service == p.copies[1].Service || slices.Contains(p.shared, column)
+}
+
+// sharesKind reports whether a kind changes columns that must be equal.
+func (p copyPair) sharesKind(h txn.Header) bool {
+	a, b := p.builds[0], p.builds[1]
+	return a.Service == b.Service || slices.ContainsFunc(a.Tables, func(t *Table) bool {
+		return a.applies(h, t.Lock) && b.applies(h, t.Lock) && len(a.Shared(b, t.Lock)) > 0
+	})
 }
 
 func (c *Catalog) copyPairs() (all []copyPair) {
@@ -85,6 +107,7 @@ func (c *Catalog) copyPairs() (all []copyPair) {
 	for i, a := range copies {
 		for _, b := range copies[i+1:] {
 			p := copyPair{copies: [2]Copy{a.Copy(), b.Copy()}, partitions: [2]partset.Set{a.In.Partitions, b.In.Partitions}}
+			p.builds = [2]*Build{a.Build, b.Build}
 			p.shared = a.SharedColumns(b.Build)
 			mustAgree := len(p.shared) > 0
 			if a.Service == b.Service { // a successor may differ on purpose
@@ -101,8 +124,17 @@ func (c *Catalog) copyPairs() (all []copyPair) {
 }
 
 // samePair reports whether two pairs have the same copies, in any order.
-func samePair(a, b [2]Copy) bool {
-	return a[0].mayBe(b[0]) && a[1].mayBe(b[1]) || a[0].mayBe(b[1]) && a[1].mayBe(b[0])
+func samePair(a, b [2]Copy) bool { return matchPair(a, b, Copy.mayBe) }
+
+// stillPair is like samePair, but follows the stored copies through a new name of their site.
+func (c *Catalog) stillPair(stored, now [2]Copy) bool {
+	return matchPair(stored, now, func(stored, now Copy) bool { return stored.mayBe(now) || c.renamed(stored, now) })
+}
+
+func matchPair(a, b [2]Copy, match func(a, b Copy) bool) bool {
+	straight := match(a[0], b[0]) && match(a[1], b[1])
+	crossed := match(a[0], b[1]) && match(a[1], b[0])
+	return straight || crossed
 }
 
 // Compared returns a function that reports whether another copy needs the digests of a resident's column.

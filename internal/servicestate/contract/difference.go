@@ -20,6 +20,8 @@ type Difference struct {
 	Tolerated bool     `json:"tolerated,omitempty"`
 	// Cleared means that all rows were equal at that time, so that earlier windows no longer count.
 	Cleared bool `json:"cleared,omitempty"`
+	// Discarded counts each copy's discards of the kinds in which those are unequal. Such a difference has no Column.
+	Discarded [2]int64 `json:"discarded,omitzero"`
 }
 
 const (
@@ -29,6 +31,11 @@ const (
 
 // Text says what differs.
 func (d Difference) Text() string {
+	if d.Column == "" {
+		const text = "%s and %s disagree on which transactions count: operators have discarded %d in the first, and %d in the second"
+		return fmt.Sprintf(text, d.Copies[0], d.Copies[1], d.Discarded[0], d.Discarded[1])
+	}
+
 	cause := "waltz service compare has found that at "
 	if d.Window.Number != 0 {
 		cause = fmt.Sprintf("the first sign is a transaction within %s after ", WindowLength)
@@ -41,20 +48,30 @@ const RecordDifference = "waltz service compare --record --log LOG --db FIRST --
 
 // Remedy says how to end the difference.
 func (d Difference) Remedy() string {
-	repair := "deploy the wrong service with the right function, and a higher Version and Fence; " + intended
-	if d.Copies[0].Service == d.Copies[1].Service {
-		repair = "deploy the right function on each database, with a higher Version and Fence"
+	const (
+		rebuild = "restart only that copy's instances on an empty database, which needs no release"
+		locate  = "run the program's verify, or its history for such a row, on each database to see which copy is wrong; " + rebuild + "; if its function is wrong, "
+	)
+
+	repair := locate + "deploy the right function, and a higher Version and Fence; " + intended
+	if d.Column == "" {
+		repair = "if the other copy has the same dead letters, discard them there, too; otherwise remove their cause where they were discarded, and " + rebuild
+	} else if d.Copies[0].Service == d.Copies[1].Service {
+		repair = locate + "deploy the right function on each database, with a higher Version and Fence"
 	}
-	return "find the rows with " + RecordDifference + ", and run that again after the repair; commit corrections, or " + repair
+	return "find the rows with " + RecordDifference + ", and run that again after the repair; " + repair
 }
 
 // Differences returns the open differences.
 func (c *Catalog) Differences() (all []Difference) {
 	for _, p := range c.copyPairs() {
 		for _, d := range slices.Backward(c.Comparison.Differences) {
-			if !d.Cleared && samePair(d.Copies, p.copies) && p.shares(d.Column) {
+			if !d.Cleared && c.stillPair(d.Copies, p.copies) && p.shares(d.Column) {
 				all = xslices.AppendNew(all, *d)
 			}
+		}
+		if d, found := c.discardDifference(p); found {
+			all = append(all, d)
 		}
 	}
 	return all
@@ -74,7 +91,7 @@ func (c *Comparison) Evidence() (all []WindowID) {
 // addDifference records a difference or its end, unless the catalog knows as much already.
 func (c *Catalog) addDifference(d Difference, t *Tally) {
 	all := c.Comparison.Differences
-	same := func(old *Difference) bool { return old.Column == d.Column && samePair(old.Copies, d.Copies) }
+	same := func(old *Difference) bool { return old.Column == d.Column && c.stillPair(old.Copies, d.Copies) }
 	lacksRoom := len(all) == differencesMax && !d.At.After(all[len(all)-1].At)
 	if old := xslices.Find(all, same); old == nil && (d.Cleared || lacksRoom) {
 		return
@@ -110,6 +127,28 @@ func (c *Catalog) Record(copies [2]Copy, differs map[string]bool, at time.Time) 
 		c.addDifference(Difference{Copies: p.copies, Column: column, At: at.UTC(), Cleared: !different}, c.tallyOf(*p))
 	}
 	return nil
+}
+
+// RecordComplete follows a [Catalog.Record] that has left out no row. The differences of the columns then tell all
+// that a gap or unequal discards have done.
+func (c *Catalog) RecordComplete(both [2]Discards, at time.Time) {
+	for _, p := range c.copyPairs() {
+		if !samePair(p.copies, [2]Copy{both[0].Copy, both[1].Copy}) {
+			continue
+		}
+
+		t := c.tallyOf(p)
+		c.Comparison.Tallies = xslices.AppendNew(c.Comparison.Tallies, t)
+		c.Comparison.SetDiscards(both[0])
+		c.Comparison.SetDiscards(both[1])
+
+		t.Checked = at.UTC()
+		t.CheckedDiscards = fmt.Sprint(c.Comparison.unequalDiscards(p))
+		if !t.Gap.After(at) {
+			t.Gap = time.Time{}
+		}
+		c.Comparison.Revision++
+	}
 }
 
 // repairs reports whether a conflict is to be expected of a rebuild that ends a difference.

@@ -127,7 +127,11 @@ func (c *Catalog) Retire(name string) {
 		}
 	}
 
+	// Samples take most of the catalog's room, and a build that returns brings its own.
 	s.Former = append(s.Former, s.Builds...)
+	for _, b := range s.Former {
+		b.Samples = nil
+	}
 	s.Builds = nil
 	s.Databases = nil
 	s.Waits = nil

@@ -25,3 +25,13 @@ func (s Store) EachDiscard(ctx context.Context, v View, found func(Letter, Disca
 	var reason string
 	return s.each(ctx, LettersTable, query, []any{v.Name, v.Version}, []any{&l.Partition, &l.ID, &data, &reason}, func() { found(l, Discard{string(data), reason}) })
 }
+
+// SumDiscards calls found for each partition and kind of which a view has discarded letters.
+func (s Store) SumDiscards(ctx context.Context, v View, found func(p txn.Partition, kind txn.Header, count, idSum int64)) error {
+	const query = `SELECT {partition}, header, count(*), sum(transaction_id) FROM waltz_dead_letters
+		WHERE name = ? AND version = ? AND state = 'discarded' GROUP BY {partition}, header ORDER BY 1, 2`
+	var p, kind, count, idSum int64
+	return s.each(ctx, LettersTable, query, []any{v.Name, v.Version}, []any{&p, &kind, &count, &idSum}, func() {
+		found(txn.Partition(p), txn.Header(kind), count, idSum)
+	})
+}

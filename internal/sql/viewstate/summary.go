@@ -33,6 +33,10 @@ type Summary struct {
 	Partial bool // the tables are older than the metadata, or there were too many kinds to record
 	// Locked has the tables and entities that locks protect, by the names of those locks.
 	Locked map[string]Locked
+	// Followed is like Locked, for the tables that Follow changes without locks.
+	Followed map[string]Locked
+	// HasPeers means that another service or database has published its declarations on the log.
+	HasPeers bool
 	// Database is the identity of the database, in the format of package contract. It may be empty.
 	Database json.RawMessage
 }
@@ -54,6 +58,7 @@ func Summarize(metadata string) (Summary, error) {
 		Partial  bool
 		Damaged  time.Time
 		Database json.RawMessage
+		HasPeers bool `json:"has_peers"`
 		Reports  []plain.View
 		Releases []struct{ Edition int }
 		Kinds    map[txn.Header]struct {
@@ -68,15 +73,20 @@ func Summarize(metadata string) (Summary, error) {
 	indexes := slices.Collect(maps.Keys(stored.Indexes))
 	kinds := map[txn.Header]bool{}
 	locked := map[string]Locked{}
+	followed := map[string]Locked{}
 	for header, k := range stored.Kinds {
 		if k.Name != "" {
 			kinds[header] = k.State != "skipped" && k.State != "withdrawn"
 		}
 		for id, part := range k.Changes {
-			kept := kinds[header] && part.State != "skipped" && part.State != "withdrawn" && !strings.HasPrefix(part.Type, "followed")
+			kept := kinds[header] && part.State != "skipped" && part.State != "withdrawn"
 			if name, is := strings.CutPrefix(id, "table "); is && kept {
+				tables := locked
+				if strings.HasPrefix(part.Type, "followed") {
+					tables = followed
+				}
 				lock := cmp.Or(part.Lock, name)
-				locked[lock] = Locked{name, append(locked[lock].Kinds, header)}
+				tables[lock] = Locked{name, append(tables[lock].Kinds, header)}
 			}
 			if name, is := strings.CutPrefix(id, "entity "); is {
 				entities[name] = true
@@ -100,7 +110,7 @@ func Summarize(metadata string) (Summary, error) {
 	return Summary{
 		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted, Columns: columns, Kinds: kinds, Partial: stored.Partial, Locked: locked,
 		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)), Indexes: slices.Compact(indexes), Declared: declared,
-		Damaged: stored.Damaged, Database: stored.Database,
+		Damaged: stored.Damaged, Database: stored.Database, Followed: followed, HasPeers: stored.HasPeers,
 	}, nil
 }
 

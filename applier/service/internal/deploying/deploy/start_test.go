@@ -196,6 +196,8 @@ func TestOperatorsReadTheStoredFormat(t *testing.T) {
 	summary.Declared = viewstate.Declarations{}
 	kinds := []waltz.Header{sold.Header}
 	require.Equal(t, map[string]viewstate.Locked{"hall": {Kinds: kinds}, "seats": {Table: "seats", Kinds: kinds}}, summary.Locked)
+	require.Empty(t, summary.Followed)
 	summary.Locked = nil
+	summary.Followed = nil
 	require.Equal(t, viewstate.Summary{Version: 1, Served: true, Tables: []string{"seats"}, Entities: []string{"hall"}}, summary)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/waltz"
@@ -36,6 +37,9 @@ type Options struct {
 	Fenced  func() bool
 	Note    func(context.Context, func(*registry.Observed)) error // changes the deploy metadata
 	Logger  *warnings.Log
+
+	// Discards reads what operators have discarded in the tables. It is called only beside other copies.
+	Discards func(context.Context) ([]contract.DiscardGroup, error)
 }
 
 // Member is an instance in the catalog of its log. All methods may be called concurrently.
@@ -55,6 +59,8 @@ type Member struct {
 	joined atomic.Bool
 	served atomic.Bool
 	away   atomic.Bool // the last attempt has not reached the catalog
+
+	refused atomic.Pointer[retry.Failure] // nil unless the catalog has refused the last renewal for good
 
 	database   atomic.Pointer[contract.Database] // without instances
 	identified atomic.Bool                       // the database has answered with its identity
@@ -240,6 +246,7 @@ func (m *Member) renew(ctx context.Context, wait time.Duration, serving bool) {
 	}
 
 	publishes := m.served.Load() && m.identified.Load()
+	discards := m.readDiscards(ctx, wait/2)
 	err := m.update(ctx, wait, func(ctx context.Context, c *contract.Catalog) error { // the status shows unreachable metadata
 		if serving || c.Listed(m.Build) != nil {
 			_ = m.sample(ctx, c, wait/2)
@@ -247,6 +254,9 @@ func (m *Member) renew(ctx context.Context, wait time.Duration, serving bool) {
 		}
 		if publishes {
 			m.Digests.Publish(c, m.resident().Copy(), !serving)
+		}
+		if publishes && discards != nil {
+			c.Comparison.SetDiscards(*discards)
 		}
 		if !serving {
 			c.SignOff(m.Build, m.instance)
@@ -256,6 +266,7 @@ func (m *Member) renew(ctx context.Context, wait time.Duration, serving bool) {
 	if publishes && err == nil {
 		m.Digests.Published()
 	}
+	m.noteRefusal(err)
 
 	hasPeers := len(m.known.Load().others) > 0 || len(m.last.Load().Protected(m.resident())) > 0
 	if !m.noted && hasPeers {
@@ -263,6 +274,23 @@ func (m *Member) renew(ctx context.Context, wait time.Duration, serving bool) {
 		defer cancel()
 		m.noted = m.Note(ctx, func(o *registry.Observed) { o.HasPeers = true }) == nil
 	}
+}
+
+// readDiscards returns nil if no copy needs them, or if the database does not answer. The next renewal tries again.
+func (m *Member) readDiscards(ctx context.Context, wait time.Duration) *contract.Discards {
+	r := m.resident()
+	alone := len(m.known.Load().others) == 0 && len(m.last.Load().Entry(r.Service).Peers(r.In)) == 0
+	if alone || m.Discards == nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	groups, err := m.Discards(ctx)
+	if err != nil {
+		return nil
+	}
+	return &contract.Discards{Copy: r.Copy(), Groups: groups}
 }
 
 // update changes the catalog within a time limit, and learns from it.

@@ -52,5 +52,6 @@ func Plan(ctx context.Context, c *Candidate) (*Result, error) {
 		result.OldInstances, result.Rollback, err = f.outlook(ctx)
 	}
 	f.addDatabases(result)
+	f.spareProduction(ctx, result)
 	return result, err
 }

@@ -8,12 +8,13 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/sqldb"
 )
 
 // playSites lets one team, in the state that the series has left, have the ordinary mishaps of a deploy.
 func (b *bank) playSites() {
 	who := b.joined()[b.random.IntN(len(b.joined()))]
-	moves := []func(*team){b.addRecent, b.crashSuccessor, b.forgetCommit}
+	moves := []func(*team){b.addRecent, b.crashSuccessor, b.forgetCommit, b.discardInOneSite}
 	for _, i := range b.random.Perm(len(moves)) {
 		b.trade(nil)
 		moves[i](who)
@@ -154,4 +155,43 @@ func (b *bank) kill(who *team, in *teamInstance) {
 		return nil
 	})
 	require.NoError(b.t, err)
+}
+
+// discardInOneSite lets a constraint give the second site a dead letter, discards it there, and rebuilds that site.
+func (b *bank) discardInOneSite(who *team) {
+	if !b.virtual {
+		return
+	}
+	b.needSite(who)
+	b.pass(contract.RenewEvery + contract.WindowLength)
+
+	ctx := b.t.Context()
+	address := who.second.addressOf(who.current.Version)
+	const constraint = `CREATE TRIGGER strict BEFORE INSERT ON accounts WHEN new.id = 99 BEGIN SELECT RAISE(ABORT, 'no'); END`
+	require.NoError(b.t, sqldb.Exec(ctx, address, constraint))
+
+	refused := withdrawal{movement{Account: 99, Cents: 1}}
+	var event any = refused
+	if who.current.Tip.has() {
+		event = withdrawalWithTip{movement: refused.movement}
+	}
+	result, err := who.running.Decide(ctx, "", func(d *service.Decision) error { return d.Put(event) })
+	require.NoError(b.t, err)
+	b.receipts = append(b.receipts, event)
+	b.pass(contract.RenewEvery)
+
+	letters, err := sqldb.OpenLetters(ctx, address)
+	require.NoError(b.t, err)
+	rows, err := letters.Rows(ctx, who.name)
+	require.NoError(b.t, err)
+	found, err := letters.Discard(ctx, rows[result.Partition].Ref, result.ID, "bad data", "the operator")
+	require.NoError(b.t, errors.Join(err, letters.Close()))
+	require.True(b.t, found)
+	b.pass(2 * contract.RenewEvery)
+	require.NotEmpty(b.t, b.status().Differences, "the discard must be reported")
+
+	who.stop()
+	who.second = newDatabase(b.t, "sqlite")
+	b.stopOrStart(who)
+	b.pass(2 * contract.RenewEvery)
 }

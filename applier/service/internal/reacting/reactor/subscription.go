@@ -16,7 +16,7 @@ const BatchMax, batchBytesMax = 500, 1 << 20
 
 // delivery is the state of a subscription's lane.
 type delivery struct {
-	size      int      // of the next batch, at most
+	size      batchSize
 	delivered waltz.ID // the last event that this instance has delivered, or None
 
 	batch       atomic.Pointer[Attempt] // that runs, or nil
@@ -59,9 +59,9 @@ func (l *lane) following(first *task) (all []waltz.Committed) {
 	}
 
 	bytes := first.cause.DataLen
-	for e := first.element.Next(); e != nil && len(all)+1 < l.size; e = e.Next() {
+	for e := first.element.Next(); e != nil && len(all)+1 < l.size.next; e = e.Next() {
 		t := e.Value.(*task)
-		if bytes += t.cause.DataLen; bytes > batchBytesMax || l.mayBeSettled(t) {
+		if bytes += t.cause.DataLen; bytes > batchBytesMax || l.mayBeSettled(t) || l.lacks(t) {
 			break
 		}
 		t.tried = true
@@ -70,16 +70,20 @@ func (l *lane) following(first *task) (all []waltz.Committed) {
 	return all
 }
 
-// batchEnded settles a batch that was delivered. After a failure, batches begin again with one event and double,
-// which finds the event that fails.
+// batchEnded settles a batch that was delivered, and adapts the size of the next one.
 func (l *lane) batchEnded(r result) {
-	l.batch.Swap(nil).cancel()
+	a := l.batch.Swap(nil)
+	a.cancel()
+	events := len(a.Following) + 1
 	if !r.settled {
-		l.size = 1
+		l.size.failed()
+		if a.timedOut {
+			l.size.timedOut(events, a.took)
+		}
 		return
 	}
 
-	l.size = min(2*l.size, BatchMax)
+	l.size.succeeded(events, a.took)
 	l.delivered = r.through
 	l.settleThrough(r.through)
 }
@@ -141,35 +145,9 @@ func (l *lane) lastClaim(ctx context.Context) (c reaction.Claim, _ error) {
 	return l.fetchClaim(ctx, id)
 }
 
-// claimable returns what the next claim may settle. The lane passes the events of kinds that it lacks, and
-// the checkpoint must not.
-func (l *lane) claimable() waltz.ID {
-	settled := l.settled()
-	for _, h := range l.Subscription.Lacks(l.claim.Kinds) {
-		settled = min(settled, max(l.claim.Kinds[h], l.claim.Settled))
-	}
-	return settled
-}
-
 // needsCheckpoint reports whether a subscription has finished a batch, or the past, since its last claim.
 func (l *lane) needsCheckpoint() bool {
-	finished := l.delivered > l.claim.Settled || l.claim.Filling() && l.settled() >= l.claim.Start
-	return finished && !l.lacksKinds()
-}
-
-func (l *lane) lacksKinds() bool { return l.Subscription.Lacks(l.claim.Kinds) != nil }
-
-// awaitKinds leaves the lane to other instances while it has a kind that this release lacks, or until ctx ends.
-func (l *lane) awaitKinds(ctx context.Context) {
-	if l.lacksKinds() && l.kindsWarning.due() {
-		l.r.Logger.Warn("a subscription has a kind that this release lacks, so it waits for a release that has it: plan has the remedy", "reaction", l.Name)
-	}
-	for ; l.lacksKinds() && ctx.Err() == nil; l.hear() {
-		select {
-		case <-l.inbox.wake:
-		case <-ctx.Done():
-		}
-	}
+	return l.delivered > l.claim.Settled || l.claim.Filling() && l.settled() >= l.claim.Start
 }
 
 // hasDelivered reports whether the checkpoint of a subscription has passed a task.

@@ -147,7 +147,7 @@ func TestASinkAndAGatewayWorkWithARoleThatMayOnlyRead(t *testing.T) {
 	ready, _ := serveHere(t, "gateway", "--log", reader, "--http-listen", "127.0.0.1:0")
 	transactions := fmt.Sprint(ready["url"], "/v1/partitions/0/transactions")
 	pageShows(t, transactions, http.StatusOK, "4711")
-	pageShows(t, strings.TrimSuffix(fmt.Sprint(ready["metrics"]), "/metrics")+"/readyz", http.StatusOK)
+	pageShows(t, healthPage(ready), http.StatusOK)
 
 	answer, err := http.Post(transactions, "application/json", strings.NewReader(`{"data":{"a":2}}`)) //nolint:noctx // the gateway answers at once
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
+	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -72,6 +73,7 @@ func retireService(c *contract.Catalog, name string, force bool) error {
 	}
 
 	c.Retire(name)
+	c.MakeRoom(metadata.DeclarationsBytesMax / 2) // the status warns from there
 	return nil
 }
 

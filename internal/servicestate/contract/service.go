@@ -127,15 +127,27 @@ func (c *Catalog) Retire(name string) {
 		}
 	}
 
-	// Samples take most of the catalog's room, and a build that returns brings its own.
 	s.Former = append(s.Former, s.Builds...)
-	for _, b := range s.Former {
-		b.Samples = nil
-	}
 	s.Builds = nil
 	s.Databases = nil
 	s.Waits = nil
 	s.Retired = true
+}
+
+// MakeRoom drops the samples of retired services, if the stored catalog has more than some bytes. Samples take most of
+// the room. Only the check of a rollback loses by that, because a build that starts brings its own samples.
+func (c *Catalog) MakeRoom(bytes int) {
+	if len(compress(c.marshal())) <= bytes {
+		return
+	}
+
+	for _, s := range c.Services {
+		for _, b := range s.Former {
+			if s.Retired {
+				b.Samples = nil
+			}
+		}
+	}
 }
 
 // latest returns the builds that a new build succeeds.

@@ -2,6 +2,7 @@ package pglog
 
 import (
 	"context"
+	"fmt"
 	"net/url"
 	"time"
 
@@ -18,10 +19,12 @@ func openAsReader(ctx context.Context, u *url.URL, o Options) (*Log, error) {
 	o.ReadOnly = true
 	o.Replicated = true // tables must not get what a failover would lose
 	l, err := open(ctx, u, o)
-	if err == nil {
-		l.options.Logger.Info("the role may only read the log, so this process appends nothing, and does not serve the log", "database", l.db.Address())
+	if err != nil {
+		return nil, fmt.Errorf("%w (to append, the role also needs INSERT, UPDATE and DELETE)", err)
 	}
-	return l, err
+
+	l.options.Logger.Info("the role may only read the log, so this process appends nothing, and does not serve the log", "database", l.db.Address())
+	return l, nil
 }
 
 // startReader starts the one node of [Options.ReadOnly].

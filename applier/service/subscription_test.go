@@ -204,6 +204,27 @@ func TestWithdrawnCanaryStopsNoSubscription(t *testing.T) {
 	})
 }
 
+func TestARemovedKindDoesNotSplitBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1).inEdition(2)
+		var got receiver
+		wide := bankWith(got.subscribe(funded{}, sent{}))
+		s.after(wide)
+
+		var backlog, want []any
+		for range 20 {
+			backlog = append(backlog, funded{"a", 1}, sent{"a", "a", 1})
+			want = append(want, funded{"a", 1})
+		}
+		s.held().after(wide, backlog...)
+		s.start(bankWith(got.subscribe(funded{}).Ignoring("sent"))...)
+		settle()
+
+		require.Equal(t, want, got.events())
+		require.Less(t, len(got.sizes), 10)
+	})
+}
+
 func TestPlanSaysThatALateFromBeginningDoesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got receiver

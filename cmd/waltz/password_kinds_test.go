@@ -47,7 +47,7 @@ func (k addressKind) takes(s passwordSource) bool {
 
 // addressKinds start in this order, so that the readers find a log and tables.
 var addressKinds = []addressKind{
-	{name: "log", start: (*dbUser).startLog, covers: "logdb.Open logdb.migrate pgdial.newPool pgaddress.OwnSession pgfollow.connect pgfollow.Primaries"},
+	{name: "log", start: (*dbUser).startLog, covers: "logdb.Open logdb.migrate pgdial.newPool pgaddress.startsSession pgfollow.connect pgfollow.Primaries"},
 	{name: "reader of the log", start: (*dbUser).startLogReader},
 	{
 		name: "service's tables", onMySQL: true, service: true, start: (*dbUser).startTables,

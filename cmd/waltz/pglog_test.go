@@ -154,4 +154,8 @@ func TestASinkAndAGatewayWorkWithARoleThatMayOnlyRead(t *testing.T) {
 	defer answer.Body.Close()
 	require.Equal(t, http.StatusForbidden, answer.StatusCode)
 	l.says(1, "GRANT SELECT, INSERT", "log append x --log "+reader)
+
+	// A role that lacks only some privileges was meant to write.
+	require.NoError(t, sqldb.Exec(t.Context(), l.address, "GRANT INSERT ON ALL TABLES IN SCHEMA waltz_log TO only_reads"))
+	l.says(1, "GRANT SELECT, INSERT", "sink rebuild "+file)
 }

@@ -13,9 +13,9 @@ func newServiceForget() *command {
 		Use:   "forget NAME",
 		Short: "Stop expecting heartbeats from a service",
 		Long: `Delete the heartbeats of a service, so that waltz status no longer misses its instances.
-Use it after a rollback to a release before 0.5.0. For a service that has stopped for good,
-use waltz service retire instead. Its tables stay. An instance that runs, or starts later,
-reports again.`,
+Use it after a rollback to a release before 0.5.0. For a service that has stopped for
+good, use waltz service retire instead. Its tables stay. An instance that runs, or starts
+later, reports again.`,
 		Example: "  waltz service forget seats --db postgres://app@localhost/app",
 		Args:    cobra.ExactArgs(1),
 	})

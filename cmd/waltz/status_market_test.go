@@ -283,6 +283,7 @@ func (m *market) twoSites() (a, b *stall) {
 	b = m.stall("shop", "b").start()
 	m.pass(time.Minute)
 	a.sell(1)
+	m.pass(time.Minute) // both apply the sale, and compare it
 	m.turnsGreen()
 	return a, b
 }

@@ -78,7 +78,7 @@ func (t *tally) causeOf(r *Reaction) string {
 		return "The running instances hold their reactions. Restart one without --hold-reactions, WALTZ_HOLD_REACTIONS and Options.HoldReactions, and with WALTZ_SITE if its database has a site."
 	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held && b.Waiting == "" && b.BehindMS == 0 }):
 		return "The instances that have the reaction are not ready: waltz service status says why."
-	case slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return len(b.Failures) > 0 }):
+	case slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return b.WorkFails() }):
 		return "An instance has the reaction, but its work keeps failing: waltz service status has the error."
 	case r.Subscription:
 		return "The running release probably lacks one of the subscription's kinds, as after a rollback. Its command plan names the kind and the remedy. If the release has Ignoring for that kind, restart an instance."

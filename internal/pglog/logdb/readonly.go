@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// NoWriterError means that the role lacks a privilege that a writer of the log needs. It may be able to read.
+// NoWriterError means that the role has no privilege to write the log. It may be able to read.
 type NoWriterError struct{ error }
 
 // ReadOnly returns [Options.ReadOnly].

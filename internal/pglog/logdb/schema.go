@@ -22,6 +22,7 @@ type schemaState struct {
 	MayCreate bool
 	MayUse    bool
 	MayCall   bool
+	MayWrite  bool // any table, in any way
 }
 
 const stateQuery = `SELECT quote_ident(current_user), n.oid IS NOT NULL,
@@ -29,7 +30,8 @@ const stateQuery = `SELECT quote_ident(current_user), n.oid IS NOT NULL,
 		coalesce(has_schema_privilege(n.oid, 'CREATE') AND has_schema_privilege(n.oid, 'USAGE'), has_database_privilege(current_database(), 'CREATE')),
 		bool_and(has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')
 			AND ($2::boolean OR has_table_privilege(c.oid, 'INSERT') AND has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE'))) IS TRUE,
-		NOT EXISTS (SELECT FROM pg_proc p WHERE pronamespace = n.oid AND NOT has_function_privilege(p.oid, 'EXECUTE'))
+		NOT EXISTS (SELECT FROM pg_proc p WHERE pronamespace = n.oid AND NOT has_function_privilege(p.oid, 'EXECUTE')),
+		bool_or(has_table_privilege(c.oid, 'INSERT, UPDATE, DELETE')) IS TRUE
 	FROM (SELECT) AS one
 	LEFT JOIN pg_namespace n ON nspname = $1::name
 	LEFT JOIN pg_class c ON relnamespace = n.oid AND relkind IN ('r', 'p', 'v', 'm', 'f')
@@ -51,7 +53,11 @@ func (db *DB) ensureSchema(ctx context.Context, conn *pgdial.Conn, create bool) 
 			return denied("read", "GRANT USAGE ON SCHEMA {schema} TO %[1]s; GRANT SELECT ON ALL TABLES IN SCHEMA {schema} TO %[1]s;")
 		}
 		if !state.MayUse {
-			return NoWriterError{denied("use", "GRANT USAGE ON SCHEMA {schema} TO %[1]s; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO %[1]s;")}
+			err := denied("use", "GRANT USAGE ON SCHEMA {schema} TO %[1]s; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO %[1]s;")
+			if state.MayWrite { // it was meant to write, so reading only would hide the mistake
+				return err
+			}
+			return NoWriterError{err}
 		}
 		if !state.MayCall {
 			return denied("use", "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA {schema} TO %[1]s;")

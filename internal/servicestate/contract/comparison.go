@@ -80,6 +80,30 @@ func (c *Comparison) Restore(earlier *Comparison) {
 		*c = Comparison{}
 		_ = json.Unmarshal(text, c)
 	}
+	c.restoreDropped(earlier)
+}
+
+// restoreDropped brings back the fields that release 0.7.0 does not know, and drops at each write. None of them
+// becomes empty in another way.
+func (c *Comparison) restoreDropped(earlier *Comparison) {
+	for _, t := range c.Tallies {
+		was := xslices.Find(earlier.Tallies, func(was *Tally) bool { return samePair(was.Copies, t.Copies) && was.Since.Equal(t.Since) })
+		isEmpty := !t.Met && t.Gap.IsZero() && t.Checked.IsZero() && t.CheckedDiscards == ""
+		if was == nil || !isEmpty {
+			continue
+		}
+
+		t.Met = was.Met
+		t.Gap = was.Gap
+		t.Checked = was.Checked
+		t.CheckedDiscards = was.CheckedDiscards
+	}
+
+	for _, d := range earlier.Discards {
+		if c.discardsOf(d.Copy) == nil {
+			c.SetDiscards(*d)
+		}
+	}
 }
 
 // Behind reports whether something of an earlier state was lost.
@@ -136,6 +160,7 @@ func (c *Catalog) tallyOf(p copyPair) *Tally {
 	if earlier := xslices.Find(all, func(t *Tally) bool { return matchPair(p.copies, t.Copies, Copy.succeeds) }); earlier != nil {
 		t.Met = false
 		t.Gap = earlier.Gap
+		t.CheckedDiscards = earlier.CheckedDiscards
 	}
 	return t
 }

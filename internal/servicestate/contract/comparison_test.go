@@ -49,3 +49,62 @@ func TestAStoppedCopyNeitherFillsTheCatalogNorHidesADifference(t *testing.T) {
 	require.Zero(t, c.Tallies(now)[0].Missed)
 	require.Less(t, len(compress(c.marshal())), 200_000)
 }
+
+// withUnequalDiscards returns a catalog of two copies, of which the first has discarded a shared kind.
+func withUnequalDiscards(now time.Time) (*Catalog, [2]Discards) {
+	c := &Catalog{}
+	for _, name := range []string{"a", "b"} {
+		c.SignOn(sharingBuild(name, 0), name, now)
+	}
+	c.Compare(now)
+
+	both := [2]Discards{{Copy: Copy{Service: "a"}, Groups: []DiscardGroup{{Kind: 1, Count: 1}}}, {Copy: Copy{Service: "b"}}}
+	c.Comparison.SetDiscards(both[0])
+	c.Comparison.SetDiscards(both[1])
+	return c, both
+}
+
+func sharingBuild(service string, version int) *Build {
+	b := &Build{
+		Service: service, Served: true,
+		Tables: []*Table{{Lock: "t", Columns: "key (id int64), c0 int64"}}, Kinds: []*Kind{{Header: 1, Changes: []string{"t"}}},
+	}
+	b.Terms.Version = version
+	return b
+}
+
+func TestAComparisonOfDiscardsOutlastsAWriteOfAnOlderRelease(t *testing.T) {
+	now := time.Now()
+	c, both := withUnequalDiscards(now)
+	dropNewFields := func() {
+		known := c.clone()
+		c.Comparison.Discards = nil
+		for _, tally := range c.Comparison.Tallies {
+			*tally = Tally{Copies: tally.Copies, Since: tally.Since}
+		}
+		c.Comparison.Restore(&known.Comparison)
+	}
+
+	dropNewFields()
+	require.Len(t, c.Differences(), 1)
+
+	c.RecordComplete(both, now)
+	dropNewFields()
+	c.Comparison.SetDiscards(both[0])
+	c.Comparison.SetDiscards(both[1])
+	require.Empty(t, c.Differences())
+}
+
+func TestAComparisonOfDiscardsOutlastsANewVersion(t *testing.T) {
+	now := time.Now()
+	c, both := withUnequalDiscards(now)
+	c.RecordComplete(both, now)
+
+	c.Service("b").Builds = nil
+	c.SignOn(sharingBuild("b", 2), "b2", now)
+	c.Compare(now)
+	c.Comparison.SetDiscards(Discards{Copy: Copy{Service: "b", Version: 2}})
+
+	require.Contains(t, c.Tallies(now)[0].Copies, Copy{Service: "b", Version: 2})
+	require.Empty(t, c.Differences())
+}

@@ -143,7 +143,7 @@ func (c *Catalog) RecordComplete(both [2]Discards, at time.Time) {
 		c.Comparison.SetDiscards(both[1])
 
 		t.Checked = at.UTC()
-		t.CheckedDiscards = fmt.Sprint(c.Comparison.unequalDiscards(p))
+		t.CheckedDiscards = describeDiscards(c.Comparison.unequalDiscards(p))
 		if !t.Gap.After(at) {
 			t.Gap = time.Time{}
 		}

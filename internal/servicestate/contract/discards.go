@@ -68,6 +68,12 @@ func (c *Comparison) unequalDiscards(p copyPair) (only [2][]DiscardGroup) {
 	return only
 }
 
+// describeDiscards returns the same text for either order of two copies.
+func describeDiscards(only [2][]DiscardGroup) string {
+	first, second := fmt.Sprint(only[0]), fmt.Sprint(only[1])
+	return min(first, second) + max(first, second)
+}
+
 // discardDifference returns the difference that unequal discards have caused, unless the rows were compared since.
 func (c *Catalog) discardDifference(p copyPair) (_ Difference, found bool) {
 	only := c.Comparison.unequalDiscards(p)
@@ -78,6 +84,6 @@ func (c *Catalog) discardDifference(p copyPair) (_ Difference, found bool) {
 		}
 	}
 
-	found = counts != [2]int64{} && c.tallyOf(p).CheckedDiscards != fmt.Sprint(only)
+	found = counts != [2]int64{} && c.tallyOf(p).CheckedDiscards != describeDiscards(only)
 	return Difference{Copies: p.copies, Discarded: counts}, found
 }

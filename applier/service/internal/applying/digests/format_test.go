@@ -20,7 +20,7 @@ const format1 = `{"windows":[{"number":94668480,"group":0,
 	"sides":[{"service":"ours","parts":[1.5034821391391295e19,4.713023592697848e18,9.884674281526917e18],"coverage":11185775191906508508,
 	"columns":{"t.id":2931096733,"t.n":4044667060,"t.tags":3876118055,"t.text":949529954},"layouts":["fd4b338ce658e63b"]}]}],
 	"layouts":{"fd4b338ce658e63b":{"t.id":"text","t.n":"int64","t.tags":"textmap of number {}","t.text":"text?"}},
-	"tallies":[{"copies":[{"service":"ours"},{"service":"theirs"}],"since":"2000-01-01T00:00:00Z","compared":0,"missed":0}],"revision":1}`
+	"tallies":[{"copies":[{"service":"ours"},{"service":"theirs"}],"since":"2000-01-01T00:00:00Z","compared":0,"missed":0,"met":true}],"revision":1}`
 
 func TestDigestsKeepTheirFormat(t *testing.T) {
 	type row struct {

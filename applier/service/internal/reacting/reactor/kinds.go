@@ -41,13 +41,16 @@ func (l *lane) lacks(t *task) bool {
 	return l.Subscription != nil && !slices.Contains(l.Subscription.Headers, t.cause.Header)
 }
 
+// isRemoved reports whether a task has a lacked kind that nobody wants any more. The lane must have heard all claims
+// that precede the task.
+func (l *lane) isRemoved(t *task) bool { return l.lacks(t) && !l.Causes(&l.claim).Has(&t.cause) }
+
 // blockedByKind reports whether only another release can run the oldest task.
 func (l *lane) blockedByKind() bool { return l.first() != nil && l.lacks(l.first()) }
 
-// skipRemovedKinds settles the oldest tasks while they have lacked kinds that nobody wants any more. The lane must
-// have heard all claims that precede its tasks.
+// skipRemovedKinds settles the oldest tasks while their kinds are removed.
 func (l *lane) skipRemovedKinds() {
-	for l.blockedByKind() && !l.Causes(&l.claim).Has(&l.first().cause) {
+	for l.first() != nil && l.isRemoved(l.first()) {
 		l.settle(l.first())
 	}
 }

@@ -61,6 +61,9 @@ func (l *lane) following(first *task) (all []waltz.Committed) {
 	bytes := first.cause.DataLen
 	for e := first.element.Next(); e != nil && len(all)+1 < l.size.next; e = e.Next() {
 		t := e.Value.(*task)
+		if l.isRemoved(t) { // it is settled together with the next event of the batch
+			continue
+		}
 		if bytes += t.cause.DataLen; bytes > batchBytesMax || l.mayBeSettled(t) || l.lacks(t) {
 			break
 		}

@@ -84,9 +84,11 @@ func flagsOn(page string) map[string]flagHelp {
 }
 
 // acceptsAllOf reports whether a flag of one type accepts every value of another type. A text can be
-// a number, so a flag may go on to take names, too.
+// a number, so a flag may go on to take names, too. It may also become repeatable, if it does not split its value at commas.
 func acceptsAllOf(is, was string) bool {
-	return is == was || is == "string" && was == "int32" || is == "strings" && was == "int32Slice"
+	takesNames := is == "string" && was == "int32" || is == "strings" && was == "int32Slice"
+	becameRepeatable := is == "stringArray" && was == "string"
+	return is == was || takesNames || becameRepeatable
 }
 
 // lostFromCommand returns what a program lacks of an old help page.

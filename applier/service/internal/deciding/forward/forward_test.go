@@ -20,6 +20,7 @@ type pipes struct {
 	program string
 	serve   func(io.ReadWriter)
 	passing chan struct{} // a write needs its token
+	opens   chan struct{} // no link opens until it is closed
 	cut     func() error
 }
 
@@ -42,6 +43,7 @@ func (c heldConn) Write(data []byte) (int, error) {
 }
 
 func (p *pipes) Open(ctx context.Context, _, name string, use func(io.ReadWriter) error) error {
+	<-p.opens
 	if name != p.program {
 		return io.EOF
 	}
@@ -61,7 +63,7 @@ type pair struct {
 }
 
 func connect(t *testing.T, program string, decide func(*Request, time.Time) Answer) pair {
-	p := pair{t: t, pipes: &pipes{passing: make(chan struct{}, 1)}}
+	p := pair{t: t, pipes: &pipes{passing: make(chan struct{}, 1), opens: make(chan struct{})}}
 	o := Options{Network: p.pipes, Program: "build 1", Decide: decide, Logger: slog.New(slog.DiscardHandler)}
 	p.stopOwner = sync.OnceFunc(Start(t.Context(), o).Stop)
 	o.Program = program
@@ -70,6 +72,8 @@ func connect(t *testing.T, program string, decide func(*Request, time.Time) Answ
 	t.Cleanup(p.caller.Stop)
 
 	require.Equal(t, NotDone, <-p.call(Request{}), "no request waits for a link")
+	close(p.opens)
+	synctest.Wait()
 	return p
 }
 

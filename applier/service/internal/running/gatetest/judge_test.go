@@ -42,7 +42,10 @@ func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
 		}
 
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			t.Parallel()
+			if !required || testrun.Short() { // in the long form, the required seeds come first, so that -failfast ends early
+				t.Parallel()
+			}
+
 			random := rand.New(rand.NewPCG(seed, 0))
 			tr := trial{workload: generate(random)}
 			tr.calls = tr.workload.calls(random)

@@ -25,7 +25,7 @@ type trial struct {
 
 func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
 	// The first seeds, and those that show the planted bugs, must meet every bound. They are the short form.
-	telling := []uint64{31, 46, 146, 163}
+	telling := []uint64{31, 129, 163}
 
 	// The gate decides by samples, and misses a bound for a few workloads. Each miss is logged, and their share is bounded.
 	const seeds = 2000

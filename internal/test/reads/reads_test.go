@@ -151,7 +151,7 @@ func BenchmarkRoundTrips(b *testing.B) {
 			b.ReportMetric(0, "ns/op")
 			for _, way := range []string{get, list, staleGet, query, report} {
 				var took []time.Duration
-				for range 30 {
+				for range 90 { // a slow first answer of the log costs the reads of the next two seconds a round trip
 					began := time.Now()
 					_, err := s.instances.read(b.Context(), 1, way, 0)
 					require.NoError(b, err)

@@ -199,6 +199,11 @@ func TestWithdrawnCanaryStopsNoSubscription(t *testing.T) {
 		s.start(narrow...)
 		requireDelivered(funded{"a", 9}, funded{"a", 1}, funded{"a", 2})
 
+		time.Sleep(time.Hour)
+		plan := s.plannedReactions(narrow...)
+		require.Contains(t, plan, "up to the first event of a kind that it lacks")
+		require.NotContains(t, plan, "service.Ignore(")
+
 		s.held().after(bankWith(got.subscribe(funded{}).Ignoring("sent")), sent{"a", "a", 2}, funded{"a", 4})
 		requireDelivered(funded{"a", 9}, funded{"a", 1}, funded{"a", 2}, funded{"a", 3}, funded{"a", 4})
 	})

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -145,4 +148,115 @@ func TestThePlanInStagingLeavesProductionAlone(t *testing.T) {
 
 	require.NotContains(t, planned(), "stop the instances there")
 	require.Contains(t, planned(), "leave those alone")
+
+	m.stalls = []*stall{staging.start()}
+	m.await("why the takeover waits", func(v health.Verdict) bool {
+		return strings.Contains(health.Printed{Verdict: v}.String(), `reports "the takeover waits`)
+	})
+	require.NotContains(t, health.Printed{Verdict: m.status()}.String(), "stop the instances there")
+}
+
+func TestASiteThatJoinsUnderLoadIsComparedAtOnce(t *testing.T) {
+	t.Parallel()
+	inMarket(t, func(m *market) {
+		a := m.stall("shop", "a").start()
+		a.sell(1)
+		m.pass(time.Minute + time.Second)
+
+		b := m.stall("shop", "b").start()
+		b.sell(2)
+		m.pass(2 * time.Minute)
+
+		v := m.status()
+		require.True(m, v.Well, "%s", health.Printed{Verdict: v})
+		require.Contains(m, v.Findings()[0].Text, "not compared: 0 of the last 2 windows with changes")
+		require.Contains(m, v.Findings()[0].Text, "older rows need waltz service compare --record")
+
+		m.must(`waltz service compare --record --db "$FIRST_DB" --db "$SECOND_DB" --log "$LOG"`)
+		require.NotContains(m, m.status().Findings()[0].Text, "older rows")
+	})
+}
+
+func TestChangesDuringTheRestartOfASiteAreCompared(t *testing.T) {
+	t.Parallel()
+	inMarket(t, func(m *market) {
+		a, b := m.twoSites()
+		b.halt()
+		b.exec("UPDATE sales SET n = 7")
+		m.pass(time.Minute)
+
+		a.sell(1)
+		m.pass(time.Minute)
+		b.start()
+
+		m.turns(health.Bad, "disagree on the values of sales.n")
+	})
+}
+
+func TestTheStatusCountsAServiceAndItsTasksOnceForAllSites(t *testing.T) {
+	t.Parallel()
+	inMarket(t, func(m *market) {
+		var down atomic.Bool
+		a := m.stall("shop", "a").withEffect(&down).start()
+		m.pass(time.Second)
+		b := m.stall("shop", "b").withEffect(&down).start()
+		a.sell(1)
+		m.pass(time.Minute)
+
+		down.Store(true)
+		b.sell(2)
+		m.turns(health.Bad, "dead-lettered task")
+
+		printed := health.Printed{Verdict: m.status()}.String()
+		require.Contains(m, printed, "1 service, 2 instances known to be ready")
+		require.Contains(m, printed, "1 reaction: 0 open, 0 failing, 1 dead")
+		require.Equal(m, 1, strings.Count(printed, "dead-lettered task"))
+		require.Contains(m, printed, "the provider is down")
+	})
+}
+
+// subscribedSites starts two sites with a subscription, whose receiver gives one answer. The first site runs it.
+func (m *market) subscribedSites(answer error) (a, b *stall) {
+	feed := service.Subscribe("feed", func(context.Context, []service.Message) error { return answer }, itemSold{})
+	a, b = m.stall("shop", "a"), m.stall("shop", "b")
+	a.events = append(a.events, feed.With(service.ReactionOptions{Timeout: time.Second}))
+	b.events = a.events
+
+	a.start().sell(1)
+	m.pass(time.Second)
+	b.start()
+	m.pass(time.Minute)
+	return a, b
+}
+
+func TestAStoppedSiteDoesNotSayThatNobodyRunsAReaction(t *testing.T) {
+	t.Parallel()
+	inMarket(t, func(m *market) {
+		a, b := m.subscribedSites(nil)
+		b.halt()
+		a.sell(2)
+		m.pass(2 * time.Minute)
+
+		m.stalls = []*stall{b}
+		printed := health.Printed{Verdict: m.status()}.String()
+
+		require.Contains(m, printed, "No instance can decide")
+		require.NotRegexp(m, "No instance runs|seems overdue", printed)
+	})
+}
+
+func TestOnlyTheSiteThatKnowsAnErrorJudgesAFailingSubscription(t *testing.T) {
+	t.Parallel()
+	inMarket(t, func(m *market) {
+		_, b := m.subscribedSites(errors.New("the receiver is down"))
+		m.pass(2 * time.Minute)
+
+		both := health.Printed{Verdict: m.status()}.String()
+		m.stalls = []*stall{b}
+		other := health.Printed{Verdict: m.status()}.String()
+
+		require.Contains(m, both, "the receiver is down")
+		require.NotContains(m, both, "may hang")
+		require.Contains(m, other, "Its calls may be failing in another site")
+	})
 }

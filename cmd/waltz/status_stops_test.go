@@ -64,7 +64,8 @@ func fenced(m *market) {
 	s := m.stall("shop", "").withEffect(nil).start()
 	s.sell(1)
 	s.Fence = 1
-	s.start().sell(1)
+	s.start()
+	m.pass(time.Second) // it takes over, and sells nothing, because the first instance would end at that sale
 	s.halt()
 
 	m.must(m.turns(health.Bad, "admit this one").Command)
@@ -207,7 +208,7 @@ func discardedInOneSite(m *market) {
 	output, err := m.paste(problem.Command)
 	require.Error(m, err)
 	require.Regexp(m, `"2" +missing in "shop" .* site "b"`, output)
-	m.turns(health.Bad, "disagree on the values of sales.")
+	require.Contains(m, m.turns(health.Bad, "disagree on the values of sales.").Text, "where they were discarded")
 	b.rebuild()
 }
 
@@ -234,8 +235,11 @@ func joinedUnderLoad(m *market) {
 }
 
 func joinedWithTheSameRows(m *market) {
-	m.stall("shop", "a").start().sell(1)
-	m.pass(time.Minute + time.Second)
+	a := m.stall("shop", "a").start()
+	a.sell(1)
+	a.halt() // the hashes of that sale end with the instance
+	a.start()
+	m.pass(time.Second)
 	m.stall("shop", "b").start().sell(2)
 
 	m.must(m.turns(health.Unknown, "were not compared when they met").Command)

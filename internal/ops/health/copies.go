@@ -72,6 +72,9 @@ func coverage(t contract.Tally) string {
 	if total := t.Compared + t.Missed; total > 0 {
 		text += fmt.Sprintf("; not compared: %d of the last %s with changes", t.Missed, counted(total, "window"))
 	}
+	if t.Checked.IsZero() {
+		text += "; older rows need waltz service compare --record"
+	}
 	if t.Partial {
 		text += "; never compared: own SQL, and Follow with several partitions"
 	}
@@ -87,7 +90,10 @@ func (d Declarations) forVerdict() []Finding {
 	}
 
 	var sum contract.Tally
-	for _, t := range d.Comparisons {
+	for i, t := range d.Comparisons {
+		if i == 0 || t.Checked.Before(sum.Checked) {
+			sum.Checked = t.Checked
+		}
 		sum.Compared += t.Compared
 		sum.Missed += t.Missed
 		sum.Partial = sum.Partial || t.Partial

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -64,7 +65,11 @@ func Describe(c *contract.Catalog) Declarations {
 	d.Findings = append(d.Findings, gapFindings(d.Comparisons)...)
 
 	add := func(level Level, conflict contract.Conflict, lead string) {
-		text := fmt.Sprintf("%s %q: %s. Remedy: %s.", lead, conflict.Reader, conflict.Text(), conflict.Remedy())
+		other := strconv.Quote(conflict.Reader)
+		if conflict.Database != "" {
+			other = "its instances on another database"
+		}
+		text := fmt.Sprintf("%s %s: %s. Remedy: %s.", lead, other, conflict.Text(), conflict.Remedy())
 		d.Findings = append(d.Findings, Finding{Level: level, About: "service " + conflict.Writer, Text: text, Runbook: runbook.ServicesDisagree})
 	}
 	for _, wait := range c.Waits() {

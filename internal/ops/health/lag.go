@@ -234,7 +234,7 @@ func (v *View) addStill(lacks string, p waltz.Partition) {
 
 // mayStopView reports whether a failing job can be the reason why a view stands still.
 func mayStopView(f retry.Failure) bool {
-	return !slices.Contains([]string{heartbeat.JobDecide, heartbeat.JobKeepUp, heartbeat.JobPublish, heartbeat.JobReadDeclarations}, f.Job)
+	return heartbeat.IsOwnWork(f) && f.Job != heartbeat.JobDecide && f.Job != heartbeat.JobKeepUp
 }
 
 // outage returns how serious it is if the view does not follow the log.

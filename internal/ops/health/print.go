@@ -73,7 +73,19 @@ func Paragraphs(all []Finding) string {
 	}
 
 	if placeholder.MatchString(text.String()) {
-		text.WriteString("\nSet the variables in these commands first: FILE is the sink's file, WHY is your reason, and the others are addresses that may have a password.\n")
+		text.WriteString(explainVariables(text.String()))
 	}
 	return text.String()
+}
+
+// explainVariables explains the variables that some commands have.
+func explainVariables(commands string) string {
+	text := "\nSet the variables in these commands first. An address is a variable if it is unknown, or may have a password."
+	if strings.Contains(commands, `"$FILE"`) {
+		text += " FILE is the sink's file."
+	}
+	if strings.Contains(commands, "${WHY") {
+		text += " WHY is your reason."
+	}
+	return text + "\n"
 }

@@ -29,6 +29,7 @@ type Reaction struct {
 	Subscription  bool `json:"subscription,omitempty"` // known only with the log
 
 	subscription
+	viewpoint
 	attempts int           // the most that a failing task has had
 	db       string        // the flag that names its database
 	overdue  time.Duration // of the oldest task or timer that nobody runs
@@ -105,8 +106,12 @@ func (r *Reaction) judge(o *Options) {
 		}
 		r.add(level, fmt.Sprintf("It has %s, which the service tries again.%s", counted(r.Failing, "failing task"), lastError), "waltz reaction list "+r.db+" "+r.selection())
 	} else if r.stalled > 0 {
-		const text = "An instance has claimed it, but has finished no task for %s, which is more than its Timeout. A call may hang: restart that instance. To see the tasks:"
-		r.add(Bad, fmt.Sprintf(text, roughly(r.stalled)), r.listOpen(o))
+		const text = "An instance has claimed it, but has finished no task for %s, which is more than its Timeout. %s: restart that instance. To see the tasks:"
+		cause := "A call may hang"
+		if r.hasSite {
+			cause = "Its calls may be failing in another site, so run this status with each site's --db. If none has an error, a call may hang"
+		}
+		r.add(Bad, fmt.Sprintf(text, roughly(r.stalled), cause), r.listOpen(o))
 		setStage(r.Findings, waiting)
 	} else if r.late >= lateMax && r.filled == r.past {
 		const text = "It has a backlog, of which the oldest task has been due for %s. If that time keeps growing, %s. To see the tasks:"

@@ -55,11 +55,16 @@ func (t *tally) judgeLanes(ctx context.Context, lanes []backlog.State) error {
 	for _, l := range lanes {
 		byName[l.Reaction] = append(byName[l.Reaction], l)
 	}
+
+	// Another site may have done the work, and a stopped one has not applied its claims.
+	siteStopped := t.hasSite && len(t.beats) == 0 && *t.view.Behind > 0
 	for name, r := range t.byName {
 		switch {
 		case r.Dropped || r.AwaitsRelease || r.Paused:
 		case *t.view.Behind > behindMax:
 			r.add(Note, "Whether it is overdue is not checked while the service's tables are far behind the log.", "")
+		case siteStopped:
+			r.add(Note, "Whether it is overdue is not checked while this site is stopped.", "")
 		case len(byName[name]) > 0:
 			for _, l := range byName[name] {
 				c.judgeTasks(r, &l)

@@ -31,8 +31,12 @@ func (in *inspector) addReactions(ctx context.Context, name string) error {
 		for _, f := range in.fleets {
 			if f.name == name {
 				t.beats = f.alive()
+				t.hasSite = f.site != ""
 			}
 		}
+		t.partitions = fmt.Sprint(t.view.rows[0].LogID, versions[0].Set())
+		t.current = len(t.beats) > 0 && t.view.Behind != nil && *t.view.Behind <= behindMax
+
 		err := t.count(ctx)
 		var all []*Reaction
 		for _, name := range slices.Sorted(maps.Keys(t.byName)) {
@@ -62,6 +66,7 @@ func withIndexes(ctx context.Context, views []*View, open []*reaction.Index, do 
 // tally counts the tasks of one service.
 type tally struct {
 	*inspector
+	viewpoint
 	view     *View // that of versions[0]
 	versions []*reaction.Index
 	byName   map[string]*Reaction
@@ -73,7 +78,7 @@ type tally struct {
 
 func (t *tally) reaction(name string) *Reaction {
 	if t.byName[name] == nil {
-		t.byName[name] = &Reaction{Service: t.view.Name, Name: name, db: t.source.dbFlag()}
+		t.byName[name] = &Reaction{Service: t.view.Name, Name: name, db: t.source.dbFlag(), viewpoint: t.viewpoint}
 	}
 	return t.byName[name]
 }
@@ -179,6 +184,7 @@ func (t *tally) countOpen(ctx context.Context) error {
 
 func reactionsPart(seen []sourceResult) Part {
 	var findings []Finding
+	var all []Reaction
 	var databases, unread, reactions, open, failing, dead, overdue int
 	openKnown, more := true, ""
 	for _, r := range seen {
@@ -191,24 +197,27 @@ func reactionsPart(seen []sourceResult) Part {
 			continue
 		}
 		findings = append(findings, r.inspection.value.ReactionFindings...)
-		for _, one := range r.inspection.value.Reactions {
-			findings = append(findings, within("reaction "+one.Service+"/"+one.Name, one.Findings)...)
-			reactions++
-			if one.Subscription && one.Dropped { // each refill leaves one behind, and its events are no backlog
-				continue
-			}
-			open += *cmp.Or(one.Open, new(0))
-			failing += one.Failing
-			dead += one.Dead
-			openKnown = openKnown && one.Open != nil
-			if one.Unattended > 0 && !one.Dropped {
-				overdue++
-			}
-			if one.More {
-				more = "at least "
-			}
+		all = append(all, r.inspection.value.Reactions...)
+	}
+
+	for _, one := range oncePerReaction(all) {
+		findings = append(findings, within("reaction "+one.Service+"/"+one.Name, one.Findings)...)
+		reactions++
+		if one.Subscription && one.Dropped { // each refill leaves one behind, and its events are no backlog
+			continue
+		}
+		open += *cmp.Or(one.Open, new(0))
+		failing += one.Failing
+		dead += one.Dead
+		openKnown = openKnown && one.Open != nil
+		if one.Unattended > 0 && !one.Dropped {
+			overdue++
+		}
+		if one.More {
+			more = "at least "
 		}
 	}
+
 	switch {
 	case databases == 0:
 		return notGiven(PartReactions, "--db")

@@ -98,7 +98,8 @@ func servicesPart(seen []sourceResult, conflicts []Finding) Part {
 	}
 	p := newPart(PartServices, "no service", findings)
 	if len(fleets) > 0 {
-		p.Summary = counted(len(fleets), "service") + ", " + counted(deciding, "instance") + " known to be ready"
+		names := xslices.AppendNew(nil, xslices.Map(fleets, func(f fleet) string { return f.name })...)
+		p.Summary = counted(len(names), "service") + ", " + counted(deciding, "instance") + " known to be ready"
 	} else if unread > 0 {
 		p.Summary = "not checked"
 	} else if len(conflicts) > 0 {

@@ -137,14 +137,20 @@ func matchPair(a, b [2]Copy, match func(a, b Copy) bool) bool {
 	return straight || crossed
 }
 
-// Compared returns a function that reports whether another copy needs the digests of a resident's column.
+// Compared returns a function that reports whether another copy may need the digests of a resident's column.
 func (c *Catalog) Compared(r Resident) func(column string) bool {
-	everything := len(c.Entry(r.Service).Peers(r.In)) > 0
+	// Another site may start or restart at any moment, and the resident would learn of it only at its next renewal.
+	everything := r.In.Site != "" || len(c.Entry(r.Service).Peers(r.In)) > 0
 	var shared []string
 	for _, other := range c.peers(r.Build) {
 		shared = xslices.AppendNew(shared, r.SharedColumns(other)...)
 	}
 	return func(column string) bool { return everything || slices.Contains(shared, column) }
+}
+
+// HasCounterpart reports whether a copy must agree with another one that serves.
+func (c *Catalog) HasCounterpart(of Copy) bool {
+	return slices.ContainsFunc(c.copyPairs(), func(p copyPair) bool { return of.mayBe(p.copies[0]) || of.mayBe(p.copies[1]) })
 }
 
 // groupsWanted keeps the catalog small on a log with many partitions.

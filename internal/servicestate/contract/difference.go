@@ -22,6 +22,8 @@ type Difference struct {
 	Cleared bool `json:"cleared,omitempty"`
 	// Discarded counts each copy's discards of the kinds in which those are unequal. Such a difference has no Column.
 	Discarded [2]int64 `json:"discarded,omitzero"`
+	// AfterDiscard means that unequal discards may explain the column's values. It is not stored.
+	AfterDiscard bool `json:"after_discard,omitempty"`
 }
 
 const (
@@ -51,11 +53,15 @@ func (d Difference) Remedy() string {
 	const (
 		rebuild = "restart only that copy's instances on an empty database, which needs no release"
 		locate  = "run the program's verify, or its history for such a row, on each database to see which copy is wrong; " + rebuild + "; if its function is wrong, "
+
+		discards = "if the other copy has the same dead letters, discard them there, too; otherwise remove their cause where they were discarded, and " + rebuild
 	)
 
 	repair := locate + "deploy the right function, and a higher Version and Fence; " + intended
 	if d.Column == "" {
-		repair = "if the other copy has the same dead letters, discard them there, too; otherwise remove their cause where they were discarded, and " + rebuild
+		repair = discards
+	} else if d.AfterDiscard {
+		repair = "operators have discarded transactions in only one copy, which waltz dead list shows; " + discards
 	} else if d.Copies[0].Service == d.Copies[1].Service {
 		repair = locate + "deploy the right function on each database, with a higher Version and Fence"
 	}
@@ -65,9 +71,12 @@ func (d Difference) Remedy() string {
 // Differences returns the open differences.
 func (c *Catalog) Differences() (all []Difference) {
 	for _, p := range c.copyPairs() {
+		only := c.Comparison.unequalDiscards(p)
 		for _, d := range slices.Backward(c.Comparison.Differences) {
 			if !d.Cleared && c.stillPair(d.Copies, p.copies) && p.shares(d.Column) {
-				all = xslices.AppendNew(all, *d)
+				open := *d
+				open.AfterDiscard = len(only[0])+len(only[1]) > 0
+				all = xslices.AppendNew(all, open)
 			}
 		}
 		if d, found := c.discardDifference(p); found {

@@ -38,7 +38,7 @@ type window struct {
 	opened time.Time // by the instance's clock, which may differ from the log's
 }
 
-// New returns a recorder that hashes nothing until it learns of another copy, and nothing at all if it is off.
+// New returns a recorder that hashes nothing until it learns of a site or another copy, and nothing at all if it is off.
 func New(program *model.Program, partitions int, off bool) *Recorder {
 	r := &Recorder{
 		program: program, partitions: partitions, off: off, written: make([]atomic.Pointer[Batch], partitions),
@@ -92,13 +92,16 @@ func (r *Recorder) Publish(c *contract.Catalog, as contract.Copy, stops bool) {
 	c.Comparison.Restore(r.known)
 	maps.DeleteFunc(r.sending, func(_ *contract.Sums, id contract.WindowID) bool { return r.scope.Load().tooOld(id) })
 
+	// Without a counterpart the catalog would drop the sums, so they wait here for a site that starts soon.
+	compared := len(r.windows) > 0 && c.HasCounterpart(as)
 	for id, w := range r.windows {
 		// A window without changes, as with the leases of an idle service, is only worth a write if a copy asks for it.
 		mayDiffer := len(w.Columns) > 0 || slices.Contains(w.Layouts, contract.Unhashed)
 		ended := time.Since(w.opened) >= contract.WindowLength
-		due := stops || mayDiffer && ended || c.Comparison.Window(id) != nil
+		asked := c.Comparison.Window(id) != nil
+		due := stops || mayDiffer && ended
 
-		if due && w.Coverage != 0 {
+		if wanted := asked || compared && due; wanted && w.Coverage != 0 {
 			r.sending[&w.Sums] = id
 			delete(r.windows, id)
 		}

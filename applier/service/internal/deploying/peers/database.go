@@ -99,8 +99,12 @@ func (m *Member) AwaitDatabases(ctx context.Context) error {
 	if Unusable(err) { // it can't ask, so it would wait for a lost database forever
 		return nil
 	}
-	if err == nil && reason != "" {
-		return lifecycle.Waiting(reason)
+	if err != nil || reason == "" {
+		return err
 	}
-	return err
+
+	if m.MayBeCopy(ctx) {
+		reason = contract.InCopiedLog(reason)
+	}
+	return lifecycle.Waiting(reason)
 }

@@ -42,6 +42,7 @@ func joinOnADump(t *testing.T, log *failingLog, site string, number int) *peers.
 			change(&registry.Observed{Database: contract.Identity{ID: "1", Site: "a"}})
 			return nil
 		},
+		MayBeCopy: func(context.Context) bool { return false },
 	})
 	m.Identify(t.Context(), contract.Database{}, site)
 	require.NoError(t, m.Join(t.Context(), peers.Seen{Raises: number > 0}))

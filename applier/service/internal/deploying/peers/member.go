@@ -39,6 +39,8 @@ type Options struct {
 	Note    func(context.Context, func(*registry.Observed)) error // changes the deploy metadata
 	Logger  *warnings.Log
 
+	// MayBeCopy reports whether the log may be a copy of production's, as in staging.
+	MayBeCopy func(context.Context) bool
 	// Discards reads what operators have discarded in the tables. It is called only beside other copies.
 	Discards func(context.Context) ([]contract.DiscardGroup, error)
 }

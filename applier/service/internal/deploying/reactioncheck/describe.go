@@ -104,6 +104,10 @@ func (r *Release) describeKept(d *Declared, in *Recorded, open openTasks) {
 }
 
 func (r *Release) warnOfBacklog(d *Declared, backlog string) {
+	if d.Subscription != nil { // it has stopped in order to lose nothing, so a new name is no remedy
+		r.tell(findings.Warning, d.Name, "has a backlog that no instance runs (%s), and this release delivers it, up to the first event of a kind that it lacks", backlog)
+		return
+	}
 	r.tell(findings.Warning, d.Name, "has a backlog that no instance runs (%s), and this release will run all of it: "+
 		"only if those tasks must never run, give the reaction another name and .FromNowOn(), and add service.Ignore(%q)", backlog, d.Name)
 }

@@ -46,8 +46,9 @@
 //   - The tables, as Go structs. Waltz creates them in your database. See [NewTable].
 //   - The kinds of events, as Go types, each with a function that says how the event changes
 //     rows. See [Apply].
-//   - The decisions: functions that read rows, and then commit an event or decline. See
-//     [Route] for HTTP, and [Command] for other callers. A [Sandbox] tests them.
+//   - The decisions: functions that read rows, and then commit an event or decline. Serve them
+//     with [Handle]. Use [Route] if the caller needs data in the answer, and [Command] for callers
+//     without HTTP. A [Sandbox] tests them.
 //
 // Waltz notes which rows a decision reads and which rows its event changes. If another event has
 // changed one of those rows in the meantime, the log rejects the new event, and Waltz runs the
@@ -57,8 +58,8 @@
 //
 // An edition is a set of defaults and checks. Package [app] uses edition 2, as every new program
 // should. If you call [Open] or [NewSandbox] yourself, set [Options.Edition] or [Sandbox.Edition]
-// to 2. Their default is edition 1, which keeps existing programs working, but only warns of some
-// mistakes that can lose or repeat work. [Editions] lists the differences.
+// to 2. Otherwise Waltz only warns of some mistakes that can lose or repeat work. [Editions] lists
+// the differences.
 //
 // # Indexes, reactions and deploys
 //

@@ -126,3 +126,28 @@ func ExampleEffect() {
 	fmt.Println(<-outbox)
 	// Output: to customer 17: seat A1 is yours
 }
+
+// The effect mail began in the service theatre, and moves to the service mailer. A sandbox has one
+// service, so each of them gets its own here.
+func ExampleEvent_MovedFrom() {
+	send := func(_ context.Context, _ string, b Booking) (any, error) {
+		fmt.Println("mail to customer", b.Customer)
+		return nil, nil
+	}
+
+	// The old service no longer runs the effect, and the new service continues it.
+	theatre := []service.Event{seatBooked, service.Ignore("mail")}
+	mailer := []service.Event{seatBooked, service.Effect("mail", send).MovedFrom("theatre")}
+
+	for _, declared := range [][]service.Event{theatre, mailer} {
+		box := service.NewSandbox(declared...)
+		box.Edition = 2
+		if err := box.Given(Booking{"A1", 17}); err != nil {
+			log.Fatal(err)
+		}
+		if _, err := box.Advance(0); err != nil {
+			log.Fatal(err)
+		}
+	}
+	// Output: mail to customer 17
+}

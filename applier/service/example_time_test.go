@@ -76,3 +76,63 @@ func ExampleAt() {
 	// {Member:ann Month:2030-01}
 	// {Member:bob Month:2030-01}
 }
+
+// A schedule commits one event each day at 03:00. Pass it to Open with the kinds. Here a sandbox runs it.
+func ExampleEvery() {
+	type DayClosed struct{ Day string }
+	dayClosed := service.Apply("day closed", func(*service.Writes, DayClosed) {})
+
+	closeDay := service.Every("close_day", "0 3 * * *", "UTC", func(d *service.Decision, at time.Time) error {
+		return d.Put(DayClosed{at.AddDate(0, 0, -1).Format(time.DateOnly)})
+	})
+
+	box := service.NewSandbox(dayClosed, closeDay)
+	box.Edition = 2
+	box.Now = time.Date(2030, time.January, 10, 12, 0, 0, 0, time.UTC)
+	committed, err := box.Advance(48 * time.Hour)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%+v\n", committed)
+	// Output: [{Day:2030-01-10} {Day:2030-01-11}]
+}
+
+// When a show is canceled, a fan-out refunds each of its tickets with a decision of its own. Pass it
+// to Open with the kinds. Here a sandbox runs it.
+func ExampleForEach() {
+	type Ticket struct {
+		Number int64 `waltz:"key"`
+		Show   string
+	}
+	tickets := service.NewTable[int64, Ticket]("tickets")
+	ticketsOf := service.NewGroup(tickets, "show", func(_ int64, t Ticket) (string, bool) { return t.Show, true })
+
+	type Canceled struct{ Show string }
+	type Refunded struct{ Ticket int64 }
+	sold := service.Apply("sold", func(w *service.Writes, t Ticket) { tickets.Insert(w, t.Number, t) }, tickets)
+	canceled := service.Apply("canceled", func(*service.Writes, Canceled) {})
+	refunded := service.Apply("refunded", func(w *service.Writes, r Refunded) { tickets.Delete(w, r.Ticket) }, tickets)
+
+	refund := service.ForEach("refund", ticketsOf,
+		func(c Canceled) string { return c.Show },
+		func(d *service.Decision, _ Canceled, number int64, _ Ticket) error {
+			return d.Put(Refunded{number})
+		})
+
+	box := service.NewSandbox(sold, canceled, refunded, refund)
+	box.Edition = 2
+	err := box.Given(Ticket{1, "Hamlet"}, Ticket{2, "Faust"}, Ticket{3, "Hamlet"}, Canceled{"Hamlet"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	committed, err := box.Advance(0)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, event := range committed {
+		fmt.Printf("%+v\n", event)
+	}
+	// Unordered output:
+	// {Ticket:1}
+	// {Ticket:3}
+}

@@ -26,6 +26,7 @@ func (p *program) command(ctx context.Context, args ...string) (*exec.Cmd, error
 func setUp(env *testscript.Env) error {
 	ledger, err := built.command(context.Background())
 	env.Setenv("PATH", filepath.Dir(ledger.Path)+string(filepath.ListSeparator)+env.Getenv("PATH"))
+	env.Setenv("LEDGER", ledger.Path)
 	env.Setenv("GORACE", os.Getenv("GORACE"))
 	return err
 }

@@ -92,7 +92,7 @@ func newFolder(dir, log, db string) (f folder, err error) {
 	}
 	f.log, f.options = log, "--log "+word(view.Redacted(log))
 	if log == "" {
-		f.log, f.options = "file://"+filepath.Join(f.dir, "log"), "--dir "+f.dir
+		f.log, f.options = "file://"+filepath.Join(f.dir, "log"), "--dir "+word(f.dir)
 	}
 	f.db = db
 	if db == "" {
@@ -186,7 +186,6 @@ func (w *workload) print(c *cobra.Command, f folder, report *audit.Report) error
 	if command.Output(c) == "json" {
 		return command.PrintJSON(c.OutOrStdout(), r)
 	}
-	shown, waltz := view.Redacted(f.db), filepath.Join(filepath.Dir(os.Args[0]), "waltz")
 	err := command.PrintFields(c.OutOrStdout(),
 		[2]string{"accounts", command.Count(r.Accounts)},
 		[2]string{"transfers", fmt.Sprintf("%s, %s of them across partitions", command.Count(r.Transfers), command.Count(w.crossing))},
@@ -200,33 +199,67 @@ func (w *workload) print(c *cobra.Command, f folder, report *audit.Report) error
 		[2]string{"throughput", command.Count(int64(r.TxPerSec)) + " transfers/s"},
 		[2]string{"check", r.Check},
 		[2]string{"log", view.Redacted(f.log)},
-		[2]string{"view", shown},
+		[2]string{"view", view.Redacted(f.db)},
 	)
-	fmt.Fprintf(c.OutOrStdout(), `
-What to try next:
-  %[5]s balances --db %[2]s --output table | head
-  %[5]s statement --db %[2]s %[4]d
-  %[5]s check --log %[1]s --db %[2]s
-  %[5]s demo %[3]s --db %[2]s --seed 2
-  %[6]s log tail --log %[1]s --from 0 --count 10
-`, word(view.Redacted(f.log)), word(shown), f.options, w.base+1, os.Args[0], waltz)
-	if err != nil || !report.OK() {
+	if err != nil {
 		return err
 	}
-	if err := w.explain(c.OutOrStdout(), f, r); err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(c.OutOrStdout(), `
-The console shows the log and the view. There, the lock debits:%d gives the payments of one account.
-Run this, and open http://127.0.0.1:7180/ in a browser:
-  %s gateway --log %s --db %s --http-kinds %s
-`, w.base+1, word(waltz), word(view.Redacted(f.log)), word(shown), kindNames())
 
-	// make demo builds only the ledger.
-	if _, missing := exec.LookPath(waltz); missing != nil && err == nil {
-		_, err = fmt.Fprintf(c.OutOrStdout(), "\n%s is not built yet. In a clone, run make build first.\n", waltz)
+	if report.OK() {
+		explain(c.OutOrStdout(), r)
 	}
+	w.suggest(c.OutOrStdout(), f)
+
+	// This comes last, because the other commands need the files.
+	size, err := f.size()
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "\nThe files are in %s (%d MB). When you are done, delete them:\n  rm -r %s\n",
+		f.dir, (size+500_000)/1_000_000, word(f.dir))
 	return err
+}
+
+// suggest prints commands that inspect the demo's log and view.
+func (w *workload) suggest(to io.Writer, f folder) {
+	log, db, account := word(view.Redacted(f.log)), word(view.Redacted(f.db)), w.base+1
+	fmt.Fprintf(to, `
+What to try next:
+  %[1]s balances --db %[3]s --output table | head
+  %[1]s statement --db %[3]s %[5]d
+  %[1]s check --log %[2]s --db %[3]s
+  %[1]s demo %[4]s --db %[3]s --seed 2
+`, word(os.Args[0]), log, db, f.options, account)
+
+	waltz, note, found := findWaltz()
+	if !found {
+		fmt.Fprint(to, `
+The command waltz can read the log, and show it in a browser. To install it, run:
+  go install github.com/waltz-log/waltz/cmd/waltz@latest
+`)
+		return
+	}
+	fmt.Fprintf(to, `
+The command waltz reads the log.%[2]s
+  %[1]s log tail --log %[3]s --from 0 --count 10
+
+Its console shows the log and the view. There, the lock debits:%[5]d gives the payments of one account.
+Run this, and open http://127.0.0.1:7180/ in a browser:
+  %[1]s gateway --log %[3]s --db %[4]s --http-kinds %[6]s
+`, waltz, note, log, db, account, kindNames())
+}
+
+// findWaltz returns how a shell can run the command waltz, and a note for the user. make demo
+// builds only the ledger, so in a clone, Go may have to compile that command first.
+func findWaltz() (call, note string, found bool) {
+	beside := filepath.Join(filepath.Dir(os.Args[0]), "waltz")
+	if _, err := exec.LookPath(beside); err == nil {
+		return word(beside), "", true
+	}
+	if _, err := os.Stat("cmd/waltz/main.go"); err == nil {
+		return "go run ./cmd/waltz", " The first run compiles it, which takes a few minutes.", true
+	}
+	return "", "", false
 }
 
 // kindNames returns the ledger's kinds as the gateway takes them. The ledger chooses its headers
@@ -247,12 +280,8 @@ func word(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// explain says what the demo has proven, and where its files are.
-func (w *workload) explain(to io.Writer, f folder, r result) error {
-	size, err := f.size()
-	if err != nil {
-		return err
-	}
+// explain says what the demo has proven.
+func explain(to io.Writer, r result) {
 	fmt.Fprintf(to, `
 What this has shown:
   %[1]s transfers were made by %[2]d clients at the same time. %[3]s went through, and
@@ -264,9 +293,5 @@ What this has shown:
   Then the whole log was replayed, and everything agreed: no money was made or lost,
   no account was ever below zero, no transfer was booked twice, and the database holds
   exactly what the log says, row by row.
-
-The files are in %[6]s (%[7]d MB). When you are done, delete them:
-  rm -r %[6]s
-`, command.Count(r.Transfers), demoClients, command.Count(r.Committed), command.Count(r.Declined), command.Count(r.Conflicts), f.dir, (size+500_000)/1_000_000)
-	return nil
+`, command.Count(r.Transfers), demoClients, command.Count(r.Committed), command.Count(r.Declined), command.Count(r.Conflicts))
 }

@@ -32,10 +32,31 @@ func TestTheReadingBeforeProductionIsShort(t *testing.T) {
 func TestTheChangelogHasThreeListsForEachVersion(t *testing.T) {
 	versions := strings.Split(readFile(t, "../CHANGELOG.md"), "\n## ")[1:]
 	require.NotEmpty(t, versions)
-	heading := regexp.MustCompile(`(?m)^#.*`)
+	heading := regexp.MustCompile(`(?m)^#{1,3} .*`)
 	for _, text := range versions {
 		number, lists, _ := strings.Cut(text, "\n")
 		require.Regexp(t, `^\d+\.\d+\.\d+$`, number)
 		require.Equal(t, []string{"### Do this", "### Corrected results", "### New"}, heading.FindAllString(lists, -1), number)
+	}
+}
+
+// Readers skip the steps that don't affect them, so each step stands under one of these groups.
+func TestTheChangelogGroupsItsStepsByWhoIsAffected(t *testing.T) {
+	known := []string{
+		"Everybody", "Services", "Several services or sites", "Personal data", "Transaction contexts and the applier",
+		"Sinks and reports", "Capture", "MySQL and MariaDB", "A log in PostgreSQL", "Clusters", "Backups and archives",
+		"Imports", "The Debian package", "The examples",
+	}
+	lists := strings.Split(readFile(t, "../CHANGELOG.md"), "\n### Do this\n")[1:]
+	require.NotEmpty(t, lists)
+
+	for _, text := range lists {
+		steps, _, _ := strings.Cut(text, "\n### ")
+		groups := strings.Split(steps, "\n#### ")
+		require.Empty(t, strings.TrimSpace(groups[0]), "put each step under a group")
+		for _, group := range groups[1:] {
+			name, _, _ := strings.Cut(group, "\n")
+			require.Contains(t, known, name)
+		}
 	}
 }

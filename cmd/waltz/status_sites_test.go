@@ -156,7 +156,7 @@ func TestThePlanInStagingLeavesProductionAlone(t *testing.T) {
 	require.NotContains(t, health.Printed{Verdict: m.status()}.String(), "stop the instances there")
 }
 
-func TestASiteThatJoinsUnderLoadIsComparedAtOnce(t *testing.T) {
+func TestSitesThatStartTogetherUnderLoadAreComparedAtOnce(t *testing.T) {
 	t.Parallel()
 	inMarket(t, func(m *market) {
 		a := m.stall("shop", "a").start()
@@ -181,6 +181,7 @@ func TestChangesDuringTheRestartOfASiteAreCompared(t *testing.T) {
 	t.Parallel()
 	inMarket(t, func(m *market) {
 		a, b := m.twoSites()
+		m.pass(contract.WindowLife)
 		b.halt()
 		b.exec("UPDATE sales SET n = 7")
 		m.pass(time.Minute)

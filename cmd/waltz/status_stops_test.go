@@ -235,11 +235,8 @@ func joinedUnderLoad(m *market) {
 }
 
 func joinedWithTheSameRows(m *market) {
-	a := m.stall("shop", "a").start()
-	a.sell(1)
-	a.halt() // the hashes of that sale end with the instance
-	a.start()
-	m.pass(time.Second)
+	m.stall("shop", "a").start().sell(1)
+	m.pass(2*contract.WindowLife + time.Second)
 	m.stall("shop", "b").start().sell(2)
 
 	m.must(m.turns(health.Unknown, "were not compared when they met").Command)

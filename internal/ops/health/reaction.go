@@ -36,6 +36,7 @@ type Reaction struct {
 	stalled  time.Duration // for how long an owner has finished nothing
 	late     time.Duration // of the oldest task or timer in a backlog that moves
 	lasts    bool          // its failures are more than a few retries
+	failsNow bool          // a call has failed recently
 	ran      bool          // some lane has had an owner
 }
 
@@ -89,6 +90,7 @@ func (r *Reaction) judge(o *Options) {
 	lastError := ""
 	if r.Last != nil {
 		lastError = fmt.Sprintf(" The last error: %.300q.", r.Last.Error)
+		r.failsNow = r.Failing > 0 && o.now().Sub(r.Last.FailedAt) < recentFailure
 	}
 	withLog := r.db + " " + o.LogFlags + " " + r.selection()
 	if r.Dead > 0 {

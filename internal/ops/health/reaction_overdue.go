@@ -57,7 +57,7 @@ func (t *tally) judgeLanes(ctx context.Context, lanes []backlog.State) error {
 	}
 
 	// Another site may have done the work, and a stopped one has not applied its claims.
-	siteStopped := t.hasSite && len(t.beats) == 0 && *t.view.Behind > 0
+	siteStopped := t.hasSite && t.stopped && *t.view.Behind > 0
 	for name, r := range t.byName {
 		switch {
 		case r.Dropped || r.AwaitsRelease || r.Paused:

@@ -1,19 +1,27 @@
 package health
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// recentFailure is for how long a failed call explains why another database sees no progress.
+const recentFailure = 2 * time.Minute
 
 // viewpoint says from which database a reaction was judged. Each database of a service sees the same tasks, because
 // they are in the log. But it sees them only as far as it has applied the log, and knows only its own calls' errors.
 type viewpoint struct {
 	partitions string // of the database, with their log
+	applied    int64
 	hasSite    bool
-	current    bool // an instance runs there, and the tables are not far behind
+	stopped    bool // it has heartbeats, and all have ended
 }
 
 // insight ranks what a database knows about a reaction.
 func (r *Reaction) insight() int {
 	switch {
-	case !r.current:
+	case r.stopped:
 		return 0
 	case r.Failing > 0:
 		return 3
@@ -23,8 +31,7 @@ func (r *Reaction) insight() int {
 	return 1
 }
 
-// oncePerReaction merges what several databases say about the same reaction. The one with the most insight speaks
-// for it. Others add only their own failing calls.
+// oncePerReaction merges what several databases say about the same reaction. The one with the most insight speaks for it.
 func oncePerReaction(all []Reaction) (merged []Reaction) {
 	for _, r := range all {
 		i := slices.IndexFunc(merged, func(other Reaction) bool {
@@ -36,12 +43,29 @@ func oncePerReaction(all []Reaction) (merged []Reaction) {
 		}
 
 		best := &merged[i]
-		if r.insight() > best.insight() {
-			*best = r
-		} else if r.current && r.Failing > 0 {
-			best.Failing += r.Failing
-			best.Findings = slices.Concat(best.Findings, r.Findings)
+		if cmp.Or(cmp.Compare(r.insight(), best.insight()), cmp.Compare(r.applied, best.applied)) > 0 {
+			*best, r = r, *best
 		}
+		best.addWorse(&r)
 	}
 	return merged
+}
+
+// addWorse adds those findings of another database that are more serious than all of its own, so that the merge
+// hides no problem. It leaves out what is outdated, or is explained by its own failing calls.
+func (r *Reaction) addWorse(other *Reaction) {
+	if other.stopped && !r.stopped {
+		return
+	}
+	r.Failing = max(r.Failing, other.Failing)
+	r.Dead = max(r.Dead, other.Dead)
+
+	own := r.Findings
+	for _, f := range other.Findings {
+		known := slices.ContainsFunc(own, func(o Finding) bool { return o.Level.rank() >= f.Level.rank() })
+		explained := r.failsNow && other.stalled > 0 && f.stage == waiting
+		if !known && !explained {
+			r.Findings = append(slices.Clip(r.Findings), f)
+		}
+	}
 }

@@ -32,10 +32,11 @@ func (in *inspector) addReactions(ctx context.Context, name string) error {
 			if f.name == name {
 				t.beats = f.alive()
 				t.hasSite = f.site != ""
+				t.stopped = len(f.Beats) > 0 && len(t.beats) == 0
 			}
 		}
 		t.partitions = fmt.Sprint(t.view.rows[0].LogID, versions[0].Set())
-		t.current = len(t.beats) > 0 && t.view.Behind != nil && *t.view.Behind <= behindMax
+		t.applied = t.view.Applied
 
 		err := t.count(ctx)
 		var all []*Reaction

@@ -3,6 +3,7 @@ package contract
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -139,13 +140,23 @@ func matchPair(a, b [2]Copy, match func(a, b Copy) bool) bool {
 
 // Compared returns a function that reports whether another copy may need the digests of a resident's column.
 func (c *Catalog) Compared(r Resident) func(column string) bool {
-	// Another site may start or restart at any moment, and the resident would learn of it only at its next renewal.
-	everything := r.In.Site != "" || len(c.Entry(r.Service).Peers(r.In)) > 0
+	everything := len(c.Entry(r.Service).Peers(r.In)) > 0 || c.expectsSite(r)
 	var shared []string
 	for _, other := range c.peers(r.Build) {
 		shared = xslices.AppendNew(shared, r.SharedColumns(other)...)
 	}
 	return func(column string) bool { return everything || slices.Contains(shared, column) }
+}
+
+// expectsSite reports whether another site may start at any moment, of which the resident would learn only at its next
+// renewal. That is likely while its own site is new, and if the service has had several. Others don't pay for hashes.
+func (c *Catalog) expectsSite(r Resident) bool {
+	isNew := time.Since(time.Unix(r.In.Rank, 0)) < WindowLife
+	hadSeveral := slices.ContainsFunc(c.Comparison.Tallies, func(t *Tally) bool {
+		a, b := t.Copies[0], t.Copies[1]
+		return a.Service == r.Service && b.Service == r.Service && a.Database.Site != b.Database.Site
+	})
+	return r.In.Site != "" && (isNew || hadSeveral)
 }
 
 // HasCounterpart reports whether a copy must agree with another one that serves.

@@ -60,10 +60,12 @@ func (d Difference) Remedy() string {
 	repair := locate + "deploy the right function, and a higher Version and Fence; " + intended
 	if d.Column == "" {
 		repair = discards
-	} else if d.AfterDiscard {
-		repair = "operators have discarded transactions in only one copy, which waltz dead list shows; " + discards
 	} else if d.Copies[0].Service == d.Copies[1].Service {
 		repair = locate + "deploy the right function on each database, with a higher Version and Fence"
+	}
+
+	if d.AfterDiscard {
+		repair = "operators have discarded transactions in only one copy, which verify accepts; if those changed these rows, then " + discards + "; for other rows, " + repair
 	}
 	return "find the rows with " + RecordDifference + ", and run that again after the repair; " + repair
 }

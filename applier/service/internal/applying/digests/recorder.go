@@ -38,7 +38,7 @@ type window struct {
 	opened time.Time // by the instance's clock, which may differ from the log's
 }
 
-// New returns a recorder that hashes nothing until it learns of a site or another copy, and nothing at all if it is off.
+// New returns a recorder that hashes nothing until it expects another copy, and nothing at all if it is off.
 func New(program *model.Program, partitions int, off bool) *Recorder {
 	r := &Recorder{
 		program: program, partitions: partitions, off: off, written: make([]atomic.Pointer[Batch], partitions),
@@ -99,9 +99,10 @@ func (r *Recorder) Publish(c *contract.Catalog, as contract.Copy, stops bool) {
 		mayDiffer := len(w.Columns) > 0 || slices.Contains(w.Layouts, contract.Unhashed)
 		ended := time.Since(w.opened) >= contract.WindowLength
 		asked := c.Comparison.Window(id) != nil
-		due := stops || mayDiffer && ended
+		due := stops || mayDiffer && ended || asked
+		isEvidence := asked && slices.Contains(r.scope.Load().evidence, id)
 
-		if wanted := asked || compared && due; wanted && w.Coverage != 0 {
+		if wanted := isEvidence || compared && due; wanted && w.Coverage != 0 {
 			r.sending[&w.Sums] = id
 			delete(r.windows, id)
 		}

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -124,9 +125,14 @@ func (p *program) print(result fmt.Stringer) (err error) {
 		if err != nil {
 			return err
 		}
+		text = validJSON(text)
 	} else if p.line.command == commandPlan {
 		text = []byte(p.advice.Complete(string(text)))
 	}
 	_, err = fmt.Fprintf(p.stdout, "%s\n", terminal.Escape(text))
 	return err
 }
+
+// validJSON replaces the bytes that are not UTF-8, as encoding/json does everywhere but in a json.RawMessage.
+// Otherwise they would be printed with an escape that JSON lacks.
+func validJSON(text []byte) []byte { return bytes.ToValidUTF8(text, []byte("\uFFFD")) }

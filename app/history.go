@@ -63,6 +63,10 @@ func (p *program) history(ctx context.Context) error {
 	o := p.options
 	o.Log = withoutStoredSettings(o.Log)
 	since, at := &p.line.since, &p.line.at
+	if err := p.checkReached(ctx, at); err != nil {
+		return err
+	}
+
 	out := historyPrinter{out: escaping{p.stdout}, json: p.line.output == "json", version: o.Version, onlyRow: at.text != ""}
 
 	q := service.HistoryQuery{Table: p.line.args[0], Key: p.line.args[1:], Last: out.onlyRow}
@@ -91,4 +95,32 @@ func (p *program) history(ctx context.Context) error {
 		return problem
 	}
 	return errors.Join(problem, out.end(problem))
+}
+
+// checkReached refuses a position beyond the log, because nobody knows yet what the row will be there.
+func (p *program) checkReached(ctx context.Context, m *moment) error {
+	if m.text == "" || m.isTime {
+		return nil
+	}
+
+	log, err := p.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	if int(m.position.Partition) >= log.Partitions() {
+		return nil // the first step says in which partition the row is
+	}
+
+	ctx, cancel := p.limit(ctx)
+	defer cancel()
+	end, err := log.HighWaterMark(ctx, m.position.Partition)
+	if err != nil {
+		return err
+	}
+	if m.position.ID > end {
+		return usage.Errorf("the log has no position %s, because the partition ends at %d:%d: use an earlier position, or leave out --at to see the whole history",
+			m.text, m.position.Partition, end)
+	}
+	return nil
 }

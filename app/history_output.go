@@ -48,7 +48,7 @@ func (h *historyPrinter) step(s *service.Step[map[string]string]) error {
 	if h.printed++; h.printed == 1 {
 		separator = stepsBegin
 	}
-	_, err = fmt.Fprintf(h.out, "%s%s", separator, data)
+	_, err = fmt.Fprintf(h.out, "%s%s", separator, validJSON(data))
 	return err
 }
 

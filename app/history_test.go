@@ -2,6 +2,7 @@ package app
 
 import (
 	"encoding/json"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -59,6 +60,7 @@ $`, whole)
 	for args, want := range map[string]string{
 		"": "takes a table", "note 1": "it has [notes]", "notes": "each column of its key: id", "notes x": "column id",
 		"notes 1 --at 18:38": "the row is in partition 0", "notes 1 --at today": "RFC 3339", "notes 1 --at 1h --since 2h": "either",
+		"notes 1 --at 0:99999": "the partition ends at 0:",
 	} {
 		stdout, stderr := run(2, "history "+args)
 		require.Contains(t, stderr, want)
@@ -78,4 +80,31 @@ $`, whole)
 	require.NoError(t, json.Unmarshal([]byte(stdout), &result))
 	require.Equal(t, note{1, "b\n\x1b  by hand"}, result.Steps[1].Event)
 	require.Contains(t, result.Error, "surplus")
+}
+
+func TestJSONOutputStaysValidWithBytesThatAreNotUTF8(t *testing.T) {
+	t.Parallel()
+	type rawNote struct {
+		ID  int64
+		Raw json.RawMessage
+	}
+	dir := t.TempDir()
+	build := func() *program {
+		p := notes(nil, strings.Clone)
+		table := service.NewTable[int64, rawNote]("notes")
+		p.routes = func(s *service.Service, mux *http.ServeMux) {
+			mux.Handle("POST /notes", service.Handle(s, func(d *service.Decision, n rawNote) error { return d.Put(n) }))
+		}
+		p.events = []service.Event{service.Apply("noted", func(w *service.Writes, n rawNote) { table.Put(w, n.ID, rawNote{ID: n.ID}) }, table)}
+		return p
+	}
+	url, signal, wait := serving(t, build(), "dev", "--dir", dir)
+	require.Contains(t, call("POST", url+"/notes", "{\"ID\":1,\"Raw\":\"caf\xe9\"}"), "200")
+	signal()
+	require.Zero(t, wait())
+
+	history, _ := exits(t, 0, build(), "history", "notes", "1", "--dir", dir, "--output", "json")
+
+	require.True(t, json.Valid([]byte(history)), history)
+	require.Contains(t, history, "caf\uFFFD")
 }

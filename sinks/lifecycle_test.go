@@ -7,13 +7,16 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/fstest"
 
+	"github.com/pressly/goose/v3"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -192,6 +195,46 @@ func TestExternalTables(t *testing.T) {
 		require.Error(t, err)
 		// Nothing is left that reads Waltz's tables, so their migrations can go down, too.
 		execute(t, db, "DROP TABLE waltz_sinks;\nALTER TABLE waltz_high_water_marks DROP COLUMN stamp")
+	})
+}
+
+// A pipeline checks a migration by running it up, down and up, before any sink has created Waltz's tables.
+func TestTheMigrationOfExternalTablesGoesDownBeforeTheFirstStart(t *testing.T) {
+	onDatabases(t, func(t *testing.T, db string) {
+		s := counter(t, db, "earliest", 1, "")
+		s.spec.file.Target.Tables.Value = "external"
+		migration, err := s.Migration(1)
+		require.NoError(t, err)
+
+		pool, err := sqldb.Open(db)
+		require.NoError(t, err)
+		defer pool.Close()
+		dialect := map[string]goose.Dialect{"sqlite": goose.DialectSQLite3, "postgres": goose.DialectPostgres, "mysql": goose.DialectMySQL}[db[:strings.Index(db, ":")]]
+		if dialect == goose.DialectSQLite3 { // it has no conditional statements
+			m, err := migrations.New(pool, migrations.SQLite, migrations.Options{})
+			require.NoError(t, err)
+			_, err = m.Up(t.Context())
+			require.NoError(t, err)
+		}
+		pipeline, err := goose.NewProvider(dialect, pool, fstest.MapFS{"00001_sink.sql": {Data: []byte(migration)}})
+		require.NoError(t, err)
+		downAndUp := func() {
+			_, err := pipeline.Down(t.Context())
+			require.NoError(t, err)
+			_, err = pipeline.Up(t.Context())
+			require.NoError(t, err)
+		}
+		_, err = pipeline.Up(t.Context())
+		require.NoError(t, err)
+
+		// The second time, the way down must also remove the marks, or the new tables would stay empty.
+		c := waltztest.New(t, 1).Client()
+		appendNumbers(t, c, 1, 2)
+		for range 2 {
+			downAndUp()
+			catchUp(t, s, c)
+			require.Equal(t, "3", total(t, s))
+		}
 	})
 }
 

@@ -173,6 +173,8 @@ func stateFault(err error) (applier.Fault, bool) {
 		s = state{"stale_plan", applier.ClassRetry}
 	case p.Routine == "check_enable_rls": // the message has only the table's name
 		s = state{p.Message + ": " + rowsecurity.Remedy, applier.ClassPage}
+	case p.Routine == "ExecFindPartition" && p.Code == "23514": // it has the code of a CHECK constraint
+		s.name += ": no partition of the table takes the row, so create one for it"
 	case refusedValue(p):
 		s.class = applier.ClassData
 	}

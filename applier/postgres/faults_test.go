@@ -82,6 +82,21 @@ func TestFaultNamesWhatIsWrong(t *testing.T) {
 	require.Empty(t, f.Text)
 }
 
+func TestFaultNamesAMissingPartition(t *testing.T) {
+	db, err := OpenDB(migrated(t))
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.ExecContext(t.Context(), "CREATE TABLE parted (id int) PARTITION BY RANGE (id)")
+	require.NoError(t, err)
+
+	_, err = db.ExecContext(t.Context(), "INSERT INTO parted VALUES (4711)")
+
+	f, _ := fault(err)
+	require.Equal(t, applier.ClassData, f.Class)
+	require.Contains(t, f.Text, "no partition of the table takes the row")
+	require.NotContains(t, f.Text, "4711")
+}
+
 // Every code with a class of its own is well-formed and has a name.
 func TestTableOfStates(t *testing.T) {
 	for code, s := range states {

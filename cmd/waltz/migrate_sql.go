@@ -26,7 +26,10 @@ func newMigrateSQL() *command {
 		Use:   "sql",
 		Short: "Print the migrations as SQL, for your own migration tool",
 		Long: `Print the migrations as SQL, or write each of them to a file in the folder --dir. The
-command does not connect to the database. It uses --db only to choose the kind of SQL.`,
+command does not connect to the database. It uses --db only to choose the kind of SQL.
+
+The files of each set are numbered from 1. So give each set its own folder, apart from
+your own migrations, and with goose also its own version table.`,
 		Example: `  waltz migrate sql --db postgres://app@localhost/app --format plain
   waltz migrate sql --db sqlite:///var/tmp/view.db --from 1 --dir migrations`,
 		Args: cobra.NoArgs,

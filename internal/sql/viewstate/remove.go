@@ -34,6 +34,26 @@ func Forget(d sqldialect.Dialect, v View) []string {
 	return []string{"DELETE FROM waltz_dead_letters" + ofView(d, v), "DELETE FROM waltz_high_water_marks" + ofView(d, v)}
 }
 
+// ForgetIfMigrated is like [Forget], for a script that may run before Waltz's tables exist. Its statements need one
+// connection. SQLite has no conditional statements, so there it is the same as Forget.
+func ForgetIfMigrated(d sqldialect.Dialect, v View) (all []string) {
+	for _, table := range []string{LettersTable, MarksTable} {
+		remove := "DELETE FROM " + table + ofView(d, v)
+
+		switch d {
+		case sqldialect.PostgreSQL:
+			all = append(all, fmt.Sprintf("DO $$ BEGIN IF to_regclass('%s') IS NOT NULL THEN %s; END IF; END $$", table, remove))
+		case sqldialect.SQLite:
+			all = append(all, remove)
+		default:
+			exists := fmt.Sprintf("EXISTS (SELECT 1 FROM information_schema.tables WHERE table_schema = database() AND table_name = '%s')", table)
+			choose := fmt.Sprintf("SET @waltz = IF(%s, %s, 'DO 0')", exists, d.QuoteText(remove))
+			all = append(all, choose, "PREPARE waltz FROM @waltz", "EXECUTE waltz", "DEALLOCATE PREPARE waltz")
+		}
+	}
+	return all
+}
+
 func ofView(d sqldialect.Dialect, v View) string {
 	return fmt.Sprintf(" WHERE name = %s AND version = %d", d.QuoteText(v.Name), v.Version)
 }

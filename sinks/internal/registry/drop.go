@@ -112,8 +112,11 @@ func dropTables(d sqldialect.Dialect, names []string) (statements []string) {
 
 // forget returns the statements that remove everything that is known of a version.
 func forget(d sqldialect.Dialect, sink string, version int) []string {
-	row := fmt.Sprintf("DELETE FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)
-	return append(viewstate.Forget(d, viewstate.View{Name: sink, Version: version}), row)
+	return append(viewstate.Forget(d, viewstate.View{Name: sink, Version: version}), unregister(sink, version))
+}
+
+func unregister(sink string, version int) string {
+	return fmt.Sprintf("DELETE FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)
 }
 
 // Discard is like [Registry.Drop], but the version may be gone already.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
@@ -36,7 +37,11 @@ func Migration(l tables.Layout) (string, error) {
 		// A promotion adds this view. It reads Waltz's tables, so their migrations could not go down.
 		down = slices.Insert(down, 0, "DROP VIEW IF EXISTS "+l.Dialect.Quote(progressView(l.Sink.Name)))
 	}
-	return section("Up", up) + "\n" + section("Down", append(down, forget(l.Dialect, l.Sink.Name, l.Sink.Version)...)), nil // without its marks, the version begins again
+
+	// Without its marks, the version begins again. Their table does not exist until a sink has started.
+	down = append(down, viewstate.ForgetIfMigrated(l.Dialect, viewstate.View{Name: l.Sink.Name, Version: l.Sink.Version})...)
+	down = append(down, unregister(l.Sink.Name, l.Sink.Version))
+	return section("Up", up) + "\n" + section("Down", down), nil
 }
 
 // StepsMigration returns a migration for materialized views that were added to a version or changed. It has no way

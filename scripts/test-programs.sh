@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 
 # go build sets the time of a program even if that is up to date, and go test would then repeat the
 # tests that use it. So they get a copy, which is replaced only if it differs.
-go build -buildvcs=false -ldflags=-w -o bin/test/built/ ./cmd/waltz ./examples/ledger
+GOGC=${GOGC:-400} go build -buildvcs=false -ldflags=-w -o bin/test/built/ ./cmd/waltz ./examples/ledger
 for name in waltz ledger; do
 	if ! cmp -s "bin/test/built/$name" "bin/test/$name"; then
 		cp "bin/test/built/$name" "bin/test/$name.$$"

@@ -17,6 +17,12 @@ only_in_all=(
 	./cmd/waltz/... ./internal/gateway/... ./internal/ops/... ./internal/servicestate/fixednames ./sinks/internal/binding
 	./bench ./internal/lab/... ./scripts/... ./applier/internal/sim ./internal/test/sim/...
 	./examples/{cinema,ledger,legacy,payments,privacy,stock,tpcc}/...
+
+	# These run the program waltz, whose build would add a tenth to a first make test.
+	./applier/service/personal ./internal/test/editions
+	# Each of these compiles or links the whole framework once more, for a few tests.
+	./applier/service/internal/{deciding/portable,deploying/deploy} ./applier/{metrics,tracing} ./migrations
+	./examples/{bank,billing,transfers} ./internal/test/{longlog,overload,reads}
 )
 
 # These take longest, so they start first.
@@ -39,6 +45,8 @@ essential() {
 quick() {
 	local wanted code=0
 	wanted=$(packages "${only_in_all[@]}")
+	# go test would also compile the packages without tests, many of which are whole programs.
+	wanted=$(go list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $wanted)
 
 	export WALTZ_TEST_QUICK=1 WALTZ_SKIP_LONG=1
 	scripts/timed.sh "make test" scripts/test.sh "$@" $wanted || code=$?
@@ -53,6 +61,8 @@ quick() {
 all() {
 	local wanted code=0
 	wanted=$(packages | scripts/shard.sh)
+	WALTZ_TEST_BIN=$(scripts/test-programs.sh)
+	export WALTZ_TEST_BIN
 
 	export WALTZ_TEST_QUICK='' WALTZ_SKIP_LONG=1 WALTZ_KEEP_LONG=''
 	case ${LONG:-} in
@@ -73,6 +83,5 @@ if [ -z "${WALTZ_TEST_RESULTS:-}" ]; then
 	WALTZ_TEST_RESULTS=$(mktemp)
 	trap 'rm -f "$WALTZ_TEST_RESULTS"' EXIT
 fi
-WALTZ_TEST_BIN=$(scripts/test-programs.sh)
-export WALTZ_TEST_BIN WALTZ_TEST_RESULTS
+export WALTZ_TEST_RESULTS
 "$@"

@@ -14,7 +14,7 @@ var _ FS = OS{}
 
 // Create implements FS.
 func (OS) Create(path string) (File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := openFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 	if err != nil {
 		return nil, err
 	}
@@ -23,7 +23,7 @@ func (OS) Create(path string) (File, error) {
 
 // Open implements FS.
 func (OS) Open(path string) (File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	f, err := openFile(path, os.O_RDWR)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func (OS) Open(path string) (File, error) {
 func (OS) Remove(path string) error { return os.Remove(path) }
 
 // Rename implements FS.
-func (OS) Rename(from, to string) error { return os.Rename(from, to) }
+func (OS) Rename(from, to string) error { return rename(from, to) }
 
 // List implements FS.
 func (OS) List(dir string) ([]string, error) {

@@ -26,7 +26,7 @@ func (r readOnly) Stat(path string) (fs.FileInfo, error) { return r.fs.Stat(path
 
 func (r readOnly) Open(path string) (File, error) {
 	if _, system := r.fs.(OS); system {
-		f, err := os.Open(path)
+		f, err := openFile(path, os.O_RDONLY)
 		if err != nil {
 			return nil, err
 		}

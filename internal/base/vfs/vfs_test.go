@@ -112,6 +112,18 @@ func TestBothBehaveAlike(t *testing.T) {
 	}
 }
 
+// The storage does both, and Windows forbids them by default.
+func TestOpenFilesCanBeRenamedAndRemoved(t *testing.T) {
+	dir := t.TempDir()
+	var system vfs.OS
+	f, err := system.Create(dir + "/old")
+	require.NoError(t, err)
+	defer f.Close()
+
+	require.NoError(t, system.Rename(dir+"/old", dir+"/new"))
+	require.NoError(t, system.Remove(dir+"/new"))
+}
+
 func TestLock(t *testing.T) {
 	for name, sys := range systems(t) {
 		t.Run(name, func(t *testing.T) {

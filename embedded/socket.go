@@ -37,7 +37,7 @@ func listenInFolder(ctx context.Context, dir string) (net.Listener, error) {
 	if err := os.Remove(filepath.Join(private, socketName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	return atSocket(dir, func(address string) (net.Listener, error) {
+	return atSocket(runtime.GOOS, dir, func(address string) (net.Listener, error) {
 		listener, err := new(net.ListenConfig).Listen(ctx, "unix", address)
 		if err != nil {
 			return nil, err
@@ -62,22 +62,56 @@ func (l socketListener) Close() error {
 
 // dialInFolder connects to the process that shares a log's folder.
 func dialInFolder(ctx context.Context, dir string) (net.Conn, error) {
-	return atSocket(dir, func(address string) (net.Conn, error) {
+	return atSocket(runtime.GOOS, dir, func(address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", address)
 	})
 }
 
-// atSocket calls use with the address of a folder's socket. On Linux, the folder's path may have any length.
-func atSocket[T any](dir string, use func(address string) (T, error)) (T, error) {
-	address := filepath.Join(dir, socketDir, socketName)
-	if len(address) <= socketPathMax || runtime.GOOS != "linux" {
+// atSocket calls use with the address of a folder's socket. If the path is too long for an address, it leads
+// through a short name for the socket's folder. system is a value of runtime.GOOS.
+func atSocket[T any](system, dir string, use func(address string) (T, error)) (T, error) {
+	private := filepath.Join(dir, socketDir)
+	if address := filepath.Join(private, socketName); len(address) <= socketPathMax {
 		return use(address)
 	}
-	private, err := os.Open(filepath.Dir(address))
+
+	shorten := nameByLink
+	if system == "linux" {
+		shorten = nameByDescriptor
+	}
+	short, release, err := shorten(private)
 	if err != nil {
 		var none T
-		return none, err
+		return none, fmt.Errorf("shorten the path of the socket in %s: %w", private, err)
 	}
-	defer private.Close()
-	return use(fmt.Sprintf("/proc/self/fd/%d/%s", private.Fd(), socketName))
+	defer func() { _ = release() }() // the socket no longer needs the name
+	return use(filepath.Join(short, socketName))
+}
+
+// nameByDescriptor returns a short name for a folder on Linux. It needs no writable temporary folder.
+func nameByDescriptor(dir string) (name string, release func() error, err error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return "", nil, err
+	}
+	return fmt.Sprintf("/proc/self/fd/%d", f.Fd()), f.Close, nil
+}
+
+// nameByLink returns a symbolic link to a folder. The link is in a temporary folder that only this user can change.
+func nameByLink(dir string) (name string, release func() error, err error) {
+	target, err := filepath.Abs(dir)
+	if err != nil {
+		return "", nil, err
+	}
+	temp, err := os.MkdirTemp("", "waltz")
+	if err != nil {
+		return "", nil, err
+	}
+	release = func() error { return os.RemoveAll(temp) } // it does not follow the link
+
+	name = filepath.Join(temp, "s")
+	if err := os.Symlink(target, name); err != nil {
+		return "", nil, errors.Join(err, release())
+	}
+	return name, release, nil
 }

@@ -111,7 +111,8 @@ func sameQuotient(a, b string) bool {
 	}
 	size, _ := x.Float64()
 	units, _ := x.Sub(x, y).Float64()
-	if digits := math.Log10(math.Abs(size)) + 1; digits >= quotientDigits && len(fractionA) != len(fractionB) {
+	digits := float64(math.Log10(math.Abs(size))) + 1 // without the conversion, arm64 fuses the addition into Log10
+	if digits >= quotientDigits && len(fractionA) != len(fractionB) {
 		return math.Abs(units) <= math.Pow(10, digits-quotientDigits+1)
 	}
 	return units == 0 || scale >= quotientScale && math.Abs(units) <= 1

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/backup/archiver"
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -65,7 +65,7 @@ func (w *Waltz) Transport() waltz.Transport {
 
 // withURL returns the options with the folder and the parameters of the address.
 func (o Options) withURL(u *url.URL) (Options, error) {
-	o.Dir, o.Partitions = u.Path, 0
+	o.Dir, o.Partitions = fileurl.Path(u), 0
 	if u.OmitHost || u.Opaque != "" {
 		return o, fmt.Errorf("%w: write file:///%s for an absolute folder", waltz.ErrAddress, strings.TrimPrefix(safeurl.Show(u.Opaque+u.Path), "/"))
 	}
@@ -74,9 +74,6 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 	}
 	if !strings.HasPrefix(u.Path, "/") || u.Path == "/" {
 		return o, fmt.Errorf("%w: want an absolute folder, as in file:///var/lib/ledger", waltz.ErrAddress)
-	}
-	if volume := filepath.VolumeName(u.Path[1:]); strings.HasSuffix(volume, ":") { // file:///C:/ledger on Windows
-		o.Dir = u.Path[1:]
 	}
 	if u.User != nil || u.Fragment != "" {
 		return o, fmt.Errorf("%w: a folder has neither user nor fragment", waltz.ErrAddress)

@@ -1,9 +1,8 @@
 package sqlite
 
 import (
-	"net/url"
-
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 )
 
 // attaching is the snapshot of a service. A later version reads the application's other tables from the first file.
@@ -18,8 +17,8 @@ func (a attaching) Attach(file, schema string) error {
 		return nil
 	}
 
-	address := url.URL{Scheme: "file", Path: file, RawQuery: "mode=rw"}
-	if _, err := a.session.exec("ATTACH ? AS ?", address.String(), schema); err != nil {
+	address := fileurl.New("file", file, "mode=rw")
+	if _, err := a.session.exec("ATTACH ? AS ?", address, schema); err != nil {
 		return err
 	}
 	a.session.attached = schema

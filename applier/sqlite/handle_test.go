@@ -218,6 +218,24 @@ func TestAmbiguousAddressesAreRefused(t *testing.T) {
 	}
 }
 
+// On macOS, a plain fsync leaves the data in the drive's cache. A reader needs the setting, too, because
+// the last connection that closes copies the write-ahead log into the file.
+func TestConnectionsAskForFullSyncs(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "a.db")
+	writer, err := OpenDB(file)
+	require.NoError(t, err)
+	require.NoError(t, writer.Ping())
+	readers, err := existing(file)
+	require.NoError(t, err)
+
+	for _, db := range []*sql.DB{writer, readers[1]} {
+		var full bool
+		require.NoError(t, db.QueryRow("PRAGMA fullfsync").Scan(&full))
+		require.NoError(t, db.Close())
+		require.True(t, full)
+	}
+}
+
 func TestOddFileNames(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "a b?c=d#e%20f&.db")
 	db, err := OpenDB(file)

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/internal/base/membudget"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -63,18 +64,21 @@ func OpenDB(file string) (*sql.DB, error) {
 	return sql.OpenDB(c), nil
 }
 
+// fullSync makes macOS empty the drive's cache, which its fsync does not. Other systems ignore the setting.
+const fullSync = "fullfsync(1)"
+
 // dsn returns the driver's name for a file, with the settings of every connection.
 // Times are stored in the format that SQLite's own functions read.
 func dsn(path string) string {
 	q := url.Values{
 		"_pragma": {
-			"busy_timeout(5000)", "journal_mode(wal)", "synchronous(full)", "foreign_keys(1)",
+			"busy_timeout(5000)", "journal_mode(wal)", "synchronous(full)", fullSync, "foreign_keys(1)",
 			"temp_store(memory)", fmt.Sprintf("cache_size(-%d)", membudget.Fit(16<<20)>>10),
 		},
 		"_txlock":      {"immediate"},
 		"_time_format": {"sqlite"},
 	}
-	return (&url.URL{Scheme: "file", Path: path, RawQuery: q.Encode()}).String()
+	return fileurl.New("file", path, q.Encode())
 }
 
 func migrate(ctx context.Context, path string, o applier.Options) error {

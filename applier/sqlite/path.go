@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
@@ -58,8 +59,7 @@ func Absolute(address, dir string) (string, error) {
 	if err != nil {
 		return address, err
 	}
-	u := url.URL{Scheme: scheme, Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
-	return u.String(), nil
+	return fileurl.New(scheme, path, ""), nil
 }
 
 // urlPath returns the path in an address. After an error, relative is false.
@@ -67,7 +67,7 @@ func urlPath(addr string) (path string, relative bool, _ error) {
 	wrong := func() error {
 		return fmt.Errorf("database %q: want %s, and nothing else", safeurl.Show(addr), forms)
 	}
-	_, rest, _ := strings.Cut(addr, ":")
+	_, rest, _ := strings.Cut(fileurl.Standard(addr), ":")
 	if rest = strings.TrimPrefix(rest, "//"); !strings.HasPrefix(rest, "/") {
 		path, err := url.PathUnescape(rest)
 		if err != nil || !namesRelativeFile(rest) {
@@ -82,7 +82,7 @@ func urlPath(addr string) (path string, relative bool, _ error) {
 	if u.OmitHost || strings.HasSuffix(u.Path, "/") || u.RawQuery != "" || u.ForceQuery || u.Fragment != "" {
 		return "", false, wrong()
 	}
-	return filepath.Clean(u.Path), false, nil
+	return filepath.Clean(fileurl.Path(u)), false, nil
 }
 
 // namesRelativeFile reports whether the end of an address can only mean a relative path. A user, a

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -71,10 +72,10 @@ func existing(file string) (map[int]*sql.DB, error) {
 		}
 	}
 	// With mode=ro, SQLite would leave the files of its write-ahead log behind.
-	settings := url.Values{"mode": {"rw"}, "_pragma": {"busy_timeout(5000)", "temp_store(memory)"}, "_time_format": {"sqlite"}}
+	settings := url.Values{"mode": {"rw"}, "_pragma": {"busy_timeout(5000)", fullSync, "temp_store(memory)"}, "_time_format": {"sqlite"}}
 	pools := map[int]*sql.DB{}
 	for version, path := range paths {
-		c, err := sqlite3.NewConnector((&url.URL{Scheme: "file", Path: path, RawQuery: settings.Encode()}).String())
+		c, err := sqlite3.NewConnector(fileurl.New("file", path, settings.Encode()))
 		if err != nil {
 			for _, db := range pools {
 				err = errors.Join(err, db.Close())

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/logbench"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -68,8 +69,8 @@ func checkDisposable(ctx context.Context, cmd *invocation, c *waltz.Client) erro
 
 // isSharedFolder reports whether an address is that of a folder whose log is served on its socket.
 func isSharedFolder(ctx context.Context, address string) bool {
-	u, err := url.Parse(address)
-	return err == nil && u.Scheme == embedded.Scheme.Name && embedded.IsShared(ctx, u.Path)
+	u, err := url.Parse(fileurl.Standard(address))
+	return err == nil && u.Scheme == embedded.Scheme.Name && embedded.IsShared(ctx, fileurl.Path(u))
 }
 
 // onBenchLog calls do with the log that --log names. If there is none, it uses a

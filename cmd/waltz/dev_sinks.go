@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/gateway/reports"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/ops/sinkfile"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
@@ -125,7 +126,7 @@ func (d *devSinks) reads(s *sinks.Sink) bool {
 	case err != nil:
 		return false
 	case u.Scheme == "file":
-		named, err1 := os.Stat(u.Path)
+		named, err1 := os.Stat(fileurl.Path(u))
 		own, err2 := os.Stat(d.dir)
 		return errors.Join(err1, err2) == nil && os.SameFile(named, own)
 	case u.Scheme == "waltz":

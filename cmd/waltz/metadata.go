@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/metadata/local"
@@ -79,13 +80,14 @@ func openMetadata(cmd *invocation, missing error) (metadata.Store, error) {
 	if err != nil || u.RawQuery != "" || u.User != nil || u.Scheme != "file" || u.Host != "" || !strings.HasPrefix(u.Path, "/") || u.Path == "/" {
 		return nil, usagef("--metadata %q: want file:///dir with an absolute folder, or zk://host:port/path", safeurl.Show(addr))
 	}
-	if _, err := os.Stat(u.Path); errors.Is(err, fs.ErrNotExist) && missing != nil {
+	dir := fileurl.Path(u)
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && missing != nil {
 		return nil, missing
 	}
-	if inner := filepath.Join(u.Path, "metadata"); isFolder(inner) {
+	if inner := filepath.Join(dir, "metadata"); isFolder(inner) {
 		return nil, fmt.Errorf("--metadata %s: this is the folder of waltz dev; its metadata is in file://%s", addr, inner)
 	}
-	return local.Open(local.Options{Dir: u.Path})
+	return local.Open(local.Options{Dir: dir})
 }
 
 func openZooKeeper(cmd *invocation, addr string) (metadata.Store, error) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/migrations"
 )
@@ -35,7 +36,7 @@ func WithScratch(ctx context.Context, address, prefix string, do func(address st
 	var create, drop string
 	switch dialect {
 	case migrations.SQLite:
-		return withFolder(filepath.Join(filepath.Dir(u.Path), name), do)
+		return withFolder(filepath.Join(filepath.Dir(fileurl.Path(u)), name), do)
 	case migrations.Postgres:
 		create, drop = "CREATE SCHEMA "+name, "DROP SCHEMA IF EXISTS "+name+" CASCADE"
 		pgaddress.SetSchema(u, name)

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 )
 
 // withPassword matches a mistyped address with a password. It must not pass for a folder, whose name is printed.
@@ -21,11 +23,11 @@ func Parse(address string) (dir string, isS3 bool, err error) {
 	case withPassword.MatchString(strings.TrimPrefix(address, "file:")):
 		return "", false, errors.New("want a folder or s3://BUCKET/PREFIX, without a password")
 	case strings.HasPrefix(address, "file:"):
-		u, err := url.Parse(address)
+		u, err := url.Parse(fileurl.Standard(address))
 		if err != nil || u.Host != "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || !strings.HasPrefix(u.Path, "/") {
 			return "", false, errors.New("want an absolute folder, as in file:///var/backups/waltz")
 		}
-		return filepath.Clean(u.Path), false, nil
+		return filepath.Clean(fileurl.Path(u)), false, nil
 	case address == "" || strings.Contains(address, "://"):
 		return "", false, errors.New("want a folder or s3://BUCKET/PREFIX")
 	}

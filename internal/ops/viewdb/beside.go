@@ -3,16 +3,15 @@ package viewdb
 import (
 	"cmp"
 	"context"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
@@ -47,8 +46,8 @@ func filesBeside(address string) (all []Place, _ error) {
 	files, _ := os.ReadDir(dir) // a folder that can't be listed may still have the database itself
 	for _, f := range files {
 		if version, is := viewstate.LaterVersion(sqldialect.SQLite, filepath.Base(path), f.Name()); is {
-			u := url.URL{Scheme: "sqlite", Path: "/" + strings.TrimPrefix(filepath.ToSlash(filepath.Join(dir, f.Name())), "/")}
-			all = append(all, Place{version, "the file " + f.Name(), u.String()})
+			later := fileurl.New("sqlite", filepath.Join(dir, f.Name()), "")
+			all = append(all, Place{version, "the file " + f.Name(), later})
 		}
 	}
 	return all, nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/internal/viewfit"
 )
 
@@ -94,7 +94,7 @@ func untouched(address string, do func(DB) error) error {
 	if _, err := os.Stat(path + "-wal"); errors.Is(err, fs.ErrNotExist) { // so nobody has it open
 		query = "immutable=1"
 	}
-	pool, err := sql.Open("sqlite", (&url.URL{Scheme: "file", Path: path, RawQuery: query}).String())
+	pool, err := sql.Open("sqlite", fileurl.New("file", path, query))
 	if err != nil {
 		return err
 	}

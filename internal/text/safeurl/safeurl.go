@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 )
 
 // ErrMalformed is the only error that Parse returns. It is the same for every mistake, so
@@ -24,6 +26,7 @@ var ErrMalformed = errors.New("a port must be a number, and in names and passwor
 // Parse parses an address. The host may be a list: host:port,host:port. For PostgreSQL, it may
 // be the escaped folder of a socket.
 func Parse(addr string) (*url.URL, error) {
+	addr = fileurl.Standard(addr)
 	scheme, rest, found := strings.Cut(addr, "://")
 	if !found && strings.Contains(addr, "@") {
 		return nil, ErrMalformed

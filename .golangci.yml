@@ -1,7 +1,7 @@
 version: "2"
 
 run:
-  build-tags: [browser, compat, dist, regions, s3]
+  build-tags: [browser, compat, dist, platforms, regions, s3]
 
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused

@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 
 # A part is a suite of scripts/suite.sh, or a numbered shard of one. Each should take under 30 minutes
 # on two slow cores. To split a suite further, raise its last number.
-parts=(quick long-{1..2} compat alerts browser regions s3 broker mysql-{1..2} race-{1..4} dist-{1..3} newest mysql9-{1..2} postgresql18-{1..2} stress-{1..8})
+parts=(quick long-{1..2} compat alerts browser regions s3 broker mysql-{1..2} race-{1..4} dist-{1..3} units arm64 arm64_short windows newest mysql9-{1..2} postgresql18-{1..2} stress-{1..8})
 seconds_max=1800
 
 # clean_commit prints the commit that is checked out, or nothing if there are uncommitted changes.

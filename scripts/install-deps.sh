@@ -6,6 +6,8 @@
 # With the argument demo, it installs only what make demo-cluster needs: those two and ZooKeeper.
 # With the argument browser, it also installs Chromium and npm, for the tests of pages.
 # With the argument broker, it also installs NATS.
+# With the argument arm64, it also installs qemu-user. With windows, it also installs debootstrap, for scripts/get-wine.sh.
+# With the argument units, it also installs systemd, for systemd-analyze.
 #
 # The tests start their own servers, on free ports and in temporary folders. So this script
 # starts and enables no services, and services that are running go on.
@@ -41,6 +43,15 @@ if [ "${1:-}" = browser ]; then
 fi
 if [ "${1:-}" = broker ]; then
 	[ -x /usr/sbin/nats-server ] || command -v nats-server >/dev/null || need+=(nats-server)
+fi
+if [ "${1:-}" = arm64 ]; then
+	command -v qemu-aarch64 >/dev/null || need+=(qemu-user)
+fi
+if [ "${1:-}" = windows ]; then
+	command -v debootstrap >/dev/null || need+=(debootstrap)
+fi
+if [ "${1:-}" = units ]; then
+	command -v systemd-analyze >/dev/null || need+=(systemd)
 fi
 [ ${#need[@]} -gt 0 ] || exit 0
 

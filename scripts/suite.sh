@@ -164,6 +164,35 @@ suite_dist() {
 	make check-dist PLATFORMS="$platforms"
 }
 
+# The systemd units of an installed package, with systemd-analyze verify.
+suite_units() {
+	scripts/install-deps.sh units
+	scripts/test.sh -run '^TestPackageInstallsAndUpgrades$' ./packaging
+}
+
+# The demo and services for Linux arm64 under qemu-user, alone and together with those for amd64.
+suite_arm64() {
+	scripts/install-deps.sh arm64
+	scripts/test.sh -tags platforms -timeout 28m -run '^TestArm64$' ./internal/test/platforms
+}
+
+# The short tests of the formats, the storage, the client and the applier, for Linux arm64 under qemu-user.
+suite_arm64_short() {
+	local formats=(./internal/base/{record,txn,shape,vfs} ./internal/{archive,rpc/wire,rpc/storagewire,sql/schema} ./metadata/local ./applier/service/internal/declaring/rowtype)
+	scripts/install-deps.sh arm64
+	GOARCH=arm64 scripts/test.sh -exec qemu-aarch64 -short -p 2 -timeout 20m \
+		"${formats[@]}" ./storage/... ./waltz/... ./txcontext ./applier ./applier/{internal/...,memory,sqlite}
+}
+
+# waltz dev, the demo, the README's service and its sink for Windows, under Wine.
+suite_windows() {
+	local bin
+	scripts/install-deps.sh windows
+	bin=$(scripts/get-wine.sh)
+	use_disk
+	PATH=$bin:$PATH scripts/test.sh -tags platforms -timeout 28m -run '^TestWindows$' ./internal/test/platforms
+}
+
 # What go get -u does to the README's service, in a copy of go.mod.
 suite_newest() {
 	local packages=(./examples/seats ./applier/{postgres,mysql,tracing} ./sinks)

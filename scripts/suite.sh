@@ -180,7 +180,8 @@ suite_arm64() {
 suite_arm64_short() {
 	local formats=(./internal/base/{record,txn,shape,vfs} ./internal/{archive,rpc/wire,rpc/storagewire,sql/schema} ./metadata/local ./applier/service/internal/declaring/rowtype)
 	scripts/install-deps.sh arm64
-	GOARCH=arm64 scripts/test.sh -exec qemu-aarch64 -short -p 2 -timeout 20m \
+	export WALTZ_TEST_EMULATOR=qemu-aarch64
+	GOARCH=arm64 scripts/test.sh -exec "$WALTZ_TEST_EMULATOR" -short -p 2 -timeout 20m \
 		"${formats[@]}" ./storage/... ./waltz/... ./txcontext ./applier ./applier/{internal/...,memory,sqlite}
 }
 

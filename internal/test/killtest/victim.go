@@ -125,6 +125,9 @@ func (v Victim) start(t *testing.T) *process.Child {
 	text, err := json.Marshal(v)
 	require.NoError(t, err)
 	cmd := exec.Command(os.Args[0])
+	if emulator := os.Getenv("WALTZ_TEST_EMULATOR"); emulator != "" { // the test was built for another architecture
+		cmd = exec.Command(emulator, os.Args[0])
+	}
 	cmd.Env, cmd.Stderr = append(os.Environ(), victimVariable+"="+string(text)), t.Output()
 	child, err := process.Start(cmd, process.Options{Orphan: syscall.SIGKILL})
 	require.NoError(t, err)

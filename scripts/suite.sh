@@ -16,7 +16,7 @@ marked() {
 	cut -d ' ' -f 1 <<<"$found" | uniq | xargs scripts/test.sh -timeout 45m -run "^($names)\$"
 }
 
-# share_programs builds waltz and ledger once for all packages, like make test.
+# share_programs builds waltz and ledger once for all packages, like make test ALL=1.
 share_programs() {
 	WALTZ_TEST_BIN=$(scripts/test-programs.sh)
 	export WALTZ_TEST_BIN

@@ -6,7 +6,6 @@ import (
 	"database/sql/driver"
 	"errors"
 	"io/fs"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 )
 
 // link is the symbolic link to the file of the active version. Both paths are absolute.
@@ -156,6 +156,6 @@ type fileConnector struct {
 func (c fileConnector) Driver() driver.Driver { return c.driver }
 
 func (c fileConnector) Connect(context.Context) (driver.Conn, error) {
-	const settings = "mode=rw&_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=synchronous(full)"
-	return c.driver.Open((&url.URL{Scheme: "file", Path: c.path, RawQuery: settings}).String())
+	const settings = "mode=rw&_txlock=immediate&_pragma=busy_timeout(5000)&_pragma=synchronous(full)&_pragma=fullfsync(1)"
+	return c.driver.Open(fileurl.New("file", c.path, settings))
 }

@@ -14,7 +14,7 @@ import (
 const module = "github.com/waltz-log/waltz"
 
 // binVariable is an environment variable. If it names a folder, the tests run waltz and ledger from
-// there, and do not build them. make test sets it, so that all packages share one build.
+// there, and do not build them. make test ALL=1 sets it, so that all packages share one build.
 const binVariable = "WALTZ_TEST_BIN"
 
 // Programs are the commands that the tests of a package start. Each is built when a test first asks

@@ -1,3 +1,5 @@
+//go:build !quick
+
 package applier_test
 
 import (

@@ -22,7 +22,7 @@ only_in_all=(
 	./applier/service/personal ./internal/test/editions
 	# Each of these compiles or links the whole framework once more, for a few tests.
 	./applier/service/internal/{deciding/portable,deploying/deploy} ./applier/{metrics,tracing} ./migrations
-	./examples/{bank,billing,transfers} ./internal/test/{longlog,overload,reads}
+	./app ./applier/verify ./internal/backup/... ./examples/{bank,billing,transfers} ./internal/test/{longlog,overload,reads}
 )
 
 # These take longest, so they start first.
@@ -48,8 +48,9 @@ quick() {
 	# go test would also compile the packages without tests, many of which are whole programs.
 	wanted=$(go list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $wanted)
 
+	# The tag leaves out the few test files for which Go would compile many packages a second time.
 	export WALTZ_TEST_QUICK=1 WALTZ_SKIP_LONG=1
-	scripts/timed.sh "make test" scripts/test.sh "$@" $wanted || code=$?
+	scripts/timed.sh "make test" scripts/test.sh -tags quick "$@" $wanted || code=$?
 
 	echo "== left to make test ALL=1 and make check: these packages"
 	echo "${only_in_all[*]} ./applier/sqltools" | fold -s -w 100 | sed 's/^/    /'

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -68,4 +69,17 @@ func (r *Reaction) addWorse(other *Reaction) {
 			r.Findings = append(slices.Clip(r.Findings), f)
 		}
 	}
+}
+
+// appendOnce appends those findings of a database that no other database has had. A finding with a command that
+// changes something stays, because each database may need that change.
+func appendOnce(all, more []Finding) []Finding {
+	for _, f := range more {
+		said := slices.ContainsFunc(all, func(other Finding) bool { return other.About == f.About && other.Text == f.Text })
+		onlyLists := strings.HasPrefix(f.Command, "waltz reaction list ")
+		if !said || !onlyLists {
+			all = append(all, f)
+		}
+	}
+	return all
 }

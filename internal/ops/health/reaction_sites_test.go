@@ -44,3 +44,21 @@ func TestAMergeOfSitesHidesNoProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestSitesSayOnceThatNobodyRunsAReaction(t *testing.T) {
+	t.Parallel()
+	site := func(db string) sourceResult {
+		var r sourceResult
+		r.DB = db
+		r.inspection.value = &Inspection{ReactionFindings: []Finding{
+			{Level: Bad, Text: "No instance runs mail.", Command: "waltz reaction list --open --db " + db},
+			{Level: Bad, Text: "Its reactions are held.", Command: "waltz reaction release --db " + db},
+		}}
+		return r
+	}
+
+	findings := reactionsPart([]sourceResult{site("a"), site("b")}).Findings
+
+	assert.Len(t, findings, 3)
+	assert.Equal(t, "waltz reaction release --db b", findings[2].Command)
+}

@@ -197,7 +197,7 @@ func reactionsPart(seen []sourceResult) Part {
 			unread++
 			continue
 		}
-		findings = append(findings, r.inspection.value.ReactionFindings...)
+		findings = appendOnce(findings, r.inspection.value.ReactionFindings)
 		all = append(all, r.inspection.value.Reactions...)
 	}
 

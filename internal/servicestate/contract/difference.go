@@ -65,7 +65,7 @@ func (d Difference) Remedy() string {
 	}
 
 	if d.AfterDiscard {
-		repair = "operators have discarded transactions in only one copy, which verify accepts; if those changed these rows, then " + discards + "; for other rows, " + repair
+		repair = "operators have discarded transactions in only one copy, which verify accepts; for the rows of those transactions: " + discards + "; for other rows: " + repair
 	}
 	return "find the rows with " + RecordDifference + ", and run that again after the repair; " + repair
 }

@@ -24,7 +24,8 @@ func TestTheMainJobNamesItsTests(t *testing.T) {
 // After a rename, CI would skip such a test like any other long one.
 func TestTheEssentialLongTestsExist(t *testing.T) {
 	tests := strings.Join(slices.Collect(maps.Keys(testFunctions(t))), "\n") + "\n"
-	names := regexp.MustCompile(`\bTest\w+`).FindAllString(readPage(t, "scripts/test-tier.sh"), -1)
+	script := strings.ReplaceAll(readPage(t, "scripts/test-tier.sh"), ".TestGoFiles", "") // a field of go list
+	names := regexp.MustCompile(`\bTest\w+`).FindAllString(script, -1)
 	require.NotEmpty(t, names)
 
 	for _, name := range names {

@@ -161,7 +161,7 @@ func TestAFailoverLosesAFill(t *testing.T) {
 		require.NoError(t, now.Check(t.Context()))
 		require.NoError(t, sqldb.Exec(t.Context(), s.address, back+"COMMIT"))
 		require.Error(t, now.tryPut(enrol(2, "ann", "t0")))
-		require.ErrorContains(t, now.ends(), "the index players.nick is no longer complete")
+		require.Regexp(t, "the index players.nick is no longer complete.*after a rollback, keep this release stopped", now.ends())
 	})
 }
 

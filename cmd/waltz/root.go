@@ -113,7 +113,23 @@ func flagError(c *cobra.Command, err error) error {
 }
 
 func unknownCommand(c *cobra.Command, name string) error {
-	return fmt.Errorf("unknown command %q%s", safeurl.Show(name), suggest(c, name))
+	return fmt.Errorf("unknown command %q%s", safeurl.Show(name), cmp.Or(suggestInGroups(c, name), suggest(c, name)))
+}
+
+// suggestInGroups is like [suggest], for a command whose group was left out.
+func suggestInGroups(parent *cobra.Command, name string) string {
+	var all []string
+	for _, group := range parent.Commands() {
+		for _, c := range group.Commands() {
+			if c.Name() == name && c.IsAvailableCommand() {
+				all = append(all, group.Name()+" "+name)
+			}
+		}
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	return ": did you mean " + strings.Join(all, " or ") + "?"
 }
 
 // unknownFlag returns an error that names the flag without its value. After a single

@@ -99,7 +99,7 @@ func (cmd *Call) warnOfReceivers(ctx context.Context, t *tasks.Set, c *waltz.Cli
 // warnOfHeld names the command for services whose reactions wait for their release.
 func warnOfHeld(cmd *Call, services []string) {
 	for _, service := range services {
-		warnf(cmd, "the log was restored or has lost transactions, so the reactions of %s are held; to let them run: waltz reaction release%s",
+		warnf(cmd, "the log was restored or has lost transactions, so the reactions of %s are held; the command resume lists and ends all holds; to end only this one: waltz reaction release%s",
 			service, shell.Flag("service", service))
 	}
 }

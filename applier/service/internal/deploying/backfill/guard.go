@@ -109,7 +109,8 @@ func (k *Keeper) ForeseeCheck(ctx context.Context, v model.View) {
 func (k *Keeper) requireComplete(r *registry.Record) error {
 	for _, ix := range k.indexes {
 		if !r.Complete(ix.recorded) {
-			const text = "the index %s is no longer complete, because it was removed or rolled back, or the database was restored: if this release is to serve, start it again; " +
+			const text = "the index %s is no longer complete, because it was removed or rolled back, or the database was restored: " +
+				"after a rollback, keep this release stopped, or deploy it with a higher Options.Fence; after a restore, start it again; " +
 				"if a dump is being loaded: " + viewstate.DumpRemedy
 			return &model.Stop{Text: fmt.Sprintf(text, ix), Outdated: true}
 		}

@@ -138,15 +138,18 @@ func TestOverloadKeepsTheCapacity(t *testing.T) {
 		times           float64
 		patience        time.Duration
 		from, settled   int
-		recovers        int // seconds, in which callers also wait and retry
+
+		// The seconds in which callers may still fail after the flood. Its last callers wait, pause and wait again,
+		// and another caller who arrives just before they leave may then use up its own patience.
+		recovers int
 	}{
-		{30, 1, 4, 2000 * ms, 3, 8, 6},
-		{30, 1, 10, 2000 * ms, 3, 8, 6},
-		{30, 1, 10, 2000 * ms, 0, 8, 6}, // it has never seen its usual latency
-		{100, 1, 1.2, 2000 * ms, 3, 8, 6},
+		{30, 1, 4, 2000 * ms, 3, 8, 7},
+		{30, 1, 10, 2000 * ms, 3, 8, 7},
+		{30, 1, 10, 2000 * ms, 0, 8, 7}, // it has never seen its usual latency
+		{100, 1, 1.2, 2000 * ms, 3, 8, 7},
 		{100, 1, 4, 500 * ms, 3, 8, 2},
-		{100, 5, 4, 2000 * ms, 3, 8, 6}, // lanes take each other's backlog for their usual latency
-		{50, 1, 4, requestMax, 3, 35, 2},
+		{100, 5, 4, 2000 * ms, 3, 8, 7}, // lanes take each other's backlog for their usual latency
+		{50, 1, 4, requestMax, 3, 35, 3},
 	} {
 		simulate(t, fmt.Sprint(c), func(t *testing.T, w *world) {
 			end := c.settled + 25
@@ -155,7 +158,7 @@ func TestOverloadKeepsTheCapacity(t *testing.T) {
 			var all []*stream
 			for lane := range c.lanes {
 				all = append(all,
-					&stream{lane: fmt.Sprint(lane), rate: share / 2, to: end + 9, patience: c.patience, retries: 1, backend: shared},
+					&stream{lane: fmt.Sprint(lane), rate: share / 2, to: end + 10, patience: c.patience, retries: 1, backend: shared},
 					&stream{lane: fmt.Sprint(lane), rate: share * (c.times - 0.5), from: c.from, to: end, patience: c.patience, retries: 1, backend: shared})
 			}
 

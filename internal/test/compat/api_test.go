@@ -143,9 +143,9 @@ func (w *typeWalk) compare(old, now types.Type, where string) {
 	}
 }
 
-// reportSite is a parameter that package service passes to package reports. The API hands out none, and
-// a program can't name the type. The path is the one in the newest release, and not in the checkout.
-const reportSite = module + "/applier/service/internal/report.Site"
+// betweenPackages has the methods by which package service calls package reports. The API hands out no value
+// for their parameters, and a program can't name those types, so it can neither use nor implement these methods.
+var betweenPackages = []string{"report.Query.Open", "report.Query.Plain"}
 
 func (w *typeWalk) named(old, now *types.Named, where string) {
 	name := old.Obj()
@@ -161,7 +161,7 @@ func (w *typeWalk) named(old, now *types.Named, where string) {
 			return
 		}
 	}
-	if w.seen[[2]types.Type{old, now}] || old.String() == reportSite {
+	if w.seen[[2]types.Type{old, now}] {
 		return
 	}
 	w.seen[[2]types.Type{old, now}] = true
@@ -172,7 +172,7 @@ func (w *typeWalk) named(old, now *types.Named, where string) {
 		methods = types.NewMethodSet(old)
 	}
 	for m := range methods.Methods() {
-		if !m.Obj().Exported() {
+		if !m.Obj().Exported() || slices.Contains(betweenPackages, where+"."+m.Obj().Name()) {
 			continue
 		}
 		if found, _, _ := types.LookupFieldOrMethod(now, true, nil, m.Obj().Name()); found == nil {

@@ -192,7 +192,7 @@ func TestCopyPassesDamage(t *testing.T) {
 	s = c.open()
 	c.append(s, 100, 149)
 	c.waitCommitted(149)
-	require.Eventually(t, func() bool { return replica(s, "s3").Counts }, patience, time.Millisecond)
+	c.count(s)
 	c.equal(149, "s1", "s2", "s3")
 	require.NoError(t, s.Err())
 	require.True(t, replica(s, "s1").Counts)

@@ -254,7 +254,7 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 	require.Equal(t, 1, code)
 	require.Contains(t, stderr, "stopped before transaction 0 (header 10, ledger.posted)")
 	status := statustest.New(t, &commands, "--log", log.url(), "--db", db)
-	status.Turns(runbook.ViewBehind, "stopped")
+	status.Turns(runbook.DeadLetters, "stopped before transaction 0")
 
 	l := newLedger(t, log, db)
 	l.argv = append(l.argv, "--on-poison", "dead-letter")

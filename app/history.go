@@ -107,7 +107,8 @@ func (p *program) checkReached(ctx context.Context, m *moment) error {
 	if err != nil {
 		return err
 	}
-	defer log.Close()
+	defer func() { _ = log.Close() }() // it was only read
+
 	if int(m.position.Partition) >= log.Partitions() {
 		return nil // the first step says in which partition the row is
 	}

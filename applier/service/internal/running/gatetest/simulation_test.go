@@ -248,11 +248,7 @@ func (s *simulation) await(a *attempt, step func() error) {
 
 // serveEntered passes the admitted requests to the server, and ends the others.
 func (s *simulation) serveEntered() {
-	for synctest.Wait(); len(s.entered) > 0; synctest.Wait() {
-		slices.SortFunc(s.entered, func(a, b *attempt) int { return a.began.Compare(b.began) })
-		a := s.entered[0]
-		s.entered = s.entered[1:]
-
+	for a := s.nextEntered(); a != nil; a = s.nextEntered() {
 		switch {
 		case a.err != nil:
 			s.end(a, a.err)
@@ -268,6 +264,22 @@ func (s *simulation) serveEntered() {
 	case <-s.wake:
 	default:
 	}
+}
+
+// nextEntered waits until all goroutines are blocked, and takes the oldest attempt whose step has ended, or nil.
+func (s *simulation) nextEntered() *attempt {
+	synctest.Wait()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.entered) == 0 {
+		return nil
+	}
+
+	slices.SortFunc(s.entered, func(a, b *attempt) int { return a.began.Compare(b.began) })
+	a := s.entered[0]
+	s.entered = s.entered[1:]
+	return a
 }
 
 // interrupt ends the context of a request.

@@ -27,15 +27,17 @@ func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
 	// The first seeds, and those that show the planted bugs, must meet every bound. They are the short form.
 	telling := []uint64{31, 129, 163}
 
+	// Only make soak runs all seeds. With the race detector of make check, they would take over half an hour.
+	seeds := testrun.Size[uint64](200, 200, 2000)
+
 	// The gate decides by samples, and misses a bound for a few workloads. Each miss is logged, and their share is bounded.
-	const seeds = 2000
-	const missesMax = seeds * 3 / 400
+	missesMax := seeds * 3 / 400
 	var misses atomic.Int64
 	t.Cleanup(func() {
 		assert.LessOrEqual(t, misses.Load(), int64(missesMax), "the workloads for which the gate has missed a bound")
 	})
 
-	for seed := range uint64(seeds) {
+	for seed := range seeds {
 		required := seed < 20 || slices.Contains(telling, seed)
 		if testrun.Short() && !required {
 			continue

@@ -82,6 +82,14 @@ type PanicError struct {
 
 func (e *PanicError) Error() string { return fmt.Sprintf("handler panicked: %v", e.Value) }
 
+// withStack adds the stack of a handler's panic to a logger, if that is the cause of an error.
+func withStack(logger *slog.Logger, err error) *slog.Logger {
+	if panicked, is := errors.AsType[*PanicError](err); is {
+		return logger.With("stack", string(panicked.Stack))
+	}
+	return logger
+}
+
 // TransactionError means that the view has stopped, because a transaction can't be
 // applied.
 type TransactionError struct {
@@ -148,8 +156,8 @@ func gapError(view string, p waltz.Partition, after, id waltz.ID, missing int) e
 }
 
 func otherLogError(view string, p waltz.Partition, want, got string) error {
-	return &worded{fmt.Sprintf("view %s: partition %d was made from log %q, this is log %q: nothing was written; if the log has moved, use its new address; otherwise open the view with the right log, or start a new version of it, or use an empty database",
-		view, p, want, got), []error{ErrOtherLog}}
+	return &worded{fmt.Sprintf("view %s: partition %d was made from log %q, this is log %q: nothing was written; if the log has moved, use its new address; otherwise open the view with the right log, or %s",
+		view, p, want, got, rebuildRemedy), []error{ErrOtherLog}}
 }
 
 // rebuildRemedy suits every kind of view. A higher Version alone would apply the log a second time to tables that keep

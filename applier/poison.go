@@ -179,7 +179,7 @@ func (w *worker[Tx, S]) reportSetAside(e *TransactionError, aside *setAside) {
 	if aside.skipped > 0 {
 		hook, text = w.a.o.Hooks.Skipped, "transaction can't be applied and was skipped, its effects are lost"
 	}
-	w.a.logger.Error(text, "transaction", e)
+	withStack(w.a.logger, e).Error(text, "transaction", e)
 	if hook != nil {
 		hook(w.ref.Partition, e.ID, e.Fault)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -122,6 +123,26 @@ func (w *worker[Tx, S]) discardsAhead(ctx context.Context) (map[waltz.ID]waltz.C
 			return all, nil
 		}
 	}
+}
+
+// forgetLostDiscards deletes the discards of lost transactions before the mark passes their IDs. Below the mark,
+// a letter means that the tables lack the transaction with its ID.
+func (w *worker[Tx, S]) forgetLostDiscards(ctx context.Context, b *batch[Tx]) error {
+	db, can := w.a.db.(driver.Discarder)
+	if !can {
+		return nil
+	}
+
+	for _, id := range b.reused {
+		if id <= w.row.HighWaterMark {
+			continue
+		}
+		err := w.retry(ctx, func() error { return db.ForgetDiscard(ctx, w.ref, b.reading.discards[id]) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Understands reports whether this release knows all that a transaction does to the view. If it does not,

@@ -20,6 +20,7 @@ import (
 type Program struct {
 	Dialect Dialect
 	// Files has the program's SQL files, such as an embed.FS. Folder is their folder in it. Default ".".
+	// As with goose, a file counts only if its name begins with a number, as 00001_items.sql does.
 	Files  fs.FS
 	Folder string
 	// VersionTable is where goose records the program's migrations. Default goose_db_version.
@@ -78,7 +79,7 @@ func (p Program) Check(ctx context.Context, db *sql.DB) error {
 			return fmt.Errorf("check the program's migrations: %w", err)
 		}
 		if !exists {
-			return ErrPending
+			return fmt.Errorf("%w; none has run in this database, so check its address, too", ErrPending)
 		}
 	}
 
@@ -87,20 +88,37 @@ func (p Program) Check(ctx context.Context, db *sql.DB) error {
 		return fmt.Errorf("check the program's migrations: %w", err)
 	}
 	if pending {
-		return ErrPending
+		return namePending(ctx, own)
 	}
 	return nil
+}
+
+// namePending returns [ErrPending] with the first file that has not run, if it can tell.
+func namePending(ctx context.Context, own *goose.Provider) error {
+	all, _ := own.Status(ctx) // the name is only a help
+	for _, one := range all {
+		if one.State == goose.StatePending {
+			return fmt.Errorf("%w; %s has not run", ErrPending, one.Source.Path)
+		}
+	}
+	return ErrPending
 }
 
 func (p Program) provider(db *sql.DB) (*goose.Provider, error) {
 	if p.Files == nil {
 		return nil, errors.New("migrations: Program.Files is nil: want the program's SQL files")
 	}
-	files, err := fs.Sub(p.Files, cmp.Or(p.Folder, "."))
+	folder := cmp.Or(p.Folder, ".")
+	files, err := fs.Sub(p.Files, folder)
 	if err != nil {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}
-	return newProvider(db, p.Dialect, files, p.versionTable())
+
+	own, err := newProvider(db, p.Dialect, files, p.versionTable())
+	if errors.Is(err, goose.ErrNoMigrations) {
+		return nil, fmt.Errorf("%w in the folder %q of Program.Files: want files with names such as 00001_items.sql", err, folder)
+	}
+	return own, err
 }
 
 func (p Program) versionTable() string { return cmp.Or(p.VersionTable, goose.DefaultTablename) }

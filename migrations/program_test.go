@@ -29,11 +29,13 @@ func TestAProgramStartsAfterItsMigrationsAndAfterARollback(t *testing.T) {
 	first, second := programWith(migrations.SQLite, "items"), programWith(migrations.SQLite, "items", "orders")
 
 	require.ErrorIs(t, first.Check(t.Context(), db), migrations.ErrPending)
+	require.ErrorContains(t, first.Check(t.Context(), db), "check its address")
 	_, err = db.ExecContext(t.Context(), "SELECT * FROM goose_db_version")
 	require.ErrorContains(t, err, "no such table", "a check writes nothing")
 
 	require.NoError(t, first.Up(t.Context(), db))
 	require.ErrorIs(t, second.Check(t.Context(), db), migrations.ErrPending)
+	require.ErrorContains(t, second.Check(t.Context(), db), "2_orders.sql has not run")
 	require.NoError(t, second.Up(t.Context(), db))
 
 	require.NoError(t, second.Check(t.Context(), db))
@@ -53,4 +55,14 @@ func TestSeveralProcessesMigrateAProgramAtOnce(t *testing.T) {
 		all.Go(func() error { return programWith(migrations.Postgres, "items", "orders").Up(t.Context(), db) })
 	}
 	require.NoError(t, all.Wait())
+}
+
+func TestAProgramWithoutMigrationsNamesItsFolder(t *testing.T) {
+	db, err := sqlite.OpenDB(filepath.Join(t.TempDir(), "view.db"))
+	require.NoError(t, err)
+	defer db.Close()
+	misspelled := programWith(migrations.SQLite, "items")
+	misspelled.Folder = "slq"
+
+	require.ErrorContains(t, misspelled.Up(t.Context(), db), `the folder "slq"`)
 }

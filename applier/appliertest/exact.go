@@ -1,9 +1,11 @@
 package appliertest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -369,7 +371,10 @@ func (s *suite[Tx, S]) leaked() {
 
 func (s *suite[Tx, S]) panics() {
 	s.post(0, 5)
-	err := s.open(s.options(), applier.On(posted, func(ctx context.Context, tx Tx, r waltz.Record[posting]) error {
+	var output bytes.Buffer
+	o := s.options()
+	o.Logger = slog.New(slog.NewTextHandler(&output, nil))
+	err := s.open(o, applier.On(posted, func(ctx context.Context, tx Tx, r waltz.Record[posting]) error {
 		if err := s.apply(ctx, tx, r); err != nil {
 			return err
 		}
@@ -382,6 +387,7 @@ func (s *suite[Tx, S]) panics() {
 	require.ErrorAs(s, err, &panicked)
 	require.Equal(s, "oops", panicked.Value)
 	require.Contains(s, string(panicked.Stack), "appliertest")
+	require.Contains(s, output.String(), "appliertest/exact.go:", "the log output has the place of the panic")
 	require.Equal(s, waltz.ID(2), s.mark(0))
 	s.exact()
 }

@@ -52,6 +52,9 @@ type Discarder interface {
 	// It changes nothing if the letter is there already. If the mark has passed the transaction without
 	// such a letter, the error is [ErrLost].
 	DiscardAhead(ctx context.Context, name string, version int, l Letter) error
+	// ForgetDiscard deletes the discarded letter of a transaction that the log has lost. It keeps a letter
+	// that has the same ID, but another header or other data.
+	ForgetDiscard(ctx context.Context, r Ref, lost waltz.Committed) error
 }
 
 // LetterQuery selects letters of a partition.

@@ -204,6 +204,9 @@ func stalePlan(p *pgconn.PgError) bool {
 	return p.Code == "0A000" && strings.Contains(p.Message, "cached plan")
 }
 
+// nameCodes are the codes for a column, function or table that is unknown or ambiguous.
+var nameCodes = []string{"42702", "42703", "42725", "42883", "42P01"}
+
 // describe returns a description without the values that message and detail may
 // contain.
 func describe(name string, p *pgconn.PgError) string {
@@ -213,9 +216,16 @@ func describe(name string, p *pgconn.PgError) string {
 			parts = append(parts, fmt.Sprintf("%s %s", n.what, n.name))
 		}
 	}
-	if p.Routine == "aclcheck_error" { // only the message names the object, and it has no values
+
+	// For a missing privilege or object, only the message names the object, and it has no values.
+	namesObject := p.Position > 0 && slices.Contains(nameCodes, p.Code)
+	if namesObject || p.Routine == "aclcheck_error" {
 		parts = append(parts, p.Message)
 	}
+	if p.Position > 0 {
+		parts = append(parts, fmt.Sprintf("at character %d of the statement", p.Position))
+	}
+
 	if name == "" {
 		parts = parts[1:]
 	}

@@ -97,6 +97,28 @@ func TestFaultNamesAMissingPartition(t *testing.T) {
 	require.NotContains(t, f.Text, "4711")
 }
 
+func TestFaultNamesThePlaceOfWrongSQL(t *testing.T) {
+	db, err := OpenDB(migrated(t))
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.ExecContext(t.Context(), "CREATE TABLE cards (balance int)")
+	require.NoError(t, err)
+
+	for statement, place := range map[string]string{
+		"UPDATE cards SET balance = balanse + 4711": `column "balanse" does not exist`,
+		"UPDATE cards SET balanse = 4711":           `column "balanse" of relation "cards" does not exist`,
+		"UPDATE crads SET balance = 4711":           `relation "crads" does not exist`,
+		"UPDATE cards SET balance = asb(4711)":      "function asb(integer) does not exist",
+		"UPDATE cards SET balance 4711":             "at character 26 of the statement",
+	} {
+		_, err = db.ExecContext(t.Context(), statement)
+
+		f, _ := fault(err)
+		require.Contains(t, f.Text, place)
+		require.NotContains(t, f.Text, "4711")
+	}
+}
+
 // Every code with a class of its own is well-formed and has a name.
 func TestTableOfStates(t *testing.T) {
 	for code, s := range states {

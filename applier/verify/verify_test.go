@@ -7,12 +7,15 @@ import (
 	"net/url"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/applier/verify"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -98,6 +101,35 @@ func TestVerifyLeavesOutWhatTheViewLacksOpenly(t *testing.T) {
 	b.kinds = []waltz.Kind[move]{moved}
 	_, err = b.tryVerify(verify.Options{Scratch: b.newScratch()})
 	require.ErrorContains(t, err, `another release of it handles the kind "charged"`)
+}
+
+// A restored log gives the IDs of lost transactions to new ones, and the discards of the lost ones may have been copied.
+func TestTheDiscardOfALostTransactionEndsWhenItsIDIsUsedAgain(t *testing.T) {
+	onEachSystem(t, func(t *testing.T, b *bank) {
+		b.options.Policy = applier.PolicyDeadLetter
+		first := b.start()
+		b.commit(first, moved, move{1, 10})
+		require.NoError(t, first.Close())
+		for id := range waltz.ID(2) {
+			b.discardAhead(waltz.Committed{Partition: 1, ID: id + 1, Header: moved.Header, Data: []byte("lost"), Time: time.Now()})
+		}
+
+		live := b.start()
+		b.commit(live, moved, move{1, 5})
+		result := b.verify()
+		require.NoError(t, result.Err(), result)
+		require.Zero(t, result.LeftOut)
+
+		b.commit(live, moved, move{1, 1_000_000})
+		require.Equal(t, 1, b.verify().LeftOut, "the new transaction gets a dead letter of its own")
+	})
+}
+
+func (b *bank) discardAhead(c waltz.Committed) {
+	db, err := sqldb.OpenLetters(b.t.Context(), b.address)
+	require.NoError(b.t, err)
+	defer db.Close()
+	require.NoError(b.t, db.(driver.Discarder).DiscardAhead(b.t.Context(), b.options.Name, 1, driver.Letter{Committed: c}))
 }
 
 func TestVerifyRefusesAScratchAddressThatReachesTheLiveTables(t *testing.T) {

@@ -53,10 +53,11 @@ func (flags *deadCopyFlags) run(ctx context.Context, cmd *invocation, _ []string
 		return err
 	}
 	if !copied.Started {
-		warnf(cmd, "the new database has no view %s yet: the discards count only for a view with that name, so check it", to.View)
+		warnf(cmd, "the new database has no view %s yet, as is normal before its first start: the discards count only for a view with that name", to.View)
 	}
 	if len(copied.TooLate) > 0 {
-		return fmt.Errorf("the new view has passed the discarded transactions %s: discard those that are its dead letters; if it has applied one, empty its database and begin again",
+		return fmt.Errorf("the new view has passed the discarded transactions %s: discard those that are its dead letters; if it has applied one, empty its database and begin again; "+
+			"if the log was restored, those beyond its backup's end need nothing",
 			strings.Join(copied.TooLate, ", "))
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/viewedit"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -60,7 +61,8 @@ type viewJSON struct {
 	Dead            int             `json:"dead"`
 	Held            int             `json:"held"`
 	Skipped         int64           `json:"skipped"`
-	IncompleteSince *waltz.ID       `json:"incomplete_since"` // null: the view is complete
+	IncompleteSince *waltz.ID       `json:"incomplete_since"`        // null: the view is complete
+	StandsBefore    *waltz.ID       `json:"stands_before,omitempty"` // an instance has stopped or waits before this transaction
 }
 
 type letterJSON struct {
@@ -121,6 +123,9 @@ func toViewJSON(r driver.Row) viewJSON {
 	if r.FirstOpen != waltz.None {
 		v.IncompleteSince = &r.FirstOpen
 	}
+	if next := r.HighWaterMark + 1; viewedit.StandsBefore(r, next) {
+		v.StandsBefore = &next
+	}
 	return v
 }
 
@@ -133,6 +138,9 @@ func (out deadResult) print(to io.Writer) error {
 		}
 		if v.Skipped > 0 {
 			state += fmt.Sprintf(", %d skipped", v.Skipped)
+		}
+		if v.StandsBefore != nil {
+			state += fmt.Sprintf(", but it has stopped or waits before transaction %d: see waltz status", *v.StandsBefore)
 		}
 		fmt.Fprintf(w, "view %s version %d partition %d at %d\t%s\n", v.View, v.Version, v.Partition, v.HighWaterMark, state)
 	}

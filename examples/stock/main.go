@@ -53,7 +53,8 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 		return err
 	}
 
-	schemes := []waltz.Scheme{embedded.Scheme, pglog.Scheme, zk.Scheme, zk.TLSScheme(log)}
+	inPostgreSQL := pglog.NewScheme(pglog.Options{Logger: slog.Default()})
+	schemes := []waltz.Scheme{embedded.Scheme, inPostgreSQL, zk.Scheme, zk.TLSScheme(log)}
 	client, err := waltz.Dial(ctx, log, waltz.Options{Schemes: schemes, Logger: slog.Default()})
 	if err != nil {
 		return err

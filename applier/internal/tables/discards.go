@@ -67,6 +67,15 @@ func (t *Tables) DiscardAhead(ctx context.Context, name string, version int, l d
 	})
 }
 
+// ForgetDiscard implements [driver.Discarder].
+func (t *Tables) ForgetDiscard(ctx context.Context, r driver.Ref, lost waltz.Committed) error {
+	const query = `DELETE FROM waltz_dead_letters` + ofPartition + ` AND transaction_id = ? AND state = 'discarded' AND header = ? AND data = ?`
+	return t.transaction(ctx, func(x *tx) error {
+		_, err := x.exec(query, r.Name, r.Version, int(r.Partition), int64(lost.ID), int(lost.Header), append([]byte{}, lost.Data...))
+		return err
+	})
+}
+
 // key returns the argument for a column with idempotency keys.
 func (t *Tables) key(key string) any {
 	if t.Dialect == sqldialect.SQLite {

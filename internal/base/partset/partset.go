@@ -129,7 +129,7 @@ func Mismatch(view string, stored, wanted Set, count int) (text string, sameLog 
 		return "", true
 	}
 	if len(stored) == 0 || int(stored[len(stored)-1]) >= count {
-		return fmt.Sprintf("view %s has %d partitions, but the log has %d: open the view with its own log, or start a new version of it", view, len(stored), count), false
+		return fmt.Sprintf("view %s has %d partitions, but the log has %d: open the view with its own log, or rebuild it in a new schema or database", view, len(stored), count), false
 	}
 	remedy := "give it the set " + stored.Text()
 	if len(stored) == count {

@@ -96,7 +96,7 @@ func CopyDiscards(ctx context.Context, from, to Place) (out Copied, _ error) {
 	err = withLetters(ctx, to.Address, func(db letters) error {
 		begun, err := versionsOf(ctx, db, to.View)
 		if err != nil {
-			return err
+			return fmt.Errorf("read the new database, in which the migrations must have run: %w", err)
 		}
 		out.Started = len(begun) > 0
 		versions = append(versions, begun...) // the last one counts, and with edition 2 a higher one inherits from it
@@ -107,7 +107,8 @@ func CopyDiscards(ctx context.Context, from, to Place) (out Copied, _ error) {
 
 func (out *Copied) copy(ctx context.Context, db letters, v viewstate.View, all []driver.Letter) error {
 	for i, l := range all {
-		if i > 0 && all[i-1].Partition == l.Partition && all[i-1].ID == l.ID { // of another version
+		// After a lost tail, only the latest version has the transaction that the ID means now.
+		if i+1 < len(all) && all[i+1].Partition == l.Partition && all[i+1].ID == l.ID {
 			continue
 		}
 

@@ -114,7 +114,7 @@ func (h *head) stopped(m *viewstate.StampedMark) string {
 	if m.Code != "" {
 		code = " (" + m.Code + ")"
 	}
-	return fmt.Sprintf("an error has stopped %s before transaction %d:%d%s: its log output has the whole error", h.source.title(), m.Partition, m.HighWaterMark+1, code)
+	return fmt.Sprintf("an error has stopped %s before transaction %d:%d%s: its log output says more", h.source.title(), m.Partition, m.HighWaterMark+1, code)
 }
 
 // status returns the status of a view, or for nil that of the version.

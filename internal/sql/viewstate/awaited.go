@@ -63,7 +63,7 @@ func ExplainWait(what, kind string, handled bool) string {
 		return fmt.Sprintf("because the running release can't decode it as the kind %q: deploy a release that can", kind)
 	}
 	if handled {
-		return fmt.Sprintf("because only another release handles the kind %q: deploy that release again", kind)
+		return fmt.Sprintf("because only another release handles the kind %q: deploy that release again, or read its log output if it has stopped", kind)
 	}
 	return fmt.Sprintf("because the running release does not know the kind %q: "+
 		"deploy a release that handles it, or one that has %[1]q in applier.Options.Ignore", kind)

@@ -171,6 +171,7 @@ func TestOnlyTheTransactionAtWhichAViewStandsIsDiscarded(t *testing.T) {
 	s.start(applier.Options{}, on(paid)).stopsAt(wrong)
 	s.fails(discarding("books", later))
 	require.Contains(t, s.fails(`waltz dead discard --db "$DB" --id 1 --reason "$WHY"`), "add --log")
+	require.Contains(t, s.succeeds(`waltz dead list --db "$DB"`), "has stopped or waits before transaction 1")
 
 	require.Empty(t, column[int](s, `SELECT transaction_id FROM waltz_dead_letters`))
 }
@@ -312,8 +313,9 @@ func TestARebuildSkipsCopiedDiscards(t *testing.T) {
 	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
 		s, last := withDiscard(t)
 		rebuild := s.beside(newDatabase(t, system))
-		rebuild.succeeds(`waltz migrate up --db "$DB" && waltz migrate up --kinds --db "$DB"`)
 		copying := fmt.Sprintf(`waltz dead copy --view books --db '%s' --to-db "$DB"`, s.db)
+		require.Contains(t, rebuild.fails(copying), "the migrations must have run")
+		rebuild.succeeds(`waltz migrate up --db "$DB" && waltz migrate up --kinds --db "$DB"`)
 		o := second()
 		o.Migrate = applier.MigrateCheck
 

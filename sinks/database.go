@@ -156,9 +156,10 @@ func withRemedy(err error) error {
 	stop, stopped := errors.AsType[*applier.TransactionError](err)
 	if stopped && stop.Fault.Class == applier.ClassData && stop.InARow == 0 && !errors.Is(err, applier.ErrTooManyDead) {
 		return fmt.Errorf("%w\nThe log keeps this transaction, so the same file stops there again.\n"+
-			"To set it aside and continue, write \"errors: dead_letter\" in the file, and start the sink: waltz sink run\n"+
+			"To see its data: waltz log read --partition %d --from %d --to %[3]d\n"+
+			"If the transaction is right, correct the file's fields, types or rules, and then: waltz sink rebuild --replace\n"+
 			"If an index or a constraint that was added by hand refuses it, drop that, and start the sink.\n"+
-			"If the transaction is right, correct the file's types or rules, and then: waltz sink rebuild --replace", err)
+			"To set it aside and continue, write \"errors: dead_letter\" in the file, and start the sink: waltz sink run", err, stop.Partition, stop.ID)
 	}
 
 	if !errors.Is(err, applier.ErrDiverged) {

@@ -108,6 +108,11 @@ func (src logSource) run(ctx context.Context, log applier.Log, o applier.Options
 		stop := parallel.Start(ctx, func(ctx context.Context) { publish.Run(ctx, catalog, entry, s.db.logger(o.Logger)) })
 		defer stop()
 	}
+	if named, has := unshared(log).(namedLog); has {
+		stop := parallel.Start(ctx, func(ctx context.Context) { s.warnOfUnknownKinds(ctx, named, o.Logger) })
+		defer stop()
+	}
+
 	return s.db.withRegistry(func(r *registry.Registry) error {
 		runner := runner{opener{s, log, o}, r}
 		err := runner.run(ctx, opened)

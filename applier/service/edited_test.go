@@ -77,6 +77,20 @@ func TestAnEditedFunctionIsRefusedAfterTheFirstTransaction(t *testing.T) {
 	})
 }
 
+func TestAnotherTypeOfAFieldIsNotBlamedOnFunctionsOrPeople(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	s.after(bank, funded{"a", 5}, funded{"b", 5}, sent{"a", "b", 1})
+	type fundedAsText struct{ Wallet, Amount string }
+	asText := service.Apply("funded", func(w *service.Writes, f fundedAsText) { wallets.Put(w, f.Wallet, wallet{}) }, wallets)
+
+	plan := s.planText(asText, onSent)
+
+	require.Contains(t, plan, "keep its type, and add another field")
+	require.NotContains(t, plan, "by hand")
+	require.NotContains(t, plan, "Fence: 1")
+}
+
 func TestAnEditIsRefusedAfterAKillBeforeTheFirstBatch(t *testing.T) {
 	t.Parallel()
 	s := inEdition2(onSQLite(t, 1))
@@ -259,6 +273,9 @@ func TestAChangedCodecIsNoticed(t *testing.T) {
 	})
 	require.Contains(t, s.findingsAt("refusal", strict), "restore the codec")
 	require.Equal(t, []service.VerifiedKind{{Name: "funded", Transactions: 2, Undecodable: 1, First: "0:1"}}, s.verified(strict).Kinds)
+
+	s.after([]service.Event{reading(func(*funded) error { return nil }), onSent}, funded{"b", 50}, funded{"c", 50}, sent{"b", "c", 1})
+	require.NotContains(t, s.planText(strict, onSent), "by hand", "the rows differ only because the replay lacks transactions")
 }
 
 func TestSamplesOfEqualTransactionsHaveNothingInCommon(t *testing.T) {

@@ -244,6 +244,22 @@ func TestARollbackToAVersionNeedsItsTables(t *testing.T) {
 	s.refusesMove("its version was dropped", backOnce)
 }
 
+func TestThePlanOfAVersionThatWasRolledBackNamesItsDeadLetter(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).inEdition(2)
+	lenient := signingUp(func(w *service.Writes, s signedUp) { addresses.Put(w, s.Address, addressOwner{s.User}) })
+	s.after([]service.Event{lenient}, signedUp{Address: "a", User: 1})
+	strict := s.version(2).fenced(1).start(signingUp(asTyped))
+	strict.put(signedUp{Address: "b", User: 2})
+	s.requireMove(backOnce)
+	s.after([]service.Event{lenient}, signedUp{Address: "a", User: 3})
+	require.NoError(t, strict.CatchUp(t.Context()))
+	require.NoError(t, strict.stop())
+
+	require.Contains(t, s.version(2).fenced(2).findingsAt("warning", signingUp(asTyped)), "version 2 lack 1 transaction")
+	require.NotContains(t, s.findingsAt("warning", lenient), "lack 1 transaction")
+}
+
 func TestGoingBackDoesNotSkipARelease(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)

@@ -82,6 +82,7 @@ waltz_service_reactions_set_aside{reaction="mail",service="party"} 3
 	require.Contains(t, says(1, "retry", "--log", log, "--id", "0"), "no task of transaction 0 is set aside")
 	require.Contains(t, says(0, "discard", "--log", log, "--id", ids[2], "-o", "json"), `{"asked":1,"done":1,"failed":0,"waiting":0}`)
 	require.Contains(t, says(1, "pause", "--log", log, "--reaction", "mial"), `0 services have the reaction "mial"`)
+	require.Contains(t, says(1, "pause", "--log", log, "--reaction", "mial"), `did you mean "mail"?`)
 	require.Contains(t, says(0, "pause", "--log", log, "--reaction", "mail", "-o", "json"), `{"service":"party","reaction":"mail","paused":true}`)
 	open, err := s.Decide(t.Context(), "", func(d *service.Decision) error { return d.Put(invited{guests}) })
 	require.NoError(t, err)

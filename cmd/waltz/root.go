@@ -61,7 +61,7 @@ Exit codes:
   0   success
   2   an error in the command line or in a configuration file, such as a missing flag or
       a malformed address
-  1   every other error, such as a log that does not answer
+  1   every other error, such as a log that does not answer, or a mistake in a sink file
 
 Results go to stdout. With --output json, they are exactly one JSON object. Log output,
 progress and errors go to stderr.`,

@@ -20,7 +20,7 @@ func notForDecisions(cause error) *problem.Problem {
 // noReport is the same for a view that is missing and one that is not served. It suggests no name,
 // because the caller may lack the role for that.
 func noReport(source, view string) *problem.Problem {
-	return problem.NotFound("the gateway serves no report %.150q: %s lists those that you may read, and the gateway's flag --report adds one", source+"/"+view, Path)
+	return problem.NotFound("the gateway serves no report %.150q: %s lists those that you may read, and in waltz gateway, the flag --report adds one", source+"/"+view, Path)
 }
 
 func problemOf(err error) *problem.Problem {

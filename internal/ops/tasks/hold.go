@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -87,7 +88,7 @@ func (t *Set) Switch(ctx context.Context, c *waltz.Client, step reaction.Step) (
 		return out, err
 	}
 
-	var services []string
+	var services, known []string
 	for _, service := range t.Services() {
 		_, names, err := t.reactions(ctx, service)
 		if err != nil {
@@ -96,9 +97,11 @@ func (t *Set) Switch(ctx context.Context, c *waltz.Client, step reaction.Step) (
 		if slices.Contains(names, t.o.Reaction) {
 			services = append(services, service)
 		}
+		known = append(known, names...)
 	}
 	if len(services) != 1 {
-		return out, fmt.Errorf("%d services have the reaction %q: want one; check its name, --db and --service", len(services), t.o.Reaction)
+		const text = "%d services have the reaction %q: want one; check its name, --db and --service%s"
+		return out, fmt.Errorf(text, len(services), t.o.Reaction, mistake.Suggestion(t.o.Reaction, known))
 	}
 
 	out = Switched{services[0], t.o.Reaction, step == reaction.Paused}

@@ -56,6 +56,7 @@ func (e *Evidence) Report(found *findings.List) {
 		case slices.Contains(e.Samples.Unstable, k) && !e.Rebuild:
 			found.Add(findings.Warning, findings.Function, k.Name, fmt.Sprintf("the function of the kind %q is not deterministic, so a rebuild gives other rows, and an edit is not noticed: "+
 				"let the decision put times and random values into the transaction, and raise Options.Fence", k.Name))
+		case refusesField(found, k): // that refusal names the cause, and no Fence would help
 		case len(c.facts) > 0:
 			found.Rule(findings.Function, k.Name, e.refusal(k, c))
 		case e.Replay != nil && k.Write != nil && e.Replay.Of(k).Transactions == 0:
@@ -76,6 +77,13 @@ func (e *Evidence) Report(found *findings.List) {
 			e.reportTable(found, t)
 		}
 	}
+}
+
+// refusesField reports whether a field of a kind does not fit the log.
+func refusesField(found *findings.List, k *model.Kind) bool {
+	return slices.ContainsFunc(found.All, func(f findings.Finding) bool {
+		return f.Level == findings.Refusal && f.Part == findings.Field && strings.HasPrefix(f.Name, k.Name+".")
+	})
 }
 
 // replacesFunction reports whether a kind has a Before for a Fence that has not taken over yet.
@@ -154,8 +162,17 @@ func (e *Evidence) chargeCalls(all map[*model.Kind]*charge) {
 	}
 }
 
+// lacksTransactions reports whether the replay could not decode some transactions. Then its rows prove nothing.
+func (e *Evidence) lacksTransactions() bool {
+	return slices.ContainsFunc(e.Program.Kinds, func(k *model.Kind) bool { return e.Replay.Of(k).Undecodable.N > 0 })
+}
+
 // chargeRows adds the rows that differ.
 func (e *Evidence) chargeRows(all map[*model.Kind]*charge) {
+	if e.lacksTransactions() {
+		return
+	}
+
 	for _, t := range e.Replay.Tables {
 		suspects := t.Suspects(func(k *model.Kind) bool { return all[k].certain })
 		for _, f := range suspects {
@@ -269,6 +286,7 @@ func (e *Evidence) withdrawn(number int) bool {
 func (e *Evidence) reportTable(found *findings.List, t *replay.Table) {
 	rebuild := fmt.Sprintf("Version: %d builds the tables again", e.NextVersion)
 	switch unexplained := len(t.Suspects(func(*model.Kind) bool { return false })) == 0; {
+	case e.lacksTransactions():
 	case t.ByHand > 0:
 		found.Add(findings.Warning, findings.Table, t.Name, fmt.Sprintf("somebody has changed %s of the table %s by hand, and decisions read such rows: verify lists them, and %s",
 			plural.Count(t.ByHand, "row"), t.Name, rebuild))

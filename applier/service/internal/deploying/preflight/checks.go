@@ -79,6 +79,7 @@ func checksFor(now occasion) []check {
 		{name: "subjects", when: inPlan | atOpen, stored: checkSubjects},
 		{name: "other sets", when: inPlan, stored: checkOtherSets},
 		{name: "rebuild", when: inPlan, stored: checkRebuild},
+		{name: "dead letters", when: inPlan, stored: checkOpenLetters},
 		{name: "size of the rebuild", when: inPlan, stored: describeRebuild},
 		{name: "limits", when: inPlan, stored: nameLimits},
 

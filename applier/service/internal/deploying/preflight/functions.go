@@ -186,7 +186,7 @@ func (f *inspection) checkSamples(ctx context.Context, v *survey.Version) (*samp
 }
 
 func refusesDeclaration(one findings.Finding) bool {
-	return one.Level == findings.Refusal && (one.Part == findings.Kind || one.Part == findings.Table)
+	return one.Level == findings.Refusal && (one.Part == findings.Kind || one.Part == findings.Field || one.Part == findings.Table)
 }
 
 // unappliedMax is how many transactions of a partition are read beyond the tables.

@@ -92,6 +92,28 @@ func describeRebuild(ctx context.Context, f *inspection) error {
 	return nil
 }
 
+// checkOpenLetters warns if finished tables with dead letters would replace those that serve. They may have got
+// such letters after a rollback. Tables that are still being built are left to checkRebuild.
+func checkOpenLetters(ctx context.Context, f *inspection) error {
+	replaces := f.serving != nil && f.serving != f.own
+	if !replaces || f.replayable(f.own) != nil || f.own.Record.Building {
+		return nil //nolint:nilerr // such tables have no letters to read
+	}
+
+	var open int
+	err := f.own.State().EachLetter(ctx, viewstate.Service(f.Name), func(l viewstate.Letter) {
+		if !l.Discarded {
+			open++
+		}
+	})
+	if open > 0 {
+		const text = "the tables of version %d lack %s, and after the takeover, requests for the affected rows get status 503: " +
+			"first resolve the dead letters that waltz dead list shows, or raise Options.Version"
+		f.found.Add(findings.Warning, findings.Service, f.Name, fmt.Sprintf(text, f.own.Number, plural.Count(open, "transaction")))
+	}
+	return err
+}
+
 // knownLetters returns the dead letters that an operator has met already.
 func (f *inspection) knownLetters(ctx context.Context) (map[replay.Position]bool, error) {
 	all := map[replay.Position]bool{}

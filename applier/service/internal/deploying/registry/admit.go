@@ -309,7 +309,7 @@ func (a *admission) lost(k *Declared, was *Kind, id string, renamed bool) {
 	case !part.Guards:
 		delete(was.Changes, id)
 	case part.State == used:
-		a.refuse("the kind %q has changed the %s, which this program would leave incomplete: start the version that has it, or declare the kind with Ignoring(%q)", k.Name, id, name)
+		a.refuse("the kind %q has changed the %s, which this program would leave incomplete: keep it in the declaration of the kind, start the version that has it, or declare the kind with Ignoring(%q)", k.Name, id, name)
 	default:
 		part.State = withdrawn
 	}

@@ -210,7 +210,7 @@ func (r *Reactor) Started(ctx context.Context, p waltz.Partition, ended <-chan s
 // Trouble with the log or the database does not end it, but a reaction that does not fit the log does.
 func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 	if r.Held {
-		r.Logger.Warn("reactions are held: this instance runs no effect, timer or follow-up until it is started without HoldReactions")
+		r.Logger.Warn("reactions are held: this instance runs no effect, timer or follow-up, because it has HoldReactions or only runs a command; other instances are not affected")
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	cut, cancel := context.WithCancel(life)

@@ -105,8 +105,8 @@ func TestFaultNamesThePlaceOfWrongSQL(t *testing.T) {
 	require.NoError(t, err)
 
 	for statement, place := range map[string]string{
-		"UPDATE cards SET balance = balanse + 4711": `column "balanse" does not exist`,
-		"UPDATE cards SET balanse = 4711":           `column "balanse" of relation "cards" does not exist`,
+		"UPDATE cards SET balance = credits + 4711": `column "credits" does not exist`,
+		"UPDATE cards SET credits = 4711":           `column "credits" of relation "cards" does not exist`,
 		"UPDATE crads SET balance = 4711":           `relation "crads" does not exist`,
 		"UPDATE cards SET balance = asb(4711)":      "function asb(integer) does not exist",
 		"UPDATE cards SET balance 4711":             "at character 26 of the statement",

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -245,19 +246,21 @@ func TestARollbackToAVersionNeedsItsTables(t *testing.T) {
 }
 
 func TestThePlanOfAVersionThatWasRolledBackNamesItsDeadLetter(t *testing.T) {
-	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2)
-	lenient := signingUp(func(w *service.Writes, s signedUp) { addresses.Put(w, s.Address, addressOwner{s.User}) })
-	s.after([]service.Event{lenient}, signedUp{Address: "a", User: 1})
-	strict := s.version(2).fenced(1).start(signingUp(asTyped))
-	strict.put(signedUp{Address: "b", User: 2})
-	s.requireMove(backOnce)
-	s.after([]service.Event{lenient}, signedUp{Address: "a", User: 3})
-	require.NoError(t, strict.CatchUp(t.Context()))
-	require.NoError(t, strict.stop())
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1).inEdition(2)
+		lenient := signingUp(func(w *service.Writes, s signedUp) { addresses.Put(w, s.Address, addressOwner{s.User}) })
+		s.after([]service.Event{lenient}, signedUp{Address: "a", User: 1})
+		strict := s.version(2).fenced(1).start(signingUp(asTyped))
+		strict.put(signedUp{Address: "b", User: 2})
+		settle()
+		s.requireMove(backOnce)
 
-	require.Contains(t, s.version(2).fenced(2).findingsAt("warning", signingUp(asTyped)), "version 2 lack 1 transaction")
-	require.NotContains(t, s.findingsAt("warning", lenient), "lack 1 transaction")
+		s.start(lenient).put(signedUp{Address: "a", User: 3})
+		settle() // version 1 records that it serves again, and version 2 stores the dead letter
+
+		require.Contains(t, s.version(2).fenced(2).findingsAt("warning", signingUp(asTyped)), "version 2 lack 1 transaction")
+		require.NotContains(t, s.findingsAt("warning", lenient), "lack 1 transaction")
+	})
 }
 
 func TestGoingBackDoesNotSkipARelease(t *testing.T) {

@@ -108,7 +108,7 @@ func checkOpenLetters(ctx context.Context, f *inspection) error {
 	})
 	if open > 0 {
 		const text = "the tables of version %d lack %s, and after the takeover, requests for the affected rows get status 503: " +
-			"first resolve the dead letters that waltz dead list shows, or raise Options.Version"
+			"first retry or discard the dead letters that waltz dead list --version %[1]d shows"
 		f.found.Add(findings.Warning, findings.Service, f.Name, fmt.Sprintf(text, f.own.Number, plural.Count(open, "transaction")))
 	}
 	return err

@@ -89,6 +89,7 @@ func (s *suite[Tx, S]) retry() {
 func (s *suite[Tx, S]) askedFor() {
 	o := s.options()
 	o.LettersEvery = 20 * time.Millisecond
+	o.BatchTransactionsMax = 20 // Ask waits for the running batch, and a database may limit that wait
 	i := s.incomplete(o, 50, 10, 40)
 	tool := s.connect()
 	defer func() { require.NoError(s, tool.Close()) }()

@@ -53,6 +53,7 @@ func stoppedForGood(m *market) {
 func drained(m *market) {
 	s := m.stall("shop", "").start()
 	s.sell(1)
+	m.pass(time.Minute) // the status knows an instance only from its heartbeats
 	s.Drain()
 
 	m.turns(health.Bad, "shutting down")

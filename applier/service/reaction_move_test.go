@@ -117,7 +117,12 @@ func TestOpenTasksMoveAwayAndBack(t *testing.T) {
 	var post postOffice
 	dropped := withLibrary(service.Ignore("announce"), service.Ignore("fine"))
 	moved := withLibrary(post.effect().MovedFrom("test"), fine.MovedFrom("test"))
-	s.held().after(withLibrary(post.effect(), fine), lent{"before"})
+
+	// A decision waits only for the reactions of its own partition, but a plan describes those of the first.
+	origin := s.held().start(withLibrary(post.effect(), fine)...)
+	origin.put(lent{"before"})
+	require.NoError(t, origin.readiness())
+	require.NoError(t, origin.stop())
 	s.after(dropped, lent{"between"})
 
 	mail := s.splitOff("mail")

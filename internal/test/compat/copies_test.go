@@ -49,43 +49,73 @@ func TestSites(t *testing.T) {
 	})
 }
 
-// Services of two releases share a table. Their digests are equal until a row differs. The second release
-// then records the difference, and the first keeps it.
-func TestDigestsOfCopies(t *testing.T) {
+// copies are the services wallet and cards, which share a table on a new log.
+//
+// A test gives them only one transaction. An instance that is interrupted while it publishes a window publishes it
+// again, and later transactions of that window are then not compared.
+type copies struct {
+	t                 *testing.T
+	log               string
+	wallet, cards     deployment
+	walletDB, cardsDB string
+	first, second     *release // of wallet, and of cards
+}
+
+func newCopies(t *testing.T, first, second *release) copies {
+	t.Helper()
+	c := copies{t: t, walletDB: newSQLite(t), cardsDB: newSQLite(t), first: first, second: second}
+	_, c.log = startLog(t, first, t.TempDir())
+	c.wallet = newWallet(t, c.log, c.walletDB).with("WALLET_REFUNDS=true")
+	c.cards = c.wallet.with("WALTZ_DB="+c.cardsDB, "WALLET_SERVICE=cards")
+
+	// An instance hashes from its start only if the other service is known by then.
+	c.cards.serve(second).interrupt()
+	c.wallet.serve(first).interrupt()
+	return c
+}
+
+// apply commits a transaction, and waits for the balances. The instances publish when they stop, so it need not
+// wait for the end of a window.
+func (c copies) apply(path, inWallet, inCards string) {
+	c.t.Helper()
+	wallet := c.wallet.serve(c.first)
+	cards := c.cards.serve(c.second)
+
+	wallet.post(http.StatusOK, path, "", oneCent)
+	awaitRows(c.t, wallet.daemon, c.walletDB, "SELECT balance FROM accounts", inWallet)
+	awaitRows(c.t, cards.daemon, c.cardsDB, "SELECT balance FROM accounts", inCards)
+
+	wallet.interrupt()
+	cards.interrupt()
+}
+
+func TestDigestsOfEqualCopies(t *testing.T) {
 	eachDirection(t, checkDigests, func(t *testing.T, first, second *release) {
-		_, log := startLog(t, first, t.TempDir())
-		walletDB := newSQLite(t)
-		cardsDB := newSQLite(t)
-		shared := newWallet(t, log, walletDB).with("WALLET_REFUNDS=true")
-		cards := shared.with("WALTZ_DB="+cardsDB, "WALLET_SERVICE=cards")
+		c := newCopies(t, first, second)
 
-		// An instance hashes from its start only if the other service is known by then. It publishes when it
-		// stops, so the test need not wait for the end of a window.
-		cards.serve(second).interrupt()
-		applyInBoth := func(path, inWallet, inCards string) {
-			t.Helper()
-			one := shared.serve(first)
-			other := cards.serve(second)
-			one.post(http.StatusOK, path, "", oneCent)
-			awaitRows(t, one.daemon, walletDB, "SELECT balance FROM accounts", inWallet)
-			awaitRows(t, other.daemon, cardsDB, "SELECT balance FROM accounts", inCards)
-			one.interrupt()
-			other.interrupt()
-		}
+		c.apply("/deposits", "1", "1")
 
-		applyInBoth("/deposits", "1", "1")
-		equal := listServices(t, first, log)
+		equal := listServices(t, first, c.log)
 		require.Empty(t, equal.Differences)
 		require.Len(t, equal.Comparisons, 1)
 		require.NotEmpty(t, equal.Comparisons[0].Last, "no window was compared")
+	})
+}
 
-		execute(t, cardsDB, "UPDATE accounts SET balance = 5")
-		applyInBoth("/refunds", "0", "4")
-		found := listServices(t, second, log).Differences
+// The second release records a difference, and the first keeps it.
+func TestDigestsOfDifferentCopies(t *testing.T) {
+	eachDirection(t, checkDigests, func(t *testing.T, first, second *release) {
+		c := newCopies(t, first, second)
+		execute(t, c.walletDB, "INSERT INTO accounts (id, balance) VALUES ('a1', 1)")
+		execute(t, c.cardsDB, "INSERT INTO accounts (id, balance) VALUES ('a1', 5)")
+
+		c.apply("/refunds", "0", "4")
+
+		found := listServices(t, second, c.log).Differences
 		require.Len(t, found, 1)
 		require.Equal(t, "accounts.balance", found[0].Column)
 
-		shared.serve(first).interrupt()
-		require.Equal(t, found, listServices(t, first, log).Differences)
+		c.wallet.serve(first).interrupt()
+		require.Equal(t, found, listServices(t, first, c.log).Differences)
 	})
 }

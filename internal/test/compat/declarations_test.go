@@ -174,7 +174,7 @@ func TestOutputForSeveralServices(t *testing.T) {
 			s.show("service retire", "--sink", "deposits", "--log", log)
 			s.show("service retire", "cards", "--force", "--log", log)
 
-			// Only a slow run lasts until a window is compared. TestDigestsOfCopies reads this field.
+			// Only a slow run lasts until a window is compared. TestDigestsOfEqualCopies reads this field.
 			return slices.DeleteFunc(s.shown, func(field string) bool { return strings.Contains(field, ".comparisons[].last ") })
 		}
 		requireNoBreaks(t, old, "several services", without(show(old), show(now)))

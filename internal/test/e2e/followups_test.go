@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -38,7 +37,8 @@ type transferStory struct {
 
 func (b *transferBooks) enter(kind string, c waltz.Committed) {
 	if kind == "" {
-		require.True(b.t, strings.HasPrefix(c.Key, "waltz.claim:"), "%s: %s", c.Key, c.Data)
+		// An instance that gets a cause a second late compares its clock with the log's.
+		require.Regexp(b.t, `^waltz\.(claim|clock):`, c.Key, "%s", c.Data)
 		return
 	}
 	var tx struct {

@@ -289,7 +289,15 @@ func TestANewVersionOfEdition1NeedsNothingOfTheOldVersion(t *testing.T) {
 func TestAVersionIsNotRefusedForTransactionsThatItHasPassed(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
-	s.after(bank, funded{"a", 1}, sent{"a", "a", 1})
+
+	// Edition 1 may decide before it has stored its release, which the rollback needs.
+	first := s.start(bank...)
+	first.put(funded{"a", 1}, sent{"a", "a", 1})
+	s.eventually(func() bool {
+		return strings.Contains(s.sql("SELECT record FROM waltz_service_records")[0], `"releases":`)
+	})
+	require.NoError(t, first.stop())
+
 	next := s.version(2).fenced(1)
 	next.after([]service.Event{onFunded, service.Ignore("sent")}, funded{"a", 1})
 	undo := s.requireMove(backOnce)

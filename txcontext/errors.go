@@ -16,6 +16,9 @@ var (
 	ErrAttempts = errors.New("no attempts left")
 	// ErrNothingPut means that Execute returned nil but did not call [Builder.Put].
 	ErrNothingPut = errors.New("execute returned without a transaction: call Put, or return Decline(reason)")
+	// ErrSchemaChanged is the error of a snapshot if a migration has changed a table that it has read. The results of
+	// its queries may be wrong, so read again. A run does that by itself.
+	ErrSchemaChanged = errors.New("a migration has changed a table while it was in use")
 )
 
 // Outcome says what a caller needs to know about its request. [OutcomeOf] returns it.

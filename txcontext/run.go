@@ -16,16 +16,17 @@ import (
 type run[S any] struct {
 	*Runner[S]
 	settings
-	work      Work[S]
-	began     time.Time
-	res       Result
-	tx        waltz.Transaction                                          // transaction of the last execution
-	send      func(context.Context, waltz.Transaction) (waltz.ID, error) // appends it; nil: the log does
-	conflicts int                                                        // number of lock conflicts
-	refusal   error                                                      // the last refusal
-	end       waltz.ID                                                   // the log's end when it was asked after the first decline
-	asked     bool                                                       // whether end is known
-	lost      waltz.ID                                                   // Unseen of a transaction without a stamp that was refused as diverged, or 0
+	work       Work[S]
+	began      time.Time
+	res        Result
+	tx         waltz.Transaction                                          // transaction of the last execution
+	send       func(context.Context, waltz.Transaction) (waltz.ID, error) // appends it; nil: the log does
+	conflicts  int                                                        // number of lock conflicts
+	migrations int                                                        // number of executions that a migration has spoiled
+	refusal    error                                                      // the last refusal
+	end        waltz.ID                                                   // the log's end when it was asked after the first decline
+	asked      bool                                                       // whether end is known
+	lost       waltz.ID                                                   // Unseen of a transaction without a stamp that was refused as diverged, or 0
 
 	reserver *reserver          // nil if the log has no reservations
 	reserved *waltz.Reservation // for the next append, or nil
@@ -56,11 +57,21 @@ func (w *run[S]) do(ctx context.Context) (Result, error) {
 	return w.res, err
 }
 
+// migrationsMax limits how often a run executes again because of [ErrSchemaChanged]. Each time needs another
+// migration, unless Execute itself returns that error.
+const migrationsMax = 20
+
 // commit executes and appends until the log commits or the run must end.
 func (w *run[S]) commit(ctx context.Context) error {
 	defer w.release() // Execute may panic
 	for {
+		attempts := w.res.Attempts
 		err := w.execute(ctx)
+		if errors.Is(err, ErrSchemaChanged) && w.migrations < migrationsMax {
+			w.migrations++
+			w.res.Attempts = attempts // no other transaction has won
+			continue
+		}
 		if _, is := errors.AsType[*decline](err); is {
 			var behind bool
 			if behind, err = w.behind(ctx, err); behind {

@@ -62,7 +62,8 @@ type Database[Tx, S any] interface {
 	// Snapshot calls read once, with a handle on one consistent, read-only state. at
 	// describes the row in this state. If key is not "", at.Done is the transaction that
 	// had this key. The handle can't be used after read has returned. Snapshot returns
-	// read's error unchanged.
+	// read's error unchanged, or else [txcontext.ErrSchemaChanged] if the state is too old
+	// for a table that read has used.
 	Snapshot(ctx context.Context, r Ref, key string, read func(ctx context.Context, s S, at txcontext.State) error) error
 
 	// Acquire takes or extends the lease of a row for owner. It does so if no other

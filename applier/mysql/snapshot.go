@@ -35,9 +35,16 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 				return err
 			}
 		}
-		return read(ctx, s, at)
+		err := read(ctx, s, at)
+		if failed := s.h.End(nil); hasNumber(failed, []uint16{definitionChanged}) { // read may have taken it for a missing row
+			return fmt.Errorf("%w: %w", txcontext.ErrSchemaChanged, failed)
+		}
+		return err
 	})
 }
+
+// definitionChanged is the error of a query whose snapshot is older than its table.
+const definitionChanged = 1412
 
 // OpenSnapshot implements lookup.Opener. MySQL has no pipelines, so the checks are one statement.
 func (d *database) OpenSnapshot(ctx context.Context, o lookup.Opening[*Snapshot], read func(context.Context, *Snapshot) error) error {

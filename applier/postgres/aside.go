@@ -21,6 +21,9 @@ func (d *database) Aside(ctx context.Context, keep bool, work func(context.Conte
 	if err == nil {
 		h := &handle{s: s, ctx: ctx}
 		err = h.end(work(ctx, &Tx{h}))
+		if err == nil {
+			err = s.sendWriteChecks(ctx)
+		}
 		_ = s.sync() // s.failed has its error
 	}
 	if s.failed != nil && !errors.Is(err, s.failed) {
@@ -29,9 +32,11 @@ func (d *database) Aside(ctx context.Context, keep bool, work func(context.Conte
 	if err == nil && keep {
 		err = s.commit(ctx)
 	}
-	if err != nil || !keep {
-		s.rollback(ctx)
-		d.afterError(s, err)
+	if err != nil {
+		return s.abort(ctx, err)
 	}
-	return err
+	if !keep {
+		s.rollback(ctx)
+	}
+	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/rowsecurity"
+	"github.com/waltz-log/waltz/txcontext"
 )
 
 // state describes an SQLSTATE.
@@ -142,6 +143,9 @@ const connectionCode = "connection"
 // fault classifies an error of PostgreSQL or of the connection to it.
 func fault(err error) (applier.Fault, bool) {
 	f, is := stateFault(err)
+	if !is && errors.Is(err, txcontext.ErrSchemaChanged) {
+		f, is = applier.Fault{Class: applier.ClassRetry, Code: "schema changed", Text: txcontext.ErrSchemaChanged.Error()}, true
+	}
 	if !is {
 		if _, lost := errors.AsType[*lostError](err); lost || errors.Is(err, connlimit.ErrFull) || errors.Is(err, connlimit.ErrRefused) {
 			f, is = applier.Fault{Class: applier.ClassBackOff, Code: connectionCode, Text: lostText(err)}, true
@@ -167,10 +171,10 @@ func stateFault(err error) (applier.Fault, bool) {
 		s = state{"", class}
 	}
 	switch {
-	case !s.class.Transient() && pgdial.Transient(err):
-		s.class = applier.ClassBackOff
 	case stalePlan(p):
 		s = state{"stale_plan", applier.ClassRetry}
+	case !s.class.Transient() && pgdial.Transient(err):
+		s.class = applier.ClassBackOff
 	case p.Routine == "check_enable_rls": // the message has only the table's name
 		s = state{p.Message + ": " + rowsecurity.Remedy, applier.ClassPage}
 	case p.Routine == "ExecFindPartition" && p.Code == "23514": // it has the code of a CHECK constraint
@@ -199,9 +203,11 @@ func refusedValue(p *pgconn.PgError) bool {
 }
 
 // stalePlan reports whether a prepared statement has failed because a table was
-// changed. A new connection helps.
+// changed. A new connection helps. The message is no help, because the server may translate it.
 func stalePlan(p *pgconn.PgError) bool {
-	return p.Code == "0A000" && strings.Contains(p.Message, "cached plan")
+	otherTypes := p.Code == "0A000" && p.Routine == "RevalidateCachedQuery"
+	otherColumns := p.Code == "08P01" && p.Routine == "PortalSetResultFormat" // behind a pooler
+	return otherTypes || otherColumns
 }
 
 // nameCodes are the codes for a column, function or table that is unknown or ambiguous.

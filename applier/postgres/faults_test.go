@@ -46,7 +46,7 @@ func TestFaults(t *testing.T) {
 		{answer("XX001", "ERROR"), applier.ClassConfiguration},
 		{answer("25P02", "ERROR"), applier.ClassBug},
 		{answer("99999", "ERROR"), applier.ClassBug},
-		{&pgconn.PgError{Code: "0A000", Message: "cached plan must not change result type"}, applier.ClassRetry},
+		{&pgconn.PgError{Code: "0A000", Message: "gecachter Plan darf den Ergebnistyp nicht ändern", Routine: "RevalidateCachedQuery"}, applier.ClassRetry},
 		{&lostError{io.ErrUnexpectedEOF}, applier.ClassBackOff},
 		{&lostError{answer("57P03", "FATAL")}, applier.ClassBackOff},
 		{&lostError{answer("28000", "FATAL")}, applier.ClassConfiguration},

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -26,9 +24,7 @@ func (d *database) OpenSnapshot(ctx context.Context, o lookup.Opening[*Snapshot]
 			return err
 		}
 
-		h := &handle{s: c.session}
-		defer func() { _ = h.end(readErr) }() // if the reader continues after an error, that does no harm
-		readErr = read(ctx, &Snapshot{h})
+		readErr = c.read(ctx, func(s *Snapshot) error { return read(ctx, s) })
 		return nil
 	})
 	if err != nil {
@@ -43,35 +39,22 @@ func (r *reader) accept(ctx context.Context, o lookup.Opening[*Snapshot], checks
 		return r.acceptStepByStep(ctx, o)
 	}
 
-	err := checks.Send(func(all []*sqltable.Query) error { return r.beginWith(ctx, all) })
+	err := checks.Send(func(all []*sqltable.Query) error {
+		return r.readAll(ctx, all, batchOptions{beginFirst: r.lease.SetPath() != ""})
+	})
 	if err != nil { // the next attempt finds out whose error this is
 		return fmt.Errorf("%w: %w", sqltable.ErrNotInBatch, err)
 	}
 	return o.AcceptBatch(ctx, checks)
 }
 
-// beginWith begins a snapshot, and reads the rows of its checks.
-func (r *reader) beginWith(ctx context.Context, checks []*sqltable.Query) error {
-	b, err := r.beginBatch(ctx, r.lease.SetPath() != "")
-	if err != nil {
-		return err
-	}
-
-	for _, q := range checks {
-		b.Queue(q.SQL, q.Args...).Query(func(rows pgx.Rows) error { return q.Read(rows) })
-	}
-	return r.trouble(r.conn.SendBatch(ctx, b).Close())
-}
-
 // acceptStepByStep begins a snapshot whose checks take a round trip each.
 func (r *reader) acceptStepByStep(ctx context.Context, o lookup.Opening[*Snapshot]) error {
-	own := &handle{s: r.session}
 	err := r.beginReading(ctx)
 	if err == nil {
-		err = o.Accept(ctx, &Snapshot{own})
+		err = r.read(ctx, func(s *Snapshot) error { return o.Accept(ctx, s) })
 	}
 
-	_ = own.end(err) // err has the errors of the handle
 	if r.failed != nil {
 		r.d.afterError(r.session, r.failed)
 	}

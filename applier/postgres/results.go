@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"errors"
 
 	"github.com/jackc/pgx/v5"
@@ -14,8 +15,11 @@ import (
 // interface that it implements.
 type rows struct {
 	pgx.Rows
-	h     *handle
-	batch pgx.BatchResults // that ends with these rows, or nil
+	h      *handle
+	batch  pgx.BatchResults // that has these rows, or nil
+	checks *readChecks      // that follow in the batch, or nil
+	traced context.Context  // for the tracer, if there is one and a batch
+	late   error            // of what follows in the batch
 }
 
 // Conn returns nil, because the connection belongs to the applier.
@@ -36,7 +40,7 @@ func (r *rows) Err() error {
 	if err := r.Rows.Err(); err != nil {
 		return r.h.s.trouble(err)
 	}
-	return nil
+	return r.late
 }
 
 // Scan copies the columns of the row.
@@ -55,10 +59,25 @@ func (r *rows) Scan(dest ...any) error {
 func (r *rows) Close() {
 	r.Rows.Close()
 	if r.batch != nil {
-		_ = r.h.s.trouble(r.batch.Close())
-		r.batch = nil
+		r.closeBatch()
 	}
 	r.note()
+}
+
+func (r *rows) closeBatch() {
+	batch := r.batch
+	r.batch = nil
+	r.late = r.h.s.trouble(batch.Close())
+	if r.late != nil && r.Rows.Err() == nil { // the reader may have had all rows before their checks failed
+		r.h.doubt = r.late
+	}
+	if err := r.checks.finish(); err != nil {
+		r.late = err
+	}
+
+	if r.traced != nil {
+		r.h.s.d.tracer.TraceQueryEnd(r.traced, r.h.s.conn, pgx.TraceQueryEndData{CommandTag: r.CommandTag(), Err: r.Err()})
+	}
 }
 
 func (r *rows) note() {
@@ -116,7 +135,8 @@ func (r row) Scan(dest ...any) error {
 // results are the results of a batch. They report errors to the handle.
 type results struct {
 	pgx.BatchResults
-	h *handle
+	h      *handle
+	checks *readChecks // that follow in the batch, or nil
 }
 
 func (r *results) note(err error) error {
@@ -149,7 +169,13 @@ func (r *results) QueryRow() pgx.Row {
 }
 
 // Close ends the batch. It returns the first error that nobody has read.
-func (r *results) Close() error { return r.note(r.BatchResults.Close()) }
+func (r *results) Close() error {
+	err := r.note(r.BatchResults.Close())
+	if doubt := r.checks.finish(); doubt != nil { // it may be the cause of err, such as of pgx.ErrNoRows
+		return r.note(doubt)
+	}
+	return err
+}
 
 // refused is the result of a batch that was not sent. Its Tx is nil or closed.
 type refused struct{ pgx.BatchResults }

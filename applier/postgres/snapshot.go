@@ -1,7 +1,11 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
@@ -17,6 +21,10 @@ SELECT m.high_water_mark, m.open_letters, m.epoch, (SELECT k.transaction_id FROM
 	greatest(m.stamp, 0)
 FROM waltz_high_water_marks m WHERE ` + isRow
 
+	// readStateWithKey finds no row if the snapshot is older than a rewrite of the keys, to which all keys seem unused.
+	readStateWithKey = readState + `
+	AND EXISTS (SELECT FROM pg_catalog.pg_class WHERE oid = 'waltz_keys'::regclass AND relfilenode = coalesce(pg_relation_filenode(oid), 0))`
+
 	readDigest = `SELECT (` + tables.DigestUpTo + `m.high_water_mark)::bigint FROM waltz_high_water_marks m WHERE m.number = $1`
 
 	// oneState is the isolation level of a snapshot: all its queries see the same state.
@@ -28,26 +36,53 @@ FROM waltz_high_water_marks m WHERE ` + isRow
 
 // Snapshot implements driver.Database. It begins the SQL transaction and reads the mark
 // in one round trip.
-func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read func(context.Context, *Snapshot, txcontext.State) error) (err error) {
+func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read func(context.Context, *Snapshot, txcontext.State) error) error {
 	c, err := d.readers.take(ctx, d)
 	if err != nil {
 		return err
 	}
 	defer d.readers.give(ctx, c)
-	if err := c.readMark(ctx, readState, []any{r.Number, r.Name, r.Version, int(r.Partition), []byte(key)}); err != nil {
+
+	query, args := readState, []any{r.Number, r.Name, r.Version, int(r.Partition), []byte(key)}
+	if key != "" && !d.unchecked {
+		query = readStateWithKey
+	}
+	err = c.readMark(ctx, query, args)
+	if errors.Is(err, pgx.ErrNoRows) { // one of Waltz's own tables may just have been rewritten
+		c.rollback(ctx)
+		err = c.readMark(ctx, query, args)
+	}
+	if err != nil {
 		d.afterError(c.session, err)
 		return err
 	}
-	h := &handle{s: c.session}
-	defer func() { _ = h.end(err) }() // if the reader goes on after an error, that does no harm
-	s := &Snapshot{h}
 	at := txcontext.State{Mark: waltz.ID(c.row[0]), Open: int(c.row[1]), Epoch: c.row[2], Done: waltz.ID(c.row[3]), Stamp: waltz.Stamp(c.row[4])}
-	if at.Open > 0 && digest.Wanted(ctx) {
-		if err := s.QueryRow(ctx, readDigest, r.Number).Scan(&at.Digest); err != nil {
-			return err
+	return c.read(ctx, func(s *Snapshot) error {
+		if at.Open > 0 && digest.Wanted(ctx) {
+			if err := s.QueryRow(ctx, readDigest, r.Number).Scan(&at.Digest); err != nil {
+				return err
+			}
+		}
+		return read(ctx, s, at)
+	})
+}
+
+// read calls use with the snapshot that has begun, and returns its error. If use has got results that can't be
+// trusted, that is the error instead, whatever use has made of them.
+func (s *session) read(ctx context.Context, use func(*Snapshot) error) error {
+	h := &handle{s: s, snapshot: true}
+	defer h.end(nil) //nolint:errcheck // only for a panic
+
+	err := use(&Snapshot{h})
+	if failed := h.end(nil); failed != nil { // otherwise it does no harm if the reader has continued after an error
+		if changed := s.blameMigration(ctx, cmp.Or(h.doubt, failed)); changed != nil {
+			return changed
 		}
 	}
-	return read(ctx, s, at)
+	if h.doubt != nil && !errors.Is(err, h.doubt) {
+		return h.doubt
+	}
+	return err
 }
 
 // readMark begins an SQL transaction and reads the mark. If the connection comes from
@@ -67,6 +102,7 @@ func (s *session) readMark(ctx context.Context, mark string, args []any) error {
 }
 
 func (s *session) beginReading(ctx context.Context) error {
+	clear(s.used)
 	if s.d.pooled {
 		return s.begin(ctx, oneState)
 	}

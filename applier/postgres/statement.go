@@ -3,38 +3,38 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/waltz-log/waltz/internal/sql/pgdial"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 )
 
 // statementsMax limits the prepared statements of a connection. It also limits the
 // descriptions that are kept for poolers.
 const statementsMax = pgdial.StatementsMax
 
-// preparedKey is the key under which a connection keeps its prepared statements.
-const preparedKey = "waltz"
-
-// prepared returns the prepared statements of a connection. Behind a pooler, they
-// last for one SQL transaction.
-func (d *database) prepared(conn *pgx.Conn) map[string]*pgconn.StatementDescription {
-	if d.pooled {
-		return map[string]*pgconn.StatementDescription{}
-	}
-	data := conn.PgConn().CustomData()
-	m, is := data[preparedKey].(map[string]*pgconn.StatementDescription)
-	if !is {
-		m = map[string]*pgconn.StatementDescription{}
-		data[preparedKey] = m
-	}
-	return m
+// statements is what a connection remembers of the statements that it has run with one search path.
+type statements struct {
+	// described has the server's descriptions, by text. Without a pooler, these statements stay prepared.
+	described map[string]*pgconn.StatementDescription
+	catalog   schemaguard.Catalog
 }
 
 func (d *database) session(conn *pgx.Conn) *session {
-	return &session{d: d, conn: conn, ready: d.prepared(conn)}
+	data := conn.PgConn().CustomData()
+	known, is := data[d.statementsKey].(*statements)
+	if !is {
+		known = &statements{described: map[string]*pgconn.StatementDescription{}}
+		data[d.statementsKey] = known
+	}
+
+	s := &session{d: d, conn: conn, statements: known, ready: known.described}
+	if d.pooled { // statements are prepared for one SQL transaction
+		s.ready = map[string]*pgconn.StatementDescription{}
+	}
+	return s
 }
 
 // statement returns a prepared statement, and prepares it if necessary. That costs a
@@ -43,7 +43,7 @@ func (s *session) statement(ctx context.Context, sql string) (*pgconn.StatementD
 	if sd := s.ready[sql]; sd != nil {
 		return sd, nil
 	}
-	if known := s.d.descriptions.get(sql); known != nil {
+	if known := s.described[sql]; known != nil {
 		return s.prepareKnown(ctx, sql, known)
 	}
 	if err := s.sync(); err != nil {
@@ -58,16 +58,17 @@ func (s *session) statement(ctx context.Context, sql string) (*pgconn.StatementD
 	if err != nil {
 		return nil, s.trouble(err)
 	}
-	s.ready[sql] = sd
-	if s.d.pooled {
-		s.d.descriptions.put(sql, sd)
+	if len(s.described) >= statementsMax { // only behind a pooler
+		clear(s.described)
 	}
+	s.ready[sql] = sd
+	s.described[sql] = sd
 	return sd, nil
 }
 
 // prepareKnown prepares a statement whose description is known, without waiting for the
-// answer. It names the types of the arguments. So the statement keeps its meaning,
-// even if the type of a column has changed in the meantime.
+// answer. It names the types for which the arguments are encoded. The statement's checks
+// notice if the type of a column has changed in the meantime.
 func (s *session) prepareKnown(ctx context.Context, sql string, known *pgconn.StatementDescription) (*pgconn.StatementDescription, error) {
 	if err := s.open(ctx); err != nil {
 		return nil, err
@@ -112,32 +113,4 @@ func (s *session) closeStatements(ctx context.Context) error {
 	}
 	clear(s.ready)
 	return s.sync()
-}
-
-// descriptions remembers the server's descriptions of statements.
-type descriptions struct {
-	mu    sync.Mutex
-	known map[string]*pgconn.StatementDescription
-}
-
-func (d *descriptions) get(sql string) *pgconn.StatementDescription {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.known[sql]
-}
-
-func (d *descriptions) put(sql string, sd *pgconn.StatementDescription) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.known == nil || len(d.known) >= statementsMax {
-		d.known = map[string]*pgconn.StatementDescription{}
-	}
-	d.known[sql] = sd
-}
-
-// reset removes all descriptions, because a table may have changed.
-func (d *descriptions) reset() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.known = nil
 }

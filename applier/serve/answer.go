@@ -73,7 +73,7 @@ func (a Answers) Status(err error) (status int, text string) {
 }
 
 func (a Answers) passes(err error) bool {
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.Is(err, txcontext.ErrSchemaChanged) {
 		return true
 	}
 	if a.Fault == nil {

@@ -69,8 +69,9 @@ func Recording(c Conn) bool {
 	return is && !b.sent
 }
 
-// Read keeps the rows of the query.
+// Read keeps the rows of the query, instead of those of an earlier call.
 func (q *Query) Read(s Scanner) error {
+	q.rows = nil
 	return eachText(s, q.columns, nil, func(row []nullText) { q.rows = append(q.rows, slices.Clone(row)) })
 }
 

@@ -2,6 +2,7 @@ package ownsql
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -60,10 +61,17 @@ func (c *Checker) BlameKey(u *model.Use, err error) error {
 	case why == "":
 		return err
 	case why == badCharacter && strings.ContainsFunc(u.Key, func(r rune) bool { return r == 0 || r >= utf8.RuneSelf }),
-		c.Dialect == sqldialect.PostgreSQL && (strings.Contains(err.Error(), `"`+u.Key+`"`) || strings.Contains(err.Error(), u.Key+" is ")):
+		c.Dialect == sqldialect.PostgreSQL && (quotes(err.Error(), u.Key) || strings.Contains(err.Error(), u.Key+" is ")):
 		return refusedKey(u, spelling.ErrUnfit)
 	}
 	return err
+}
+
+// quotes reports whether a message of PostgreSQL quotes a value. Its translations have their own quotation marks.
+func quotes(message, value string) bool {
+	return slices.ContainsFunc([]string{`"%s"`, "»%s«", "«%s»", "« %s »", "„%s“", "”%s”", "“%s”"}, func(form string) bool {
+		return strings.Contains(message, fmt.Sprintf(form, value))
+	})
 }
 
 func refusedKey(u *model.Use, why error) error { return model.Invalid(fmt.Errorf("%s: %w", u, why)) }

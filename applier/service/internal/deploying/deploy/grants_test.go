@@ -13,7 +13,9 @@ import (
 
 func TestOnlyAMissingPrivilegeOfTheDatabaseAsksForGrants(t *testing.T) {
 	denied := errors.New("ERROR: permission denied for table seats (SQLSTATE 42501)")
-	for _, err := range []error{denied, fmt.Errorf("migrations: %w", viewstate.ErrNoSchema)} {
+	german := errors.New("FEHLER: keine Berechtigung für Tabelle seats (SQLSTATE 42501)")
+	mysql := errors.New("Error 1142 (42000): INSERT Befehl nicht erlaubt für Benutzer 'a'@'b' auf Tabelle 'seats'")
+	for _, err := range []error{denied, german, mysql, fmt.Errorf("migrations: %w", viewstate.ErrNoSchema)} {
 		require.ErrorContains(t, WithGrants(err, ""), "waltz migrate grants --user")
 	}
 	for _, err := range []error{

@@ -403,3 +403,27 @@ func TestOptionsReportAllMistakes(t *testing.T) {
 		require.ErrorContains(t, err, field)
 	}
 }
+
+func TestARunExecutesAgainAfterAMigration(t *testing.T) {
+	w := newWorld()
+	runner := w.runner(t, txcontext.Options{AttemptsMax: 1})
+	failing := func(times int) txcontext.Work[snapshot] {
+		work := deposit(2, 1)
+		execute := work.Execute
+		work.Execute = func(ctx context.Context, s snapshot, b *txcontext.Builder) error {
+			if times--; times >= 0 {
+				return txcontext.ErrSchemaChanged
+			}
+			return execute(ctx, s, b)
+		}
+		return work
+	}
+
+	res, err := runner.Run(t.Context(), failing(3))
+	require.NoError(t, err)
+	require.Equal(t, 1, res.Attempts)
+
+	_, err = runner.Run(t.Context(), failing(1000))
+	require.ErrorIs(t, err, txcontext.ErrSchemaChanged)
+	require.Equal(t, txcontext.NotDone, txcontext.OutcomeOf(err))
+}

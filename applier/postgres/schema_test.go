@@ -275,14 +275,8 @@ func TestAKeyIsFoundAfterARewriteOfTheKeys(t *testing.T) {
 	})
 }
 
-// apply repeats a step once after an error that passes, as the applier does.
-func (b *bench) apply(work func(context.Context, *Tx) error) error {
-	mark := waltz.ID(b.count("SELECT high_water_mark FROM waltz_high_water_marks"))
-	err := b.step(mark, work)
-	if fault, _ := b.Fault(err); fault.Class == applier.ClassRetry {
-		return b.step(mark, work)
-	}
-	return err
+func (b *bench) nextStep(work func(context.Context, *Tx) error) error {
+	return b.step(waltz.ID(b.count("SELECT high_water_mark FROM waltz_high_water_marks")), work)
 }
 
 func TestHandlersFollowTheTypesOfColumns(t *testing.T) {
@@ -320,10 +314,10 @@ func TestHandlersFollowTheTypesOfColumns(t *testing.T) {
 		for name, write := range ways {
 			for _, c := range changes {
 				b.reset(fmt.Sprintf("ALTER TABLE spent ADD v %s; "+function, c.from, c.from))
-				require.NoError(t, b.apply(func(ctx context.Context, tx *Tx) error { return write(ctx, tx, c.before) }), "%s, %s", name, c.from)
+				require.NoError(t, b.nextStep(func(ctx context.Context, tx *Tx) error { return write(ctx, tx, c.before) }), "%s, %s", name, c.from)
 
 				b.exec(fmt.Sprintf("DELETE FROM spent; ALTER TABLE spent ALTER v TYPE %s; DROP FUNCTION total; "+function, c.to, c.to))
-				require.NoError(t, b.apply(func(ctx context.Context, tx *Tx) error { return write(ctx, tx, c.after) }), "%s, %s", name, c.to)
+				require.NoError(t, b.nextStep(func(ctx context.Context, tx *Tx) error { return write(ctx, tx, c.after) }), "%s, %s", name, c.to)
 
 				require.EqualValues(t, 1, b.count("SELECT count(*) FROM spent"))
 				require.EqualValues(t, 1, b.count("SELECT count(*) FROM spent WHERE v = '"+c.stored+"'"), "%s, %s", name, c.to)
@@ -336,7 +330,7 @@ func TestAValueThatTheColumnRefusesStaysBadData(t *testing.T) {
 	oneConnection(t, func(t *testing.T, b *bench) {
 		b.reset("")
 		write := func(cents int64) error {
-			return b.apply(func(ctx context.Context, tx *Tx) error { return tx.Queue(ctx, "UPDATE spent SET cents = $1", cents) })
+			return b.nextStep(func(ctx context.Context, tx *Tx) error { return tx.Queue(ctx, "UPDATE spent SET cents = $1", cents) })
 		}
 		require.NoError(t, write(1))
 
@@ -352,7 +346,12 @@ func TestAnAddedColumnRepeatsNoStep(t *testing.T) {
 
 		b.exec("ALTER TABLE t ADD more text")
 
-		require.NoError(t, b.step(0, insert(1)))
+		calls := 0
+		require.NoError(t, b.step(0, func(ctx context.Context, tx *Tx) error {
+			calls++
+			return insert(1)(ctx, tx)
+		}))
+		require.Equal(t, 1, calls)
 	})
 }
 

@@ -6,6 +6,10 @@
 // only the answers that callers got, and what the operator did. If a step turns the status bad, the operator does
 // what the status prints.
 //
+// A second drill runs goose's migrations beside two instances of a program with contexts, or of a service: about
+// twenty kinds of DDL for each system, and the manual's recipes for changing a view. Its model judges what each
+// decision has read, whether it was committed or declined. No request may fail.
+//
 // A seed repeats the steps, but not the timing of the requests:
 //
 //	scripts/test.sh -v ./internal/test/contexts -seed 7 -steps 100

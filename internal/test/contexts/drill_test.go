@@ -79,14 +79,9 @@ func newDrill(t *testing.T, seed uint64) *drill {
 		{name: "MySQL", server: dbtest.MariaDB(t), memory: seed%2 == 1},
 	}
 	var err error
-	d.waltz, err = programs.Path("./cmd/waltz", testrun.ProgramFlags()...)
-	require.NoError(t, err)
 	d.wallet, err = programs.Path("./internal/test/contexts/wallet") // it starts too often for the race detector
 	require.NoError(t, err)
-
-	address := dbtest.FreeAddress(t)
-	d.log = "waltz://" + address
-	d.spawn(filepath.Join(d.dir, "log.txt"), d.waltz, "dev", "--dir", filepath.Join(d.dir, "log"), "--listen", address, "--partitions", "2")
+	d.startLog()
 
 	d.callers = newCallers(t, seed)
 	for i, s := range services {
@@ -97,6 +92,16 @@ func newDrill(t *testing.T, seed uint64) *drill {
 	d.callers.traffic()
 	d.check()
 	return d
+}
+
+func (d *drill) startLog() {
+	var err error
+	d.waltz, err = programs.Path("./cmd/waltz", testrun.ProgramFlags()...)
+	require.NoError(d.t, err)
+
+	address := dbtest.FreeAddress(d.t)
+	d.log = "waltz://" + address
+	d.spawn(filepath.Join(d.dir, "log.txt"), d.waltz, "dev", "--dir", filepath.Join(d.dir, "log"), "--listen", address, "--partitions", "2")
 }
 
 // spawn starts a process that ends with the test. If it is still running after a failure, its output is shown.

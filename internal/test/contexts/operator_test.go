@@ -83,8 +83,15 @@ func (d *drill) move(from, to *site) {
 	}
 }
 
-// verify runs the program's verification under load. On MySQL, that needs a user who can't write the live tables.
+// verify runs the program's verification under load.
 func (d *drill) verify(s *site) (string, error) {
+	scratch := d.newScratch(s)
+	d.callers.traffic()
+	return d.run(s, d.wallet, d.flags(s, s.release, "-verify", scratch)...)
+}
+
+// newScratch returns the address of an empty database. On MySQL, that needs a user who can't write the live tables.
+func (d *drill) newScratch(s *site) string {
 	scratch, err := url.Parse(s.server.NewDatabase(d.t))
 	require.NoError(d.t, err)
 	if !postgres.IsURL(s.db) {
@@ -93,8 +100,7 @@ func (d *drill) verify(s *site) (string, error) {
 		d.execute(s, fmt.Sprintf("GRANT ALL ON %s.* TO %s", scratch.Path[1:], user))
 		scratch.User = url.UserPassword(user, "secret")
 	}
-	d.callers.traffic()
-	return d.run(s, d.wallet, d.flags(s, s.release, "-verify", scratch.String())...)
+	return scratch.String()
 }
 
 func (d *drill) execute(s *site, statement string) {

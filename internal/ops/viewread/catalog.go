@@ -62,6 +62,7 @@ type entry struct {
 	clock   bool     // it reads the clock of the materialized views
 	// outside says on what else its rows may depend than on the log and that clock, such as "calls random".
 	outside string
+	ownSQL  bool // it is a table that the application's SQL defines, so any migration may change it
 
 	describe  func(context.Context, snapshot) (*keyset.Relation, error)
 	described atomic.Pointer[described]

@@ -129,7 +129,7 @@ func (r *Reader) lookUp(ctx context.Context, view, key string, request keyset.Re
 }
 
 func (r *Reader) readBatch(ctx context.Context, s snapshot, h *head, e *entry, wanted map[string]*keyset.Lookup) (map[string]*result, error) {
-	if err := keyset.LookUp(ctx, s.tx, maps.Values(wanted), s.unreplaced(e.tables)); err != nil {
+	if err := keyset.LookUp(ctx, s.tx, maps.Values(wanted), s.unreplaced(e)); err != nil {
 		return nil, err
 	}
 	results := map[string]*result{}

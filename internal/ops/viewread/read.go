@@ -11,6 +11,8 @@ import (
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
 	"github.com/waltz-log/waltz/internal/ops/viewread/readtx"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 )
@@ -152,7 +154,7 @@ func (r *Reader) fill(ctx context.Context, s snapshot, res *result, key recentKe
 			return err
 		}
 		found.columns = relation.Columns()
-		if found.Page, err = relation.Read(ctx, s.tx, request, s.unreplaced(res.entry.tables)...); err != nil {
+		if found.Page, err = relation.Read(ctx, s.tx, request, s.unreplaced(res.entry)...); err != nil {
 			return err
 		}
 		if res.entry.outside == "" {
@@ -163,14 +165,24 @@ func (r *Reader) fill(ctx context.Context, s snapshot, res *result, key recentKe
 	return nil
 }
 
-// unreplaced returns the statements that fail if tables, which have been read, are not those of the snapshot.
-func (s snapshot) unreplaced(tables []string) []readtx.Statement {
-	query := s.schema().SelectInSnapshot(tables)
+// unreplaced returns the statements that fail if an entry's tables, which have been read, are not those of the snapshot.
+func (s snapshot) unreplaced(e *entry) []readtx.Statement {
+	// Only the server's locks tell which tables lie behind the application's own tables and views.
+	if s.dialect == sqldialect.PostgreSQL && (e.outside != "" || e.ownSQL) {
+		return []readtx.Statement{{SQL: schemaguard.ChangedTables, Quick: true, Read: func(rows sqltable.Scanner) error {
+			if rows.Next() {
+				return errReplaced
+			}
+			return nil
+		}}}
+	}
+
+	query := s.schema().SelectInSnapshot(e.tables)
 	if query == "" {
 		return nil
 	}
 	return []readtx.Statement{{SQL: query, Quick: true, Read: func(rows sqltable.Scanner) error {
-		for range tables {
+		for range e.tables {
 			if !rows.Next() {
 				return errReplaced
 			}

@@ -161,7 +161,7 @@ func (v *serviceVersion) load(ctx context.Context, s snapshot, c *catalog, stamp
 
 // relation returns the entry for a table of the service, or for an SQL view of its own statements.
 func (v *serviceVersion) relation(relation sqlcatalog.Relation, declared []infer.Column) *entry {
-	e := &entry{name: relation.Name, kind: Table, private: true, tables: []string{relation.Name}}
+	e := &entry{name: relation.Name, kind: Table, private: true, tables: []string{relation.Name}, ownSQL: len(declared) == 0}
 	if relation.View {
 		e.kind, e.outside = Derived, "is a view of the service's own SQL"
 	}

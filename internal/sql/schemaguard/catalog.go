@@ -12,6 +12,9 @@ import (
 )
 
 const (
+	// words has the names in a statement, which the only argument lists.
+	words = `string_to_array($1::text, chr(1))::name[]`
+
 	// columnTypes is a fingerprint of the names and types of some rows of pg_attribute.
 	columnTypes = `coalesce(bit_xor(hashnameextended(attname, atttypid::bigint)), 0)`
 	// signatures is a fingerprint of some rows of pg_proc.
@@ -21,7 +24,8 @@ const (
 
 	// dependencies has a row for each field of [dependency]. The table of the marks needs no check, because its
 	// readers fail if their row is missing. Immutable functions in C, such as those of citext, read no tables.
-	dependencies = `SELECT 'changed', name, 0::bigint, 0, 0::bigint, 0::bigint, false FROM (` + changedTables + `) AS changed
+	dependencies = `SELECT 'changed', name, 0::bigint, 0, 0::bigint, 0::bigint, false
+		FROM (` + beginOfChanged + `newest = ANY (` + words + `)` + endOfChanged + `) AS changed
 	UNION ALL
 	SELECT 'table', c.oid::regclass::text, c.oid::bigint, relnatts,
 		(SELECT ` + columnTypes + ` FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attnum > 0),

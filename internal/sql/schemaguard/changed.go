@@ -2,6 +2,7 @@ package schemaguard
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -22,28 +23,25 @@ const (
 	untouched = `(SELECT ` + latest + ` AND NOT EXISTS (SELECT FROM pg_catalog.pg_attribute WHERE attrelid = relation AND NOT ` + latest + `)
 		FROM pg_catalog.pg_class WHERE oid = relation)`
 
-	// words has the names in a statement, which the only argument lists.
-	words = `string_to_array($1::text, chr(1))::name[]`
-
-	// sameRows is true if the changes of a locked relation leave its rows as the snapshot sees them. A column that
-	// was added or renamed matters only if the statement names it, or if another column had that name before.
-	sameRows = `(SELECT c.relfilenode = coalesce(pg_relation_filenode(c.oid), 0)
+	// beginOfChanged begins a query for the locked relations whose rows the snapshot can't see. A condition on the name
+	// newest of a new column follows, which says whether that column was read, and then endOfChanged. A column that
+	// has taken the name of another counts in any case.
+	beginOfChanged = `SELECT relation::regclass::text AS name FROM ` + lockedTables + ` WHERE CASE WHEN ` + untouched + ` THEN false
+		ELSE (SELECT c.relfilenode = coalesce(pg_relation_filenode(c.oid), 0)
 		AND (pg_identify_object_as_address('pg_catalog.pg_class'::regclass, c.oid, 0)).object_names
 			= ARRAY[(SELECT nspname::text FROM pg_catalog.pg_namespace WHERE oid = c.relnamespace), c.relname::text]
 		AND NOT EXISTS (
 			SELECT FROM generate_series(1, 1600) AS n,
-				pg_identify_object_as_address('pg_catalog.pg_class'::regclass, c.oid, n) AS newest
-			WHERE coalesce(n <> (SELECT attnum FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attname = newest.object_names[3]::name),
-				newest.object_names[3]::name = ANY (` + words + `)))
-		FROM pg_catalog.pg_class c WHERE c.oid = relation)`
-
-	// changedTables names the locked relations whose rows the snapshot can't see.
-	changedTables = `SELECT relation::regclass::text AS name FROM ` + lockedTables + `
-		WHERE CASE WHEN ` + untouched + ` THEN false ELSE ` + sameRows + ` IS NOT TRUE END`
+				CAST((pg_identify_object_as_address('pg_catalog.pg_class'::regclass, c.oid, n)).object_names[3] AS name) AS newest
+			WHERE coalesce(n <> (SELECT attnum FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attname = newest), `
+	endOfChanged = `)) FROM pg_catalog.pg_class c WHERE c.oid = relation) IS NOT TRUE END`
 
 	// allUntouched is the check for a statement that may read tables which it does not name.
 	allUntouched = `SELECT NOT EXISTS (SELECT FROM ` + lockedTables + ` WHERE ` + untouched + ` IS NOT TRUE)`
 )
+
+// ChangedTables is the query of [Confirm]. Each of its rows is a table that the transaction's snapshot is too old for.
+const ChangedTables = beginOfChanged + "false" + endOfChanged
 
 // ChangedError means that the results of a statement must not be used.
 type ChangedError struct {
@@ -62,7 +60,7 @@ func Confirm(ctx context.Context, tx sqltable.Conn, d sqldialect.Dialect) error 
 		return nil
 	}
 
-	found, err := sqltable.Strings(ctx, tx, 1, changedTables, "")
+	found, err := sqltable.Strings(ctx, tx, 1, ChangedTables)
 	if err != nil {
 		return fmt.Errorf("look for migrations during the read: %w", err)
 	}
@@ -70,4 +68,18 @@ func Confirm(ctx context.Context, tx sqltable.Conn, d sqldialect.Dialect) error 
 		return fmt.Errorf("a migration has run meanwhile, so try again: %w", &ChangedError{Name: found[0][0]})
 	}
 	return nil
+}
+
+// Read calls read with a read-only snapshot, and then [Confirm].
+func Read(ctx context.Context, db *sql.DB, d sqldialect.Dialect, read func(*sql.Tx) error) error {
+	tx, err := sqltable.BeginSnapshot(ctx, db, d)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // it has only read
+
+	if err := read(tx); err != nil {
+		return err
+	}
+	return Confirm(ctx, sqltable.Standard(tx), d)
 }

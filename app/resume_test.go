@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/resume"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
@@ -169,6 +170,7 @@ func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
 	require.Regexp(t, `report total: WRONG\s+the report differs from its SELECT in at least 1 row`, verify(1, "--record"))
 	require.NotContains(t, verify(1), "a secret")
 	require.NotContains(t, verify(1, "--output", "json"), "known_damage", "the rows are sound")
+	require.Contains(t, statustest.Inspect(t, "sqlite://"+tables), `bad: A verification has found differences in ["report total"]`)
 
 	execIn(t, tables, `DELETE FROM waltz_keys`)
 	require.Regexp(t, `idempotency-keys: WRONG\s+partition 0: the service never applied`, verify(1))

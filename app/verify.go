@@ -59,7 +59,7 @@ func (p *program) verify(ctx context.Context) error {
 
 	// The operator has asked for this check, so the command fails if it can't run.
 	if scratch != nil {
-		result, err := service.VerifySQL(ctx, o, scratch, verify.Options{}, p.events...)
+		result, err := service.VerifySQL(ctx, o, scratch, verify.Options{Record: p.line.record}, p.events...)
 		if err != nil {
 			return err
 		}

@@ -148,7 +148,11 @@ func (s *Sink) Preview(ctx context.Context, log *waltz.Client) (*Sink, error) {
 // If a process runs the sink, that does the work, and it must have the views of the file. Otherwise Rebuild
 // calls connect, runs the sink itself, and closes the client.
 func (s *Sink) Rebuild(ctx context.Context, connect func() (*waltz.Client, error), o applier.Options) (version int, err error) {
-	return s.source.rebuild(ctx, connect, o)
+	err = s.spec.repairing(ctx, "", func() (err error) {
+		version, err = s.source.rebuild(ctx, connect, o)
+		return err
+	})
+	return version, err
 }
 
 // Hold returns the lowest ID of a partition that a captured sink and its own capturer still need. That is 0

@@ -72,6 +72,13 @@ func (s *Sink) materialize(ctx context.Context, again bool) error {
 }
 
 func (s *spec) materialize(ctx context.Context, again bool) error {
+	if again {
+		return s.repairing(ctx, viewPrefix, func() error { return s.refresh(ctx, true) })
+	}
+	return s.refresh(ctx, false)
+}
+
+func (s *spec) refresh(ctx context.Context, again bool) error {
 	return s.db.patiently(ctx, func(r *registry.Registry) error {
 		host := viewhost.New(r, s.layout(r.Dialect, 1))
 		if err := host.Refresh(ctx, viewhost.Options{Fill: true, Repair: s.rules.MarkBroken, Refill: again}); err != nil {

@@ -55,6 +55,9 @@ type VerifyOptions struct {
 	Sample int
 	// Progress is called now and then with a line that says how far the work is. Default: none.
 	Progress func(line string)
+	// Record stores the verdict with the tables. After a check has found something wrong, waltz status is bad until
+	// that check passes in a recorded verification of all rows, or its tables are built again. Default: only read.
+	Record bool
 }
 
 const (
@@ -78,7 +81,11 @@ func (s *Sink) VerifyWith(ctx context.Context, client *waltz.Client, o VerifyOpt
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
-	return s.source.verify(ctx, client, o, replayBytesMax)
+	run := func() ([]Verified, error) { return s.source.verify(ctx, client, o, replayBytesMax) }
+	if o.Record {
+		return s.verifyAndRecord(ctx, run)
+	}
+	return run()
 }
 
 func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyOptions, bytesMax int) ([]Verified, error) {
@@ -124,7 +131,7 @@ func beginReading(ctx context.Context, db *sql.DB, d sqldialect.Dialect) (*sql.T
 			return nil, err
 		}
 	}
-	return sqltable.BeginSnapshot(ctx, db, d)
+	return sqltable.BeginUntimedSnapshot(ctx, db, d)
 }
 
 type verifier struct {
@@ -313,7 +320,7 @@ func (v *verifier) compareViews(ctx context.Context, plan *ivm.Plan, filled []*i
 		return nil, err
 	}
 	for _, view := range plan.Views {
-		out := Verified{Check: "view " + view.Name, Wrong: []string{}}
+		out := Verified{Check: viewPrefix + view.Name, Wrong: []string{}}
 		v.options.Progress("comparing view " + view.Name + " with its SELECT")
 		switch failure, broken := v.broken[view.Name]; {
 		case broken:
@@ -323,7 +330,7 @@ func (v *verifier) compareViews(ctx context.Context, plan *ivm.Plan, filled []*i
 		case v.shown:
 			out.Wrong = append(out.Wrong, "the database does not keep it as the file has it: waltz sink rebuild fills it")
 		default:
-			out.Note = "not filled until the version has caught up"
+			out.Note = notFilled
 		}
 		if err != nil {
 			return nil, fmt.Errorf("materialized view %s: %w", view.Name, err)
@@ -332,6 +339,8 @@ func (v *verifier) compareViews(ctx context.Context, plan *ivm.Plan, filled []*i
 	}
 	return all, nil
 }
+
+const notFilled = "not filled until the version has caught up"
 
 const forgiven = "it breaks ties or rounds in another way than the SELECT did, which is as right"
 

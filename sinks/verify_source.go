@@ -178,11 +178,11 @@ func (v *sourceVerifier) compareAll(ctx context.Context) (all []Verified, err er
 	}
 	for _, invalid := range v.bound.binding.Invalid {
 		if invalid.View != "" {
-			all = append(all, Verified{Check: "view " + invalid.View, Wrong: []string{"it is broken: " + invalid.Reason}})
+			all = append(all, Verified{Check: viewPrefix + invalid.View, Wrong: []string{"it is broken: " + invalid.Reason}})
 		}
 	}
 	for _, view := range v.views() {
-		out := Verified{Check: "view " + view.Name, Wrong: []string{}}
+		out := Verified{Check: viewPrefix + view.Name, Wrong: []string{}}
 		if err := v.judge(ctx, view, mirrored, &out); err != nil {
 			return nil, fmt.Errorf("%s: %w", out.Check, err)
 		}

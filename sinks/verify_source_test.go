@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/crosscheck"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -165,6 +166,13 @@ func TestVerifyComparesWithASourceThatIsWritten(t *testing.T) {
 		require.Len(t, results["view branches"].Wrong, 3)
 		require.Len(t, results["view overall"].Wrong, 2, "no rounding gives null")
 		require.Empty(t, results["view tied"].Wrong)
+
+		_, err := a.sink.VerifyWith(t.Context(), nil, VerifyOptions{Record: true})
+		require.NoError(t, err)
+		require.Regexp(t, `bad: A verification has found differences in .*"table kinds"`, statustest.Inspect(t, db))
+		_, err = a.sink.Rebuild(t.Context(), nil, applier.Options{})
+		require.NoError(t, err)
+		require.NotContains(t, statustest.Inspect(t, db), "A verification")
 	})
 }
 

@@ -26,6 +26,8 @@ type instance struct {
 	decider  *decider
 	steps    *steps
 
+	noteDroppedTables func(context.Context)
+
 	declared  bool         // Open has told the log the names of the kinds
 	histories atomic.Int32 // that are being read
 }
@@ -33,6 +35,7 @@ type instance struct {
 func openInstance(ctx context.Context, c candidate, kept *lasting) (*instance, error) {
 	c.extend(kept.part, c.reactions)
 	s := &instance{environment: c.environment, lasting: kept, checks: &preflight.Start{Candidate: c.forChecks()}}
+	s.noteDroppedTables = c.noteDroppedTables
 	ctx = retry.WithBoard(ctx, s.board)
 
 	// Some parts wait for as long as the instance lives, so a canceled Open must end it.
@@ -44,6 +47,7 @@ func openInstance(ctx context.Context, c candidate, kept *lasting) (*instance, e
 	if err != nil {
 		s.owner.End()
 		s.reporter.stop(err)
+		s.noteDroppedTables(ctx)
 		return nil, fmt.Errorf("open service %s: %w", s.name, err)
 	}
 
@@ -134,6 +138,9 @@ func (s *instance) run(ctx context.Context, stopServer func()) (*loss.Witness, e
 	err := s.stop.finish(ctx, s.decider.runner.Shutdown)
 	s.owner.Stop()
 	err = errors.Join(err, s.explainEnd(<-ended))
+	if err != nil {
+		s.noteDroppedTables(context.WithoutCancel(ctx))
+	}
 
 	if s.witness.Err() != nil {
 		_, failed := s.reportLoss(ctx)

@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,13 +10,9 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
-	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/internal/base/xslices"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
@@ -28,43 +23,20 @@ import (
 //
 // Differences are part of the result: see [Verification.OK]. An error means that Verify could not check.
 func Verify(ctx context.Context, o Options, all ...Event) (*Verification, error) {
+	return withCandidate(ctx, o, all, verifyTables)
+}
+
+func withCandidate(ctx context.Context, o Options, all []Event, verify func(context.Context, candidate) (*Verification, error)) (*Verification, error) {
 	c, err := newCandidate(ctx, o, all, nil)
 	if err != nil {
 		return nil, err
 	}
 
-	v, err := verifyTables(ctx, c)
+	v, err := verify(ctx, c)
 	if err != nil {
 		err = fmt.Errorf("verify service %s, version %d: %w", o.Name, c.options.Version, err)
 	}
 	return v, errors.Join(err, c.log.Close())
-}
-
-// VerifyAndRecord is like [Verify], and stores the verdict with the tables. So waltz status learns of a
-// difference, or forgets the damage that was known. It needs the privileges of the service.
-func VerifyAndRecord(ctx context.Context, o Options, all ...Event) (*Verification, error) {
-	v, err := Verify(ctx, o, all...)
-	if err == nil && o.Version > 1 && !o.OwnDatabase {
-		o.Database, _, err = o.Database.beside(ctx, viewstate.VersionSuffix(o.Version))
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	record := func(r *registry.Record) error {
-		if !v.rowsEqual() {
-			r.Damaged = time.Now().UTC()
-		} else if r.Damaged.Equal(v.KnownDamage) { // what an instance has found during the replay stays
-			r.Damaged = time.Time{}
-		}
-		v.KnownDamage = r.Damaged
-		return nil
-	}
-	return v, withDB(o.Database, func(db *sql.DB) error {
-		return sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error {
-			return deploy.Edit(ctx, viewstate.On(tx, o.Database.dialect()), o.Name, record)
-		})
-	})
 }
 
 func verifyTables(ctx context.Context, c candidate) (*Verification, error) {
@@ -112,6 +84,9 @@ type Verification struct {
 	Checks      []VerifiedCheck `json:"checks"`
 	Unchecked   []string        `json:"unchecked"`             // what Verify can't judge, with the reason
 	KnownDamage time.Time       `json:"known_damage,omitzero"` // when rows were last recorded as differing
+	// Unresolved names the earlier differences that waltz status keeps, because their checks have not run. It is set
+	// only if the verdict is recorded.
+	Unresolved []string `json:"unresolved,omitempty"`
 
 	excused int64    // rows that differ, and are not judged
 	ownSQL  []string // the entries of Unchecked that VerifySQL answers
@@ -212,6 +187,9 @@ func (v *Verification) String() string {
 	}
 	if known := !v.KnownDamage.IsZero(); known == v.rowsEqual() {
 		lines = append(lines, "waltz status does not know this result: run verify --record")
+	}
+	if len(v.Unresolved) > 0 {
+		lines = append(lines, fmt.Sprintf("waltz status keeps the earlier differences in %q, which were not checked again", v.Unresolved))
 	}
 	verdict := "no differences"
 	if v.excused > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/verify"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
@@ -19,6 +20,9 @@ type VerifiedCheck struct {
 	Remedies  []string `json:"remedies,omitempty"`
 	Unchecked []string `json:"unchecked,omitempty"` // what it could not judge, with the reason
 }
+
+// reportPrefix begins the name of the check of a report.
+const reportPrefix = "report "
 
 // problemsShown limits the lines of a check in the text of a verification.
 const problemsShown = 50
@@ -35,6 +39,9 @@ func (v *Verification) Add(check VerifiedCheck) {
 // AddSQL makes the result of [VerifySQL] part of the verdict.
 func (v *Verification) AddSQL(result *verify.Result) {
 	v.Unchecked = slices.DeleteFunc(v.Unchecked, func(text string) bool { return slices.Contains(v.ownSQL, text) })
+
+	v.Unresolved = slices.DeleteFunc(v.Unresolved, func(name string) bool { return strings.HasPrefix(name, verdicts.TablePrefix) })
+	v.Unresolved = append(v.Unresolved, result.Unresolved...)
 
 	check := VerifiedCheck{Name: "own-sql"}
 	for _, t := range result.Tables {
@@ -59,7 +66,7 @@ func (v *Verification) addReports(ctx context.Context, c candidate) {
 	}
 
 	for _, r := range c.program.Reports {
-		check := VerifiedCheck{Name: "report " + r.Name}
+		check := VerifiedCheck{Name: reportPrefix + r.Name}
 		comparer, is := r.Query.(report.Comparer)
 		if !is {
 			check.Unchecked = []string{"the program has wrapped its query, so only Report.Verify can compare it"}

@@ -20,7 +20,8 @@ import (
 
 // VerifySQL checks the tables that the service writes with its own SQL, which [Verify] can't. It creates the tables of
 // Options.Tables in an empty scratch database, applies the log there with the program's handlers, and compares all
-// rows. It only reads the live database, and instances may run meanwhile. Package [verify] has the details.
+// rows. It only reads the live database, unless v.Record is set, and instances may run meanwhile. Package [verify]
+// has the details.
 //
 // The scratch database takes the place of v.Scratch. v.Migrate is needed only for migrations of your own.
 func VerifySQL(ctx context.Context, o Options, scratch Database, v verify.Options, all ...Event) (_ *verify.Result, err error) {

@@ -36,7 +36,7 @@ const (
 )
 
 // compare compares one table of the live snapshot with the scratch database.
-func (v *verification) compare(ctx context.Context, live sqltable.Handle, t table) (_ Table, err error) {
+func (v *verification) compare(ctx context.Context, live, scratch sqltable.Handle, t table) (_ Table, err error) {
 	out := Table{Name: t.title, Differences: []string{}}
 	columns, err := v.catalog(live).Columns(ctx, t.live.Schema, t.live.Name)
 	if err != nil {
@@ -63,7 +63,7 @@ func (v *verification) compare(ctx context.Context, live sqltable.Handle, t tabl
 	if err := v.addRows(ctx, sorter, live, t, t.live, liveSide); err != nil {
 		return out, err
 	}
-	if err := v.addRows(ctx, sorter, v.scratch, t, t.scratch, scratchSide); err != nil {
+	if err := v.addRows(ctx, sorter, scratch, t, t.scratch, scratchSide); err != nil {
 		return out, err
 	}
 

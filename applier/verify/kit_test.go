@@ -58,6 +58,7 @@ type bank struct {
 	address string
 	options applier.Options
 	kinds   []waltz.Kind[move] // a second one comes from now on
+	later   string             // a further file for goose
 }
 
 func onEachSystem(t *testing.T, test func(t *testing.T, b *bank)) {
@@ -104,15 +105,20 @@ func (b *bank) newScratch() string {
 }
 
 func (b *bank) migrate(ctx context.Context, db *sql.DB) error {
+	return b.program().Up(ctx, db)
+}
+
+func (b *bank) program() migrations.Program {
 	dialect, err := sqldb.DialectOf(b.address)
-	if err != nil {
-		return err
-	}
+	require.NoError(b.t, err)
 	files := fstest.MapFS{}
 	for i, statement := range tables {
 		files[fmt.Sprint(i+1, "_table.sql")] = &fstest.MapFile{Data: []byte("-- +goose Up\n" + statement + ";\n")}
 	}
-	return migrations.Program{Dialect: dialect, Files: files}.Up(ctx, db)
+	if b.later != "" {
+		files["9_later.sql"] = &fstest.MapFile{Data: []byte(b.later)}
+	}
+	return migrations.Program{Dialect: dialect, Files: files, VersionTable: "bank_versions"}
 }
 
 func (b *bank) exec(statements ...string) {

@@ -21,6 +21,9 @@ type Result struct {
 	Marks   []Mark  `json:"marks"`    // of the state that was compared
 	LeftOut int     `json:"left_out"` // dead letters, open or discarded, which the replay has skipped
 	Tables  []Table `json:"tables"`
+	// Unresolved names the earlier differences that waltz status keeps, because this verification has not compared
+	// their tables or columns. It is set only with [Options.Record].
+	Unresolved []string `json:"unresolved,omitempty"`
 }
 
 // Mark is the high-water mark of one partition.
@@ -68,6 +71,10 @@ func (r *Result) String() string {
 	}
 	for _, t := range r.Tables {
 		t.write(&b)
+	}
+	if len(r.Unresolved) > 0 {
+		fmt.Fprintf(&b, "\nwaltz status keeps the earlier differences in %q, which were not compared fully: "+
+			"if what you omit does not follow from the log, verify once with Options.ForgetOmitted", r.Unresolved)
 	}
 	return b.String()
 }

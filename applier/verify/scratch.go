@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
 )
 
 // table is a table that the migrations have created.
@@ -18,6 +19,15 @@ type table struct {
 	columns       []string // that are compared
 	key           []string // of those; all of them if the table has no usable primary key
 	omitted       []string
+	ofGoose       bool // it is a version table
+}
+
+// titleOf returns the title of a table, in a database whose own schema is given.
+func titleOf(name sqlcatalog.TableName, schema string) string {
+	if name.Schema == schema {
+		return name.Name
+	}
+	return name.Schema + "." + name.Name
 }
 
 // prepareScratch checks the scratch database, and migrates it. It returns the tables to compare.
@@ -51,13 +61,17 @@ func (v *verification) prepareScratch(ctx context.Context) ([]table, error) {
 		if strings.HasPrefix(created.Name, "waltz_") {
 			continue
 		}
-		t := table{title: created.Schema + "." + created.Name, live: created, scratch: created}
+		t := table{title: titleOf(created, schema), live: created, scratch: created}
+		versions := verdicts.Migrations{Schema: created.Schema, Table: created.Name}
 		if created.Schema == schema {
-			t.title = created.Name
 			t.live.Schema = liveSchema
+			versions.Schema = ""
 		}
 		if err := v.chooseColumns(ctx, &t); err != nil {
 			return nil, err
+		}
+		if t.ofGoose {
+			v.versionTables = append(v.versionTables, versions)
 		}
 
 		unused = slices.DeleteFunc(unused, func(name string) bool { return name == t.title || slices.Contains(t.omitted, name) })
@@ -99,7 +113,8 @@ func (v *verification) chooseColumns(ctx context.Context, t *table) error {
 		return err
 	}
 	names := xslices.Map(columns, func(c sqlcatalog.Column) string { return c.Name })
-	whole := slices.Contains(v.o.Omit, t.title) || slices.Equal(names, gooseColumns)
+	t.ofGoose = slices.Equal(names, gooseColumns)
+	whole := slices.Contains(v.o.Omit, t.title) || t.ofGoose
 
 	for _, name := range names {
 		if whole || slices.Contains(v.o.Omit, t.title+"."+name) {

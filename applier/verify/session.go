@@ -7,15 +7,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
-// noTimeouts has the statement that lets the live snapshot read a large table, and be idle while the scratch database
-// works. The pool is the verification's own, so no setting outlasts it.
-var noTimeouts = map[sqldialect.Dialect][]string{
-	sqldialect.PostgreSQL: {"SELECT set_config(name, '0', true) FROM pg_settings " +
-		"WHERE name IN ('statement_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')"},
-	sqldialect.MySQL: {"SET SESSION wait_timeout = 2000000, sql_big_selects = 1 /*!80000 , max_execution_time = 0 */ " +
-		"/*M! , max_statement_time = 0, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0 */"},
-}
-
 // checkTimeZones refuses sessions of PostgreSQL with different time zones. Handlers would compute other dates in
 // them, and equal arrays and ranges of times would print differently.
 func (v *verification) checkTimeZones(ctx context.Context) error {

@@ -3,7 +3,7 @@
 //
 // A verification runs the program's migrations in an empty scratch database, and applies the log there, up to the
 // live view's high-water marks. Then it compares every table that the migrations have created. It only reads the
-// live database, and instances may keep writing it. The last transactions are applied, and the rows are read, within
+// live database, unless [Options.Record] is set, and instances may keep writing it. The last transactions are applied, and the rows are read, within
 // one snapshot of the live database. Rows that don't fit into memory are sorted in temporary files.
 //
 // The replay leaves out what the view lacks on purpose or openly: discarded transactions, open dead letters,
@@ -24,6 +24,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
@@ -40,6 +41,14 @@ type Options struct {
 	// Omit lists the tables and columns that don't follow from the log, as "sessions" or "orders.inserted_at".
 	// Waltz's own tables and goose's version table are always omitted.
 	Omit []string
+
+	// Record stores the verdict in the live database, in the table waltz_heartbeats. After a difference, waltz status
+	// is bad until a recorded verification finds that table equal, or the view is rebuilt. The status also notes
+	// each later migration of goose. No values of rows are stored. Default: only read.
+	Record bool
+	// ForgetOmitted lets Record also clear earlier differences in the tables and columns that are not compared now.
+	// Set it once, after you have added to Omit what does not follow from the log. Default: those differences stay.
+	ForgetOmitted bool
 }
 
 // ErrUnsafeScratch means that nothing was done, because the scratch address could write to tables that exist.
@@ -98,6 +107,8 @@ type verification struct {
 	view          applier.Options
 	o             Options
 	live, scratch *sql.DB
+
+	versionTables []verdicts.Migrations // those of goose that the program's migrations have created
 }
 
 func (v *verification) catalog(h sqltable.Handle) sqlcatalog.Catalog {
@@ -112,7 +123,7 @@ func (v *verification) id() viewstate.View {
 	return viewstate.View{Name: v.view.Name, Version: v.view.Version}
 }
 
-func (v *verification) run(ctx context.Context) (_ *Result, err error) {
+func (v *verification) run(ctx context.Context) (*Result, error) {
 	early, err := v.readTarget(ctx, v.live)
 	if err != nil {
 		return nil, err
@@ -121,6 +132,25 @@ func (v *verification) run(ctx context.Context) (_ *Result, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if !v.o.Record {
+		return v.replayAndCompare(ctx, early, tables)
+	}
+
+	recording, err := beginRecording(ctx, v.live, v.driver.Dialect, v.view)
+	if err != nil {
+		return nil, err
+	}
+	if err := v.noteMigrations(ctx, recording); err != nil {
+		return nil, err
+	}
+	result, err := v.replayAndCompare(ctx, early, tables)
+	if err != nil {
+		return nil, err
+	}
+	return result, v.record(ctx, recording, result)
+}
+
+func (v *verification) replayAndCompare(ctx context.Context, early *target, tables []table) (_ *Result, err error) {
 	r, err := v.openReplay(ctx, early)
 	if err != nil {
 		return nil, err
@@ -132,14 +162,11 @@ func (v *verification) run(ctx context.Context) (_ *Result, err error) {
 		return nil, err
 	}
 
-	snapshot, err := sqltable.BeginSnapshot(ctx, v.live, v.dialect)
+	snapshot, err := sqltable.BeginUntimedSnapshot(ctx, v.live, v.dialect)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = snapshot.Rollback() }() // it has only read
-	if err := sqltable.ExecAll(ctx, sqltable.Standard(snapshot), noTimeouts[v.dialect]...); err != nil {
-		return nil, err
-	}
 
 	final, err := v.readTarget(ctx, snapshot)
 	if err != nil {
@@ -155,10 +182,16 @@ func (v *verification) run(ctx context.Context) (_ *Result, err error) {
 		return nil, err
 	}
 
+	replayed, err := sqltable.BeginUntimedSnapshot(ctx, v.scratch, v.dialect)
+	if err != nil {
+		return nil, fmt.Errorf("the scratch database: %w", err)
+	}
+	defer func() { _ = replayed.Rollback() }() // it has only read
+
 	result := &Result{View: v.view.Name, Marks: final.marks(), LeftOut: len(final.letters), Tables: []Table{}}
 	for _, t := range tables {
 		v.view.Logger.Info("comparing a table", "view", v.view.Name, "table", t.title)
-		compared, err := v.compare(ctx, snapshot, t)
+		compared, err := v.compare(ctx, snapshot, replayed, t)
 		if err != nil {
 			return nil, fmt.Errorf("compare the table %s: %w", t.title, err)
 		}

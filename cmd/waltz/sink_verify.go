@@ -15,6 +15,7 @@ import (
 type sinkVerifyFlags struct {
 	sample int
 	keys   int
+	record bool
 }
 
 func newSinkVerify() *command {
@@ -28,6 +29,10 @@ see another one. The sink can keep running meanwhile. Large tables need temporar
 in $TMPDIR. The exit code is 1 if something is wrong. If a table has wrong rows, the
 output ends with the command that builds the tables again.
 
+The command only reads. With --record, it also stores which checks have found something
+wrong. Then waltz status is bad until those checks pass with --record and without
+--sample, or until the tables are built again.
+
 Each materialized view is compared with its SELECT. If they differ, and ties or rounding
 may allow that, the view is NOT CHECKED. That alone does not change the exit code.
 
@@ -35,12 +40,13 @@ If the source is a captured database, each mirror is compared with its table, an
 view with its SELECT on the source, at one position. The source can be written meanwhile.
 The sink must be running, and stands still for a moment. The source needs a free
 replication slot for that moment, and its open transactions must end within 30 seconds.`,
-		Example: "  waltz sink verify balances.yaml\n  waltz sink verify balances.yaml --sample 10000",
+		Example: "  waltz sink verify balances.yaml\n  waltz sink verify balances.yaml --record\n  waltz sink verify balances.yaml --sample 10000",
 		Args:    cobra.ExactArgs(1),
 	})
 	sinkFlags(cmd, true)
 	postgresFlag(cmd)
 	cmd.Flags().IntVar(&flags.sample, "sample", 0, "check only about this many rows of each table, chosen at random (default: all rows)")
+	cmd.Flags().BoolVar(&flags.record, "record", false, "store the result for waltz status")
 	cmd.Flags().IntVar(&flags.keys, "keys", 0, "the earlier name of --sample")
 	cmd.Flags().Lookup("keys").Hidden = true
 	return cmd
@@ -71,7 +77,7 @@ func (flags *sinkVerifyFlags) run(ctx context.Context, cmd *invocation, args []s
 		}
 	}
 	show, stop := statusLine(ctx, cmd.stderr, first)
-	checks, err := s.VerifyWith(ctx, c, sinks.VerifyOptions{Sample: sample, Progress: show})
+	checks, err := s.VerifyWith(ctx, c, sinks.VerifyOptions{Sample: sample, Record: flags.record, Progress: show})
 	stop()
 	if c != nil {
 		err = errors.Join(err, c.Close())

@@ -29,7 +29,7 @@ func main() {
 	db := flag.String("db", "", "the database of the view")
 	listen := flag.String("listen", "127.0.0.1:8080", "address for HTTP requests")
 	onlyMigrate := flag.Bool("migrate", false, "create or update the tables, and exit")
-	scratch := flag.String("verify", "", "replay the log in this empty database, compare the tables, and exit")
+	scratch := flag.String("verify", "", "replay the log in this empty database, compare the tables, record the verdict, and exit")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -64,7 +64,7 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 	options := applier.Options{Name: "stock", Edition: 2, Migrate: applier.MigrateCheck, Logger: slog.Default()}
 	options.Heartbeat = &applier.Heartbeat{Dialect: schema.Dialect, OpenDB: func() (*sql.DB, error) { return openDB(db) }}
 	if scratch != "" {
-		result, err := verifyView(ctx, client, db, options, verify.Options{Scratch: scratch, Migrate: schema.Up}, handlers()...)
+		result, err := verifyView(ctx, client, db, options, verify.Options{Scratch: scratch, Migrate: schema.Up, Record: true}, handlers()...)
 		if err != nil {
 			return err
 		}

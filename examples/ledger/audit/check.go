@@ -14,6 +14,7 @@ import (
 // Command returns "ledger check".
 func Command() *cobra.Command {
 	var log, db string
+	var record bool
 	c := &cobra.Command{
 		Use:   "check",
 		Short: "Check the log's books, and the view against the log",
@@ -28,6 +29,9 @@ the view has reached, and compares the two row by row. A view may be behind the 
 wrong if it is ahead of the log, or if it has dead letters that nobody has retried or
 discarded.
 
+With --record, the command also stores whether the view differs. Then waltz status is bad
+until a check with --record passes, and it notes each later migration.
+
 The exit code is 1 if anything is wrong, or if the check can't be finished. With --output
 json, the object then has "check":"failed", and "reason" says why. "differences" lists the
 first problems.`,
@@ -37,10 +41,11 @@ first problems.`,
 			if err := command.Need(c, "log", "db"); err != nil {
 				return err
 			}
-			return check(c, log, db)
+			return check(c, log, db, record)
 		},
 	}
 	c.Flags().StringVar(&log, "log", "", "the log: postgres://user@host/db, file:///abs/dir or waltz://host:port,... (required)")
+	c.Flags().BoolVar(&record, "record", false, "store in the database whether the view differs, for waltz status")
 	command.DatabaseFlag(c, &db)
 	command.OutputFlag(c, "table", "json")
 	return c
@@ -69,8 +74,8 @@ type unchecked struct {
 
 var errCheckFailed = errors.New("check failed")
 
-func check(c *cobra.Command, log, db string) error {
-	r, err := examine(c, log, db)
+func check(c *cobra.Command, log, db string, record bool) error {
+	r, err := examine(c, log, db, record)
 	if err != nil {
 		return printUnchecked(c, err)
 	}
@@ -82,7 +87,7 @@ func check(c *cobra.Command, log, db string) error {
 }
 
 // examine opens log and view and audits them.
-func examine(c *cobra.Command, log, address string) (r *Report, err error) {
+func examine(c *cobra.Command, log, address string, record bool) (r *Report, err error) {
 	logger, err := command.Logger(c)
 	if err != nil {
 		return nil, err
@@ -99,7 +104,17 @@ func examine(c *cobra.Command, log, address string) (r *Report, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
-	return All(c.Context(), client, db)
+	if !record {
+		return All(c.Context(), client, db)
+	}
+
+	err = db.Record(c.Context(), func() (differs bool, err error) {
+		if r, err = All(c.Context(), client, db); err != nil {
+			return false, err
+		}
+		return r.ViewDiffers, nil
+	})
+	return r, err
 }
 
 // printUnchecked returns why, the reason why a check could not be finished. With --output json

@@ -28,6 +28,7 @@ type Report struct {
 	Comparable   bool  // the view was made from this log; if false, Behind has no meaning
 	Behind       int64 // number of transactions that the view does not show yet
 	DeadLetters  int   // open dead letters of the view
+	ViewDiffers  bool  // the view is not what the log makes of it
 	ProblemCount int
 	Problems     []string // the first problems
 }

@@ -53,6 +53,7 @@ func (r *Report) Letters(l view.Letters) {
 func (r *Report) Missing(err error) { r.differs("%v", err) }
 
 func (r *Report) differs(format string, args ...any) {
+	r.ViewDiffers = true
 	r.problem("the view differs: %s", fmt.Sprintf(format, args...))
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -128,6 +129,18 @@ func (d Database) Heartbeat() *applier.Heartbeat {
 		Dialect: d.kind.framework,
 		OpenDB:  func() (*sql.DB, error) { return d.kind.openDB(d.address) },
 	}
+}
+
+// Record calls check, and stores its verdict on the view for waltz status.
+func (d Database) Record(ctx context.Context, check func() (differs bool, err error)) error {
+	db, err := d.kind.openDB(d.address)
+	if err != nil {
+		return err
+	}
+
+	audit := verify.Audit{Name: "ledger", DB: db, Dialect: d.kind.framework, View: applier.Options{Name: Name}, VersionTable: VersionTable}
+	err = audit.Record(ctx, check)
+	return errors.Join(err, db.Close())
 }
 
 // ErrNoView means that there is no view in the database, or only a part of it.

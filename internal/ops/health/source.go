@@ -63,7 +63,7 @@ func (s Source) Command(name string) string {
 	switch name {
 	case "lint":
 		return command
-	case "run", "rebuild", "status":
+	case "run", "rebuild", "status", "verify":
 		return command + s.logFlags + s.dbFlags
 	}
 	return command + s.dbFlags

@@ -213,7 +213,7 @@ func (in *inspector) forgetOutdatedStops(v *View) {
 
 // judgeEvidence looks for evidence that a view does its job.
 func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) error {
-	err := errors.Join(in.judgeKinds(ctx, v, db), in.judgeProcesses(ctx, v, db))
+	err := errors.Join(v.judgeDropped(ctx, db), in.judgeKinds(ctx, v, db), in.judgeProcesses(ctx, v, db), in.judgeVerdict(ctx, v, db))
 	in.judgeRows(v)
 	in.judgeLag(ctx, v)
 	return cmp.Or(err, v.judgeUpkeep(ctx, db), in.judgeServer(ctx, v, db), in.judgeReadable(ctx, v, db), v.judgeLocks(ctx, db), v.addTableRisks(ctx, db))
@@ -255,7 +255,7 @@ func (in *inspector) judgeRows(v *View) {
 		return b.Name == v.Name && b.Version == v.Version && b.Wrong > 0 && !b.WrongStored
 	}
 	if !v.service.Damaged.IsZero() || slices.ContainsFunc(in.fleets, func(f fleet) bool { return slices.ContainsFunc(f.alive(), found) }) {
-		const text = "Rows of its tables differ from what the log says, as after a change by hand or the restore of one table. " +
+		const text = "Rows of its tables differ from what the log says, as after a change by hand, or the loss or restore of one table. " +
 			"Before you retry any task, list them with the service's own program. " +
 			"Then undo the change while all instances are stopped, and run verify --record. " +
 			"If an event has changed such a row since, restart the instances on an empty database, or deploy a higher Version."

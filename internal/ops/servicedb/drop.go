@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -264,6 +265,7 @@ func (d *dropping) deleteRows(ctx context.Context) error {
 		}
 	}
 	_ = heartbeat.Forget(ctx, sqltable.Standard(d.Pool), d.Dialect, d.version.subject()) // a drop needs no privilege for this
+	verdicts.Forget(ctx, sqltable.Standard(d.Pool), d.Dialect, d.view)
 	return sqltable.InTransaction(ctx, d.Pool, func(tx sqltable.Conn) error {
 		state := viewstate.On(tx, d.Dialect)
 		if err := state.LockMarks(ctx, d.view); err != nil {

@@ -39,7 +39,7 @@ func (s *snapshot) close() {
 // renew replaces a snapshot. It fails unless the tables have exactly the transactions up to their marks.
 func (c *comparison) renew(ctx context.Context, s *snapshot) (err error) {
 	s.close()
-	if s.tx, err = sqltable.BeginSnapshot(ctx, s.db.Pool, s.db.Dialect); err != nil {
+	if s.tx, err = sqltable.BeginUntimedSnapshot(ctx, s.db.Pool, s.db.Dialect); err != nil {
 		return err
 	}
 	s.marks, err = viewfit.Rows(ctx, viewstate.On(sqltable.Standard(s.tx), s.db.Dialect), viewstate.Service(s.service))

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -56,6 +57,7 @@ func Drop(ctx context.Context, db viewdb.DB, v viewstate.View, o DropOptions) (f
 		}
 	}
 	_ = heartbeat.Forget(ctx, conn, db.Dialect, subject) // a drop needs no privilege for this
+	verdicts.Forget(ctx, conn, db.Dialect, v)
 
 	return true, sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
 		state := viewstate.On(tx, db.Dialect)

@@ -21,6 +21,7 @@ type Summary struct {
 	Admitted int       // how many records the fence had when it last admitted the version
 	Served   bool      // it has once caught up without dead letters
 	Tables   []string  // that Waltz keeps
+	Made     []string  // those of Tables that it has created
 	Entities []string  // that its own SQL changes
 	Indexes  []string  // that may have entries, such as users.email
 	Damaged  time.Time // when its rows were last found to differ from the log, or zero
@@ -53,7 +54,10 @@ func Summarize(metadata string) (Summary, error) {
 		Version  int
 		Building bool
 		Admitted int
-		Tables   map[string]struct{ Columns string }
+		Tables   map[string]struct {
+			Columns string
+			Made    bool
+		}
 		Indexes  map[string]struct{}
 		Partial  bool
 		Damaged  time.Time
@@ -103,14 +107,19 @@ func Summarize(metadata string) (Summary, error) {
 	for _, r := range stored.Releases {
 		declared.Edition = r.Edition
 	}
+	var made []string
 	for name, table := range stored.Tables {
+		if table.Made {
+			made = append(made, name)
+		}
 		columns[name] = table.Columns
 		declared.Tables[name] = columnlist.Parse(table.Columns)
 	}
+	slices.Sort(made)
 	return Summary{
 		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted, Columns: columns, Kinds: kinds, Partial: stored.Partial, Locked: locked,
 		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)), Indexes: slices.Compact(indexes), Declared: declared,
-		Damaged: stored.Damaged, Database: stored.Database, Followed: followed, HasPeers: stored.HasPeers,
+		Damaged: stored.Damaged, Database: stored.Database, Followed: followed, HasPeers: stored.HasPeers, Made: made,
 	}, nil
 }
 

@@ -203,13 +203,9 @@ func (s *Session) configure(ctx context.Context) error {
 	if _, err := s.source.ExecContext(ctx, path, strings.Join(postgres.QuoteAll(s.o.Database.SearchPath), ", ")); err != nil {
 		return err
 	}
-	// The target is idle while the source computes.
 	statements := upkeep.Unlimited(s.o.Dialect)
-	switch s.o.Dialect {
-	case postgres:
-		statements = append(statements, "SET LOCAL idle_in_transaction_session_timeout = 0", "SET LOCAL TimeZone = "+postgres.QuoteText(s.o.Database.TimeZone))
-	case sqldialect.MySQL:
-		statements = append(statements, "SET SESSION wait_timeout = 2000000 /*M! , idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0 */")
+	if s.o.Dialect == postgres {
+		statements = append(statements, "SET LOCAL TimeZone = "+postgres.QuoteText(s.o.Database.TimeZone))
 	}
 	return sqltable.ExecAll(ctx, sqltable.Standard(s.Target), statements...)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -33,7 +34,11 @@ func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
 		for _, o := range others {
 			guards = append(guards, hasVersion(sink, o.Version, "1 = 1")) // or a version to which it leaves tables
 		}
-		return r.Briefly(ctx, v.TableNames(), removal, guards...)
+		if err := r.Briefly(ctx, v.TableNames(), removal, guards...); err != nil {
+			return err
+		}
+		r.forgetVerdicts(ctx, sink, version)
+		return nil
 	})
 }
 
@@ -48,6 +53,7 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 		if err != nil {
 			return err
 		}
+		versions := []int{0} // a captured sink has its verdict there
 		for _, v := range all {
 			if v.Sink != sink {
 				continue
@@ -57,6 +63,7 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 				return err
 			}
 			r.forgetHeartbeats(ctx, sink, v.Version)
+			versions = append(versions, v.Version)
 			p.Then, p.tables = append(p.Then, removal...), append(p.tables, v.TableNames()...)
 		}
 		if p.Then == nil {
@@ -69,8 +76,19 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 		} else if exists {
 			p.Then = append(dropTables(r.Dialect, []string{checkpoints}), p.Then...)
 		}
-		return p.Publish(ctx)
+		if err := p.Publish(ctx); err != nil {
+			return err
+		}
+		r.forgetVerdicts(ctx, sink, versions...)
+		return nil
 	})
+}
+
+// forgetVerdicts must follow the removal of the tables, because a drop may give way to readers.
+func (r *Registry) forgetVerdicts(ctx context.Context, sink string, versions ...int) {
+	for _, version := range versions {
+		verdicts.Forget(ctx, sqltable.Standard(r.DB), r.Dialect, viewstate.View{Name: sink, Version: version})
+	}
 }
 
 // forgetHeartbeats ignores errors, because a drop must not need privileges on that table.

@@ -70,9 +70,15 @@ func sortedTimers(ctx context.Context, x *reaction.Index, service, source string
 }
 
 func requireReadable(ctx context.Context, x *reaction.Index, table string) error {
-	readable, err := sqlcatalog.On(x.Conn, x.Dialect).Readable(ctx, table)
-	if readable {
-		return nil
+	catalog := sqlcatalog.On(x.Conn, x.Dialect)
+	readable, err := catalog.Readable(ctx, table)
+	if err != nil || readable {
+		return err
+	}
+
+	missing, err := catalog.Missing(ctx, table)
+	if missing {
+		return fmt.Errorf("%w: the table %s is missing", ErrUnchecked, table)
 	}
 	return cmp.Or(err, fmt.Errorf("%w: the database user needs SELECT on the table %s", ErrUnchecked, table))
 }

@@ -123,7 +123,11 @@ func (f *inspection) termsOf(ctx context.Context, c *waltz.Committed) (*fence.Te
 
 // snapshot calls read with a read-only snapshot of a version, whose DB must not be nil.
 func (f *inspection) snapshot(ctx context.Context, v *survey.Version, read func(context.Context, model.View) error) error {
-	tx, err := sqltable.BeginSnapshot(ctx, v.DB, f.Dialect)
+	begin := sqltable.BeginSnapshot
+	if f.planning { // a plan or a verification reads whole tables
+		begin = sqltable.BeginUntimedSnapshot
+	}
+	tx, err := begin(ctx, v.DB, f.Dialect)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,87 @@
+package service
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+// VerifyAndRecord is like [Verify], and stores the verdict on the rows and the reports with the tables. So waltz
+// status learns of a difference, or forgets the damage that was known. It needs the privileges of the service.
+func VerifyAndRecord(ctx context.Context, o Options, all ...Event) (*Verification, error) {
+	return withCandidate(ctx, o, all, verifyAndRecord)
+}
+
+func verifyAndRecord(ctx context.Context, c candidate) (*Verification, error) {
+	db, err := c.openOwnVersion(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+
+	// A service also runs without the table of verdicts. It then records only its rows.
+	recording, unrecorded := verdicts.Begin(ctx, db, c.options.Database.dialect(), viewstate.Service(c.name))
+
+	v, err := verifyTables(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+
+	// The verdict on the rows is in the deploy metadata, where running instances and earlier releases keep theirs.
+	err = c.editMetadata(ctx, db, func(r *registry.Record) {
+		if !v.rowsEqual() {
+			r.Damaged = time.Now().UTC()
+		} else if r.Damaged.Equal(v.KnownDamage) { // what an instance has found during the replay stays
+			r.Damaged = time.Time{}
+		}
+		v.KnownDamage = r.Damaged
+	})
+	if err != nil {
+		return v, err
+	}
+
+	if unrecorded != nil {
+		if len(v.Checks) > 0 {
+			c.logger.Warn("waltz status does not learn the verdict on the reports", "error", unrecorded)
+		}
+		return v, nil
+	}
+	v.addChecksTo(recording, c.program.HasOwnSQL())
+	return v, recording.Store(ctx, db)
+}
+
+// addChecksTo adds the checks that have run to a recording. It clears those for which the program has no subject.
+func (v *Verification) addChecksTo(recording *verdicts.Recording, hasOwnSQL bool) {
+	for _, check := range v.Checks {
+		if len(check.Unchecked) == 0 {
+			recording.Add(check.Name, len(check.Problems) > 0)
+		}
+	}
+
+	recording.Clear(func(name string) bool {
+		if strings.HasPrefix(name, verdicts.TablePrefix) {
+			return !hasOwnSQL
+		}
+		declared := slices.ContainsFunc(v.Checks, func(c VerifiedCheck) bool { return c.Name == name })
+		return strings.HasPrefix(name, reportPrefix) && !declared
+	})
+	v.Unresolved = recording.Open()
+}
+
+// editMetadata changes the deploy metadata in the database of the candidate's Version, without an instance.
+func (c candidate) editMetadata(ctx context.Context, db *sql.DB, change func(*registry.Record)) error {
+	return sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error {
+		return deploy.Edit(ctx, viewstate.On(tx, c.options.Database.dialect()), c.name, func(r *registry.Record) error {
+			change(r)
+			return nil
+		})
+	})
+}

@@ -1,0 +1,110 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/migrations"
+)
+
+// Audit is a check of a view that the program makes itself, instead of a replay by this package.
+type Audit struct {
+	Name    string  // for waltz status
+	DB      *sql.DB // of the view
+	Dialect migrations.Dialect
+	View    applier.Options // only Name, Version and Migrate are used
+	// VersionTable is goose's table of the program's migrations. Without it, the status notes no migration.
+	VersionTable string
+}
+
+// Record calls check, and stores its verdict as [Options.Record] does. If check fails, nothing is stored.
+func (a Audit) Record(ctx context.Context, check func() (differs bool, err error)) error {
+	recording, err := beginRecording(ctx, a.DB, a.Dialect, a.View)
+	if err != nil {
+		return err
+	}
+	if a.VersionTable != "" {
+		seen, err := verdicts.Migrations{Table: a.VersionTable}.Current(ctx, sqltable.Standard(a.DB), sqldialect.Of(a.Dialect))
+		if err != nil {
+			return err
+		}
+		recording.AddMigrations(seen)
+	}
+
+	differs, err := check()
+	if err != nil {
+		return err
+	}
+	recording.Add("check "+a.Name, differs)
+	return recording.Store(ctx, a.DB)
+}
+
+// beginRecording also creates the table for the verdict, if the view creates Waltz's tables itself.
+func beginRecording(ctx context.Context, db *sql.DB, d migrations.Dialect, view applier.Options) (*verdicts.Recording, error) {
+	id := viewstate.View{Name: view.Name, Version: cmp.Or(view.Version, 1)}
+	recording, err := verdicts.Begin(ctx, db, sqldialect.Of(d), id)
+	if err == nil || view.Migrate != applier.MigrateAuto {
+		return recording, err
+	}
+
+	migrator, err := migrations.New(db, d, migrations.Options{Heartbeats: true})
+	if err != nil {
+		return nil, err
+	}
+	_, _ = migrator.Up(ctx) // if it fails, the error of Begin has the remedy
+	return verdicts.Begin(ctx, db, sqldialect.Of(d), id)
+}
+
+// noteMigrations adds the state of the live version tables to a recording.
+func (v *verification) noteMigrations(ctx context.Context, recording *verdicts.Recording) error {
+	for _, table := range v.versionTables {
+		replayed, err := table.Current(ctx, sqltable.Standard(v.scratch), v.dialect)
+		if err != nil {
+			return err
+		}
+		seen, err := table.Current(ctx, sqltable.Standard(v.live), v.dialect)
+		if err != nil {
+			return err
+		}
+
+		// An earlier release can't vouch for the migrations of a later one.
+		seen.Version = min(seen.Version, replayed.Version)
+		recording.AddMigrations(seen)
+	}
+	return nil
+}
+
+// record stores a result, and adds the earlier differences to it that remain.
+func (v *verification) record(ctx context.Context, recording *verdicts.Recording, result *Result) error {
+	for _, t := range result.Tables {
+		recording.Add(verdicts.TablePrefix+t.Name, len(t.Differences) > 0, t.Unchecked...)
+	}
+
+	existing, err := v.catalog(v.live).ReachableTables(ctx)
+	if err != nil {
+		return err
+	}
+	schema, err := v.catalog(v.live).Schema(ctx)
+	if err != nil {
+		return err
+	}
+	var titles []string
+	for _, name := range existing {
+		titles = append(titles, titleOf(name, schema))
+	}
+	recording.Clear(func(check string) bool {
+		title, isTable := strings.CutPrefix(check, verdicts.TablePrefix)
+		return isTable && (v.o.ForgetOmitted || !slices.Contains(titles, title))
+	})
+
+	result.Unresolved = slices.DeleteFunc(recording.Open(), func(check string) bool { return !strings.HasPrefix(check, verdicts.TablePrefix) })
+	return recording.Store(ctx, v.live)
+}

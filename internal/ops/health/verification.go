@@ -1,0 +1,95 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+)
+
+// judgeVerdict adds what verifications have recorded.
+func (in *inspector) judgeVerdict(ctx context.Context, v *View, db viewdb.DB) error {
+	conn := sqltable.Standard(db.Pool)
+	entries, err := verdicts.Read(ctx, conn, db.Dialect, v.stored())
+	if err != nil {
+		return err
+	}
+	if v.kind == "sink" && v.Role == Active { // it may be captured, which only its file tells
+		shared, err := verdicts.Read(ctx, conn, db.Dialect, viewstate.View{Name: v.Name})
+		if err != nil {
+			return err
+		}
+		entries = append(entries, shared...)
+	}
+
+	if checks := entries.Differing(); len(checks) > 0 {
+		in.addDifferences(v, checks)
+	}
+
+	// One note is enough, although a program may have several version tables.
+	for _, e := range entries {
+		if text := unverified(ctx, db, e); text != "" {
+			v.notice("", text)
+			v.risk(text)
+			break
+		}
+	}
+	return nil
+}
+
+func (in *inspector) addDifferences(v *View, checks []string) {
+	text := fmt.Sprintf("A verification has found differences in %q. ", checks)
+	var command string
+	switch v.kind {
+	case "sink":
+		text += "This lists them with their repair, and ends the alarm if they are gone:"
+		command = in.source.Command("verify") + " --record"
+	case "service":
+		text += "Deploy a higher Version, or repair the rows and verify again. A table of own SQL also needs --scratch:"
+		command = strings.TrimSpace("PROGRAM verify --record " + in.source.dbFlag() + " " + in.o.LogFlags)
+	default:
+		text += "Its decisions may be wrong. Repair the rows, and record a verification that passes. " +
+			"Or rebuild it in a new schema or database, which first needs its discards:"
+		command = "waltz dead copy " + v.flags + ` --to-db "${NEW_DB:?}"`
+	}
+	v.addWith(runbook.ViewMisfit, Bad, text, command)
+}
+
+// unverified returns why the migrations that an entry has seen may not be those of the database, or "".
+func unverified(ctx context.Context, db viewdb.DB, e verdicts.Entry) string {
+	if e.Migrations == nil {
+		return ""
+	}
+
+	now, err := e.Migrations.Current(ctx, sqltable.Standard(db.Pool), db.Dialect)
+	if err != nil {
+		return fmt.Sprintf("It may have been migrated after its last verification: %v.", err)
+	}
+	if now == *e.Migrations {
+		return ""
+	}
+	const text = "It was migrated, and is not verified since. Its last verification was at %s, with migration %d, and the database now has migration %d. " +
+		"Record a verification with the release that has these migrations."
+	return fmt.Sprintf(text, e.At.Format(time.RFC3339), e.Migrations.Version, now.Version)
+}
+
+// judgeDropped adds the tables of a service that are missing.
+func (v *View) judgeDropped(ctx context.Context, db viewdb.DB) error {
+	if v.kind != "service" {
+		return nil
+	}
+
+	dropped, err := db.State().DroppedTables(ctx, v.Name)
+	for _, table := range dropped {
+		text := fmt.Sprintf("Its table %s is missing. Deploy a higher Version, or restart the instances on an empty database. "+
+			"Don't load that table alone from a dump, because it would lack the later events.", table)
+		v.addWith(runbook.ViewMisfit, Bad, text, "")
+	}
+	return err
+}

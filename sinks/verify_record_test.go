@@ -1,0 +1,116 @@
+package sinks
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/statustest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/waltz/waltztest"
+)
+
+const anyDifference = "bad: A verification has found differences"
+
+// recordedSink is a sink with a table of 100 rows, and a materialized view.
+type recordedSink struct {
+	*workbench
+	*Sink
+	t      *testing.T
+	client *waltz.Client
+	db     string
+}
+
+func newRecordedSink(t *testing.T, db string) recordedSink {
+	r := recordedSink{workbench: newWorkbench(t, db), t: t, client: waltztest.New(t, 1).Client(), db: db}
+	for id := range 100 {
+		appendData(t, r.client, 0, fmt.Sprintf(`{"id":%d}`, id))
+	}
+	r.Sink = r.sink(`
+sink: many
+source: { record: { id: int64 } }
+views:
+  - { table: many, key: { id: d.id }, count: n }
+  - { view: total, materialized: true, sql: "SELECT sum(n) AS n FROM many" }
+`)
+	r.build(BuildOptions{})
+	return r
+}
+
+func (r recordedSink) build(o BuildOptions) {
+	_, err := r.Build(r.t.Context(), r.client, o)
+	require.NoError(r.t, err)
+}
+
+// statusAfter verifies the sink, and returns its status.
+func (r recordedSink) statusAfter(o VerifyOptions) string {
+	_, err := r.VerifyWith(r.t.Context(), r.client, o)
+	require.NoError(r.t, err)
+	return r.status()
+}
+
+func (r recordedSink) status() string { return statustest.Inspect(r.t, r.db) }
+
+func TestARecordedDifferenceNeedsAPassOfAllRows(t *testing.T) {
+	onDatabases(t, func(t *testing.T, db string) {
+		r := newRecordedSink(t, db)
+		r.exec("UPDATE many__v1 SET n = 9 WHERE id = 7")
+		require.NotContains(t, r.statusAfter(VerifyOptions{}), anyDifference)
+		require.Contains(t, r.statusAfter(VerifyOptions{Record: true}), anyDifference+` in ["table many" "view total"]`)
+
+		r.exec("UPDATE many__v1 SET n = 1 WHERE id = 7")
+
+		require.Contains(t, r.statusAfter(VerifyOptions{Record: true, Sample: 5}), anyDifference+` in ["table many"]`)
+		require.NotContains(t, r.statusAfter(VerifyOptions{Record: true}), anyDifference)
+	})
+}
+
+func TestARebuildEndsTheDifferencesThatItRepairs(t *testing.T) {
+	r := newRecordedSink(t, "sqlite://"+t.TempDir()+"/view.db")
+	damage := func() {
+		r.exec("UPDATE many__v1 SET n = 9 WHERE id = 7")
+		require.Contains(t, r.statusAfter(VerifyOptions{Record: true}), `"view total"`)
+	}
+
+	damage()
+	r.build(BuildOptions{Refill: true})
+	require.Contains(t, r.status(), anyDifference+` in ["table many"]`)
+
+	require.NoError(t, r.DropAll(t.Context()))
+	r.build(BuildOptions{})
+	require.NotContains(t, r.status(), anyDifference)
+
+	damage()
+	r.build(BuildOptions{Force: true})
+	require.NotContains(t, r.status(), anyDifference)
+	require.Empty(t, r.column("SELECT id FROM waltz_heartbeats WHERE kind = 'verification'"))
+}
+
+func TestVerifyLiftsTheTimeoutOfItsUser(t *testing.T) {
+	testrun.Also(testrun.OnMySQL)
+	onSystems(t, []string{"postgresql", "mariadb"}, func(t *testing.T, db string) {
+		w, client := newWorkbench(t, db), waltztest.New(t, 1).Client()
+		timed := "/*M! @@max_statement_time */ /*!80000 @@max_execution_time */ <> 0"
+		if strings.HasPrefix(db, "postgres") {
+			timed = "current_setting('statement_timeout') <> '0'"
+			w.exec("ALTER DATABASE " + w.column("SELECT current_database()")[0] + " SET statement_timeout = '1min'")
+		} else if strings.Contains(w.column("SELECT version()")[0], "MariaDB") {
+			w = newWorkbench(t, db+"?max_statement_time=60")
+		} else {
+			w = newWorkbench(t, db+"?max_execution_time=60000")
+		}
+		s := w.sink(`
+sink: many
+source: { record: { id: int64 } }
+views: [{ table: many, key: { id: d.id }, count: n }]
+verify: [{ name: untimed, sql: "SELECT id FROM many WHERE ` + timed + `" }]
+`)
+		appendData(t, client, 0, `{"id":1}`)
+		catchUp(t, s, client)
+
+		require.Empty(t, findings(t, s, client, replayBytesMax))
+	})
+}

@@ -148,6 +148,12 @@ func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
 	require.Contains(t, call("POST", url+"/notes", `{"ID":1,"Text":"a secret"}`), "200")
 	require.Contains(t, call("POST", url+"/members", `{"ID":"ann"}`), "200")
 	require.Contains(t, call("GET", url+"/notes/1", ""), "200")
+	db, _, err := service.OpenDB(sqlite.At(tables))
+	require.NoError(t, err)
+	defer db.Close()
+	poll.Eventually(t, func() bool { // that read may have come from memory
+		return db.QueryRowContext(t.Context(), "SELECT 1 FROM notes, members").Scan(new(int)) == nil
+	}, time.Minute, 10*time.Millisecond)
 	signal()
 	require.Zero(t, wait())
 	require.Contains(t, verify(0, "--output", "json"), `"checks":[{"name":"report total"},{"name":"idempotency-keys"},{"name":"personal-keys"}]`)

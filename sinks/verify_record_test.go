@@ -2,13 +2,13 @@ package sinks
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/statustest"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -34,6 +34,7 @@ sink: many
 source: { record: { id: int64 } }
 views:
   - { table: many, key: { id: d.id }, count: n }
+derived:
   - { view: total, materialized: true, sql: "SELECT sum(n) AS n FROM many" }
 `)
 	r.build(BuildOptions{})
@@ -90,17 +91,19 @@ func TestARebuildEndsTheDifferencesThatItRepairs(t *testing.T) {
 }
 
 func TestVerifyLiftsTheTimeoutOfItsUser(t *testing.T) {
-	testrun.Also(testrun.OnMySQL)
 	onSystems(t, []string{"postgresql", "mariadb"}, func(t *testing.T, db string) {
 		w, client := newWorkbench(t, db), waltztest.New(t, 1).Client()
-		timed := "/*M! @@max_statement_time */ /*!80000 @@max_execution_time */ <> 0"
+		timed := "current_setting('statement_timeout') <> '0'"
 		if strings.HasPrefix(db, "postgres") {
-			timed = "current_setting('statement_timeout') <> '0'"
 			w.exec("ALTER DATABASE " + w.column("SELECT current_database()")[0] + " SET statement_timeout = '1min'")
-		} else if strings.Contains(w.column("SELECT version()")[0], "MariaDB") {
-			w = newWorkbench(t, db+"?max_statement_time=60")
 		} else {
-			w = newWorkbench(t, db+"?max_execution_time=60000")
+			timed = "@@max_statement_time <> 0"
+			u, err := url.Parse(db)
+			require.NoError(t, err)
+			user := "timed_" + u.Path[1:]
+			u.User = url.UserPassword(user, "p")
+			w.exec("CREATE USER "+user+" IDENTIFIED BY 'p' WITH MAX_STATEMENT_TIME 60", "GRANT ALL ON * TO "+user)
+			w = newWorkbench(t, u.String())
 		}
 		s := w.sink(`
 sink: many

@@ -169,7 +169,7 @@ func TestVerifyComparesWithASourceThatIsWritten(t *testing.T) {
 
 		_, err := a.sink.VerifyWith(t.Context(), nil, VerifyOptions{Record: true})
 		require.NoError(t, err)
-		require.Regexp(t, `bad: A verification has found differences in .*"table kinds"`, statustest.Inspect(t, db))
+		require.Regexp(t, `bad: A verification has found differences in .*_kinds" "view branches"`, statustest.Inspect(t, db))
 		_, err = a.sink.Rebuild(t.Context(), nil, applier.Options{})
 		require.NoError(t, err)
 		require.NotContains(t, statustest.Inspect(t, db), "A verification")

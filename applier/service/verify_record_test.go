@@ -68,7 +68,7 @@ func TestATableThatTheStatusUserCantSeeIsNotMissing(t *testing.T) {
 
 		status := statustest.Inspect(t, u.String())
 
-		require.Contains(t, status, "has stopped", "the service was inspected")
+		require.Contains(t, status, "was stopped", "the service was inspected")
 		require.NotContains(t, status, "is missing")
 	})
 }

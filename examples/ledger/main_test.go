@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -35,6 +36,9 @@ func TestScripts(t *testing.T) {
 		Setup: setUp,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits": exits, "ledger": succeeds, "tamper": tamper, "failed": failed, "foreign": foreign,
+			"status": func(ts *testscript.TestScript, _ bool, args []string) {
+				fmt.Fprint(ts.Stdout(), statustest.Inspect(t, "sqlite://"+args[0]))
+			},
 		},
 	})
 }

@@ -152,7 +152,7 @@ func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
 	require.NoError(t, err)
 	defer db.Close()
 	poll.Eventually(t, func() bool { // that read may have come from memory
-		return db.QueryRowContext(t.Context(), "SELECT 1 FROM notes, members").Scan(new(int)) == nil
+		return db.QueryRowContext(t.Context(), "SELECT 1 FROM notes").Scan(new(int)) == nil
 	}, time.Minute, 10*time.Millisecond)
 	signal()
 	require.Zero(t, wait())

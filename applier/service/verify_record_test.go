@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/verify"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/test/statustest"
 )
 
@@ -79,7 +80,7 @@ func TestEachCheckOfAServiceClearsOnlyItsOwnDifference(t *testing.T) {
 		stamp := service.On("sold", func(ctx context.Context, tx service.Tx, v sale) error {
 			return tx.Exec(ctx, `INSERT INTO stamps VALUES ($1)`, v.Seat)
 		}, service.ChangesNothing[sale]())
-		s = s.tables(`CREATE TABLE IF NOT EXISTS stamps (seat TEXT PRIMARY KEY)`)
+		s = s.tables(`CREATE TABLE stamps (seat TEXT PRIMARY KEY)`)
 		s.after([]service.Event{onSale, stamp}, sale{"A1", 1})
 		recordSQL := func() {
 			_, err := service.VerifySQL(t.Context(), s.Options, s.emptied().Database, verify.Options{Record: true}, onSale, stamp)
@@ -97,6 +98,28 @@ func TestEachCheckOfAServiceClearsOnlyItsOwnDifference(t *testing.T) {
 		recordSQL()
 		require.NotContains(t, statustest.Inspect(t, s.address), wrongStamps)
 		require.Contains(t, statustest.Inspect(t, s.address), damagedRows)
+
+		// A drop ends both. SQLite gives the new marks their old numbers.
+		s.changeByHand("DELETE FROM stamps")
+		recordSQL()
+		survey, err := servicedb.Find(t.Context(), s.address)
+		require.NoError(t, err)
+		_, err = servicedb.Drop(t.Context(), s.address, &survey.Versions[0], servicedb.DropOptions{Force: true})
+		require.NoError(t, err)
+		s.after([]service.Event{onSale, stamp}, sale{"A2", 1})
+		require.NotRegexp(t, "A verification|"+damagedRows, statustest.Inspect(t, s.address))
+	})
+}
+
+func TestATableThatTheProgramHasGivenUpMayBeDropped(t *testing.T) {
+	t.Parallel()
+	onAnySystem(t, 1, func(t *testing.T, s site) {
+		s.after([]service.Event{onSale, onFunded}, sale{"A1", 1})
+		s.after([]service.Event{onSale}, sale{"A2", 1})
+
+		s.changeByHand("DROP TABLE wallets")
+
+		require.NotContains(t, statustest.Inspect(t, s.address), "is missing")
 	})
 }
 

@@ -29,7 +29,7 @@ type Recording struct {
 func Begin(ctx context.Context, db *sql.DB, d sqldialect.Dialect, v viewstate.View) (*Recording, error) {
 	c := sqltable.Standard(db)
 	if err := c.Exec(ctx, "DELETE FROM "+heartbeat.Table+" WHERE 1 = 0"); err != nil {
-		const remedy = "as the database's owner, run waltz migrate up --heartbeats, and the SQL that waltz migrate grants prints"
+		const remedy = `run waltz migrate up --heartbeats --db "$OWNER_DB", and then the SQL of waltz migrate grants --db "$OWNER_DB" --user NAME`
 		return nil, fmt.Errorf("the verdict can't be recorded in %s: %w; %s", heartbeat.Table, err, remedy)
 	}
 

@@ -104,7 +104,7 @@ func TestEachCheckOfAServiceClearsOnlyItsOwnDifference(t *testing.T) {
 		recordSQL()
 		survey, err := servicedb.Find(t.Context(), s.address)
 		require.NoError(t, err)
-		_, err = servicedb.Drop(t.Context(), s.address, &survey.Versions[0], servicedb.DropOptions{Force: true})
+		_, err = servicedb.Drop(t.Context(), s.address, &survey.Versions[0], servicedb.DropOptions{Force: true, OwnTables: true})
 		require.NoError(t, err)
 		s.after([]service.Event{onSale, stamp}, sale{"A2", 1})
 		require.NotRegexp(t, "A verification|"+damagedRows, statustest.Inspect(t, s.address))

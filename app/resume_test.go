@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/resume"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
@@ -147,6 +148,12 @@ func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
 	require.Contains(t, call("POST", url+"/notes", `{"ID":1,"Text":"a secret"}`), "200")
 	require.Contains(t, call("POST", url+"/members", `{"ID":"ann"}`), "200")
 	require.Contains(t, call("GET", url+"/notes/1", ""), "200")
+	db, _, err := service.OpenDB(sqlite.At(tables))
+	require.NoError(t, err)
+	defer db.Close()
+	poll.Eventually(t, func() bool { // that read may have come from memory
+		return db.QueryRowContext(t.Context(), "SELECT 1 FROM notes").Scan(new(int)) == nil
+	}, time.Minute, 10*time.Millisecond)
 	signal()
 	require.Zero(t, wait())
 	require.Contains(t, verify(0, "--output", "json"), `"checks":[{"name":"report total"},{"name":"idempotency-keys"},{"name":"personal-keys"}]`)
@@ -169,6 +176,7 @@ func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
 	require.Regexp(t, `report total: WRONG\s+the report differs from its SELECT in at least 1 row`, verify(1, "--record"))
 	require.NotContains(t, verify(1), "a secret")
 	require.NotContains(t, verify(1, "--output", "json"), "known_damage", "the rows are sound")
+	require.Contains(t, statustest.Inspect(t, "sqlite://"+tables), `bad: A verification has found differences in ["report total"]`)
 
 	execIn(t, tables, `DELETE FROM waltz_keys`)
 	require.Regexp(t, `idempotency-keys: WRONG\s+partition 0: the service never applied`, verify(1))

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/matview/verify"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -120,7 +121,14 @@ func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyO
 	if err := v.readMarks(ctx); err != nil {
 		return nil, err
 	}
-	return v.all(ctx)
+	all, err := v.all(ctx)
+	if err != nil {
+		return all, err
+	}
+	if err := schemaguard.Confirm(ctx, sqltable.Standard(v.tx), v.layout.Dialect); err != nil {
+		return nil, err
+	}
+	return all, nil
 }
 
 // beginReading begins a transaction that sees one state of a database. The pool must be new.

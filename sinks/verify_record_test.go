@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -116,4 +118,17 @@ verify: [{ name: untimed, sql: "SELECT id FROM many WHERE ` + timed + `" }]
 
 		require.Empty(t, findings(t, s, client, replayBytesMax))
 	})
+}
+
+func TestARewriteDuringAVerificationRecordsNoDifference(t *testing.T) {
+	t.Parallel()
+	r := newRecordedSink(t, servers.PostgreSQL(t).NewDatabase(t))
+	rewrite := sync.OnceFunc(func() {
+		require.NoError(t, sqldb.Exec(t.Context(), r.db, "SET lock_timeout = '1min'; ALTER TABLE many__v1 ADD extra uuid DEFAULT gen_random_uuid()"))
+	})
+
+	_, err := r.VerifyWith(t.Context(), r.client, VerifyOptions{Record: true, Progress: func(string) { rewrite() }})
+
+	require.ErrorContains(t, err, "a migration has run meanwhile")
+	require.NotContains(t, statustest.Inspect(t, r.db), anyDifference)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/sql/plain"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
@@ -89,6 +90,12 @@ func (v *sourceVerifier) run(ctx context.Context) ([]Verified, error) {
 	}
 	v.tx = v.session.Target
 	all, err := v.compareAll(ctx)
+	if err == nil {
+		err = schemaguard.Confirm(ctx, sqltable.Standard(v.tx), v.o.Dialect)
+	}
+	if _, changed := errors.AsType[*schemaguard.ChangedError](err); changed {
+		return nil, errDisturbed
+	}
 	open := func(r Verified) bool { return len(r.Wrong) > 0 || r.NotChecked != "" }
 	if err != nil || slices.ContainsFunc(all, open) {
 		if disturbed := v.checkUndisturbed(ctx); disturbed != nil && (err == nil || errors.Is(disturbed, errDisturbed)) {

@@ -21,6 +21,7 @@ import (
 	"log/slog"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -196,6 +197,10 @@ func (v *verification) replayAndCompare(ctx context.Context, early *target, tabl
 			return nil, fmt.Errorf("compare the table %s: %w", t.title, err)
 		}
 		result.Tables = append(result.Tables, compared)
+	}
+
+	if err := schemaguard.Confirm(ctx, sqltable.Standard(snapshot), v.dialect); err != nil {
+		return nil, err
 	}
 	return result, nil
 }

@@ -28,6 +28,7 @@ type kind struct {
 	missing   func(err error) bool       // reports whether err means that a table is missing, or that this is not a database
 	openDB    func(address string) (*sql.DB, error)
 	isolation sql.IsolationLevel // with it, an SQL transaction sees one state
+	lock      string             // must precede the queries of such a transaction, or ""
 	open      func(ctx context.Context, k *kind, log applier.Log, address string, db *sql.DB, o applier.Options) (View, error)
 	asks      func(db asker) Querier
 
@@ -186,6 +187,11 @@ func (d Database) look(ctx context.Context, db *sql.DB, read func(ctx context.Co
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // nothing was written
+	if d.kind.lock != "" {
+		if _, err := tx.ExecContext(ctx, d.kind.lock); err != nil {
+			return err
+		}
+	}
 	return read(ctx, d.kind.asks(tx))
 }
 

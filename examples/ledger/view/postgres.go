@@ -27,6 +27,8 @@ func postgresKind() *kind {
 		prepare: func(string) error { return nil },
 		openDB:  postgres.OpenDB, openReader: postgres.OpenDB, open: openPostgres, asks: func(db asker) Querier { return numbered(plain(db)) },
 		isolation: sql.LevelRepeatableRead, missing: missingPostgres,
+		// A table is empty for a snapshot that is older than its rewrite by a migration. The snapshot begins after the lock.
+		lock: "LOCK TABLE waltz_high_water_marks, waltz_dead_letters, account, entry, posting, crossing IN ACCESS SHARE MODE",
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -66,6 +67,9 @@ func (v *versionState) read(ctx context.Context, db viewdb.DB, settled bool) (er
 		return err
 	}
 	metadata, err := state.Metadata(ctx, v.Service)
+	if err == nil {
+		err = schemaguard.Confirm(ctx, sqltable.Standard(tx), db.Dialect)
+	}
 	if err == nil {
 		v.usage, err = release.ReadUsage(metadata)
 	}

@@ -101,6 +101,9 @@ func (c *comparison) run(ctx context.Context) error {
 				deadline = time.Now().Add(c.Wait)
 			}
 		}
+		if err == nil {
+			err = c.confirm(ctx)
+		}
 		scanned = scanned || err == nil
 
 		late := time.Now().After(deadline)

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/viewfit"
@@ -55,6 +56,16 @@ func (c *comparison) renew(ctx context.Context, s *snapshot) (err error) {
 		}
 	}
 	return err
+}
+
+// confirm returns an error if a migration has emptied a table for one of the snapshots.
+func (c *comparison) confirm(ctx context.Context) error {
+	for _, s := range c.sides {
+		if err := schemaguard.Confirm(ctx, sqltable.Standard(s.tx), s.db.Dialect); err != nil {
+			return fmt.Errorf("service %s: %w", s.name, err)
+		}
+	}
+	return nil
 }
 
 // align takes new snapshots, and finds the locks between them. After errApart, a later attempt may succeed.

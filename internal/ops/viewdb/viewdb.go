@@ -13,6 +13,7 @@ import (
 	"regexp"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -101,7 +102,10 @@ func (db DB) Snapshot(ctx context.Context, read func(viewstate.Store) error) err
 		return err
 	}
 	defer tx.Rollback()
-	return read(viewstate.On(sqltable.Standard(tx), db.Dialect))
+	if err := read(viewstate.On(sqltable.Standard(tx), db.Dialect)); err != nil {
+		return err
+	}
+	return schemaguard.Confirm(ctx, sqltable.Standard(tx), db.Dialect)
 }
 
 // Stopped returns the error codes of the partitions that an error has stopped, by the numbers of their rows.

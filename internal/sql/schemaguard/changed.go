@@ -2,7 +2,6 @@ package schemaguard
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -53,11 +52,18 @@ func (e *ChangedError) Error() string {
 }
 
 // Confirm returns a [*ChangedError] if a transaction has read a table that its snapshot is too old for. Call it
-// after the last query, and before you trust any result. It takes a round trip on PostgreSQL. MySQL refuses such a
+// after the last query, and before you trust any result. It takes two round trips on PostgreSQL. MySQL refuses such a
 // read by itself, and a snapshot of SQLite includes the schema.
 func Confirm(ctx context.Context, tx sqltable.Conn, d sqldialect.Dialect) error {
 	if d != sqldialect.PostgreSQL {
 		return nil
+	}
+
+	// A role that can't check must still be able to read. Its views warn of that.
+	var allowed bool
+	err := sqltable.First(ctx, tx, `SELECT has_table_privilege('pg_catalog.pg_locks', 'SELECT') AND has_function_privilege('pg_catalog.pg_lock_status()', 'EXECUTE')`, &allowed)
+	if err != nil || !allowed {
+		return err
 	}
 
 	found, err := sqltable.Strings(ctx, tx, 1, ChangedTables)
@@ -68,18 +74,4 @@ func Confirm(ctx context.Context, tx sqltable.Conn, d sqldialect.Dialect) error 
 		return fmt.Errorf("a migration has run meanwhile, so try again: %w", &ChangedError{Name: found[0][0]})
 	}
 	return nil
-}
-
-// Read calls read with a read-only snapshot, and then [Confirm].
-func Read(ctx context.Context, db *sql.DB, d sqldialect.Dialect, read func(*sql.Tx) error) error {
-	tx, err := sqltable.BeginSnapshot(ctx, db, d)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }() // it has only read
-
-	if err := read(tx); err != nil {
-		return err
-	}
-	return Confirm(ctx, sqltable.Standard(tx), d)
 }

@@ -191,7 +191,7 @@ func (s *shop) deploy(edit func(*build)) {
 // verify records a verification under load, which must pass.
 func (s *shop) verify() {
 	scratch := s.newScratch(&site{service: &service{server: s.server}, db: s.db, pool: s.pool})
-	result, err := s.program.verify(s, s.build, verify.Options{Scratch: scratch, Migrate: s.schema.Up}) //RECORD
+	result, err := s.program.verify(s, s.build, verify.Options{Scratch: scratch, Migrate: s.schema.Up, Record: true})
 	require.NoError(s.t, err)
 	require.NoError(s.t, result.Err(), result.String())
 }

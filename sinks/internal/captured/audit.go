@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -67,6 +68,9 @@ func (a *auditor) lostRows(ctx context.Context) bool {
 		return false
 	}
 	next, gone, err := a.layout.Resample(ctx, sqltable.Standard(tx), a.mirror.changes.View, a.sample)
+	if err == nil && len(gone) > 0 {
+		err = schemaguard.Confirm(ctx, sqltable.Standard(tx), a.store.dialect)
+	}
 	if err != nil || tx.Rollback() != nil {
 		return false
 	}

@@ -13,7 +13,9 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/extsort"
 	"github.com/waltz-log/waltz/internal/matview/verify"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // progressRows is the number of rows between two lines of progress.
@@ -89,7 +91,12 @@ func (s side) read(ctx context.Context, query string, do func(*sql.Rows) error) 
 		if err := rows.Err(); err != nil {
 			return &readError{s.name, err}
 		}
-		return nil
+
+		if s.name == "source" { // see Disturbed
+			return nil
+		}
+		_ = rows.Close()                                                    // it has no further error after rows.Err
+		return schemaguard.Confirm(ctx, sqltable.Standard(s.tx), s.dialect) // while the attempt has its locks
 	})
 }
 

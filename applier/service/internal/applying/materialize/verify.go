@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/matview/verify"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -68,5 +69,12 @@ func (k *keeper) compare(ctx context.Context, r *model.Report) (verify.Result, e
 	}
 
 	v := k.plan.View(r.Name)
-	return verify.Compare(ctx, tx, k.Dialect, verify.View{Columns: v.Columns, Stored: v.Select, Select: k.selects[v.Name], Clock: k.plan.ClockOf(v.Name)})
+	result, err := verify.Compare(ctx, tx, k.Dialect, verify.View{Columns: v.Columns, Stored: v.Select, Select: k.selects[v.Name], Clock: k.plan.ClockOf(v.Name)})
+	if err != nil {
+		return result, err
+	}
+	if err := schemaguard.Confirm(ctx, c, k.Dialect); err != nil {
+		return verify.Result{}, err
+	}
+	return result, nil
 }

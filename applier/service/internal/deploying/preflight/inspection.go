@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -132,7 +133,10 @@ func (f *inspection) snapshot(ctx context.Context, v *survey.Version, read func(
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // it has written nothing
-	return read(ctx, model.View{SQL: f.Handle(tx), Dialect: f.Dialect})
+	if err := read(ctx, model.View{SQL: f.Handle(tx), Dialect: f.Dialect}); err != nil {
+		return err
+	}
+	return schemaguard.Confirm(ctx, sqltable.Standard(tx), f.Dialect)
 }
 
 // nextVersion returns the lowest Version above all versions that have tables.

@@ -14,7 +14,7 @@ import (
 )
 
 // Number is the version number of this release. CHANGELOG.md has a section for it, and scripts/dist.sh reads it.
-const Number = "0.8.0"
+const Number = "0.9.0"
 
 // The versions of the protocol. Raise Protocol whenever a peer must not be sent something new unless
 // it understands it, such as a reason for a refusal.

@@ -20,9 +20,10 @@ const (
 	fifthRelease   = "c210a45d"
 	sixthRelease   = "3b76fe7d"
 	seventhRelease = "d35a0b6a"
+	eighthRelease  = "9f66ba9c"
 
 	// newest runs every check.
-	newest = seventhRelease
+	newest = eighthRelease
 )
 
 // older lists the checks that each earlier release still runs.
@@ -81,6 +82,14 @@ var older = map[string][]check{
 		// Its table of keys has no owners, and its instances can't say which master secrets they have.
 		checkSealedValues,
 	},
+	seventhRelease: {
+		// Its views remember no kinds.
+		checkLedgerAndSinks,
+		// Its published declarations lack discards, and the details of sites and databases.
+		checkDeclarations, checkSites, checkDigests,
+		// Its backups have only one table of keys.
+		checkKeysInABackup,
+	},
 }
 
 // check names a test that can run against several releases. A test of something that only one
@@ -123,6 +132,7 @@ const (
 	checkKeysInABackup
 	checkKeyOwners
 	checkSubscriptions
+	checkViewKinds
 
 	// Processes of two releases together.
 	checkOldClient

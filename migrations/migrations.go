@@ -163,13 +163,13 @@ func New(db *sql.DB, dialect Dialect, o Options) (*Migrator, error) {
 func (m *Migrator) Known() int64 { return m.known[len(m.known)-1].Version }
 
 func (m *Migrator) provider() (*goose.Provider, error) {
-	return newProvider(m.db, m.dialect, m.files, m.table)
+	return newProvider(m.db, m.dialect, m.files, m.table, false)
 }
 
-func newProvider(db *sql.DB, d Dialect, files fs.FS, table string) (*goose.Provider, error) {
+func newProvider(db *sql.DB, d Dialect, files fs.FS, table string, registry bool) (*goose.Provider, error) {
 	dialect := map[Dialect]database.Dialect{SQLite: goose.DialectSQLite3, Postgres: goose.DialectPostgres, MySQL: goose.DialectMySQL}[d]
 	p, err := goose.NewProvider(dialect, db, files,
-		goose.WithTableName(table), goose.WithDisableGlobalRegistry(true), goose.WithLogger(goose.NopLogger()))
+		goose.WithTableName(table), goose.WithDisableGlobalRegistry(!registry), goose.WithLogger(goose.NopLogger()))
 	if err != nil {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"regexp"
 
 	"github.com/pressly/goose/v3"
@@ -25,6 +26,11 @@ type Program struct {
 	Folder string
 	// VersionTable is where goose records the program's migrations. Default goose_db_version.
 	VersionTable string
+	// GoMigrations says whether the migrations in Go are this program's. Those are the ones that functions such as
+	// goose.AddMigrationContext have registered, for the whole executable. Default [WarnOfRegistered].
+	GoMigrations GoMigrations
+	// Logger gets the warnings of Up. Default slog.Default().
+	Logger *slog.Logger
 }
 
 // Up creates or updates Waltz's tables, with the optional ones for heartbeats and kinds, and then the program's.
@@ -51,6 +57,9 @@ func (p Program) Up(ctx context.Context, db *sql.DB) error {
 			if err := versions.createVersionTable(ctx); err != nil {
 				return err
 			}
+		}
+		if err := p.checkLeftOut(ctx, db, own); err != nil {
+			return err
 		}
 		if _, err := own.Up(ctx); err != nil {
 			return fmt.Errorf("migrate the program's tables: %w", err)
@@ -108,13 +117,17 @@ func (p Program) provider(db *sql.DB) (*goose.Provider, error) {
 	if p.Files == nil {
 		return nil, errors.New("migrations: Program.Files is nil: want the program's SQL files")
 	}
+	if p.GoMigrations < WarnOfRegistered || p.GoMigrations > SkipRegistered {
+		return nil, fmt.Errorf("migrations: Program.GoMigrations is %d: want WarnOfRegistered, RunRegistered or SkipRegistered", p.GoMigrations)
+	}
+
 	folder := cmp.Or(p.Folder, ".")
 	files, err := fs.Sub(p.Files, folder)
 	if err != nil {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}
 
-	own, err := newProvider(db, p.Dialect, files, p.versionTable())
+	own, err := newProvider(db, p.Dialect, files, p.versionTable(), p.GoMigrations == RunRegistered)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return nil, fmt.Errorf("%w in the folder %q of Program.Files: want files with names such as 00001_items.sql", err, folder)
 	}

@@ -151,6 +151,21 @@ func TestMirrorNamesTheRemedy(t *testing.T) {
 	require.Contains(t, warnings[0], "skips changes of its table that have kind 1")
 }
 
+func TestMirrorSaysWhenItStopsCheckingSkippedKinds(t *testing.T) {
+	s := mirrorOf(t, "changes: debezium", "mirror: true, columns: { id: int64 }, kind: 2")
+	var warnings []string
+	s.spec.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
+	e := s.spec.rules.Evaluator()
+
+	for header := range int32(1100) {
+		_, err := e.Changes(rules.Transaction{Header: 10 + header, Data: []byte(`{}`)})
+		require.NoError(t, err)
+	}
+
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], "no longer checks")
+}
+
 // A wide mirror, a materialized view and a replay follow updates that lack values, changed keys and truncates.
 func TestMirrorKeepsValuesThatWereNotSent(t *testing.T) {
 	testrun.Long(t)

@@ -11,14 +11,11 @@ import (
 
 // Found says which fields some transactions have.
 type Found struct {
-	Unknown []string // paths that the type lacks; at most UnknownMax
+	Unknown []string // paths that the type lacks
 
 	low  uint64 // bit i is set for Shape.Fields[i]
 	high []int  // the indexes of the others
 }
-
-// UnknownMax is the largest number of unknown fields that are told apart.
-const UnknownMax = 100
 
 // Has reports whether Shape.Fields[i] was found.
 func (f *Found) Has(i int) bool {
@@ -36,20 +33,37 @@ func (f *Found) add(i int) {
 	}
 }
 
-func (f *Found) addUnknown(path string) {
-	if len(f.Unknown) < UnknownMax && !slices.Contains(f.Unknown, path) {
-		f.Unknown = append(f.Unknown, path)
-	}
+// Includes reports whether f has all fields of the type that other has.
+func (f *Found) Includes(other *Found) bool {
+	lacks := func(i int) bool { return !f.Has(i) }
+	return other.low&^f.low == 0 && !slices.ContainsFunc(other.high, lacks)
 }
 
-// Add adds what was found in another transaction.
+// Add adds the fields of the type that were found in another transaction. It does not change Unknown.
 func (f *Found) Add(other *Found) {
 	f.low |= other.low
 	for _, i := range other.high {
 		f.add(i)
 	}
-	for _, path := range other.Unknown {
-		f.addUnknown(path)
+}
+
+// Paths collects the paths of fields, each once. The zero value is empty.
+type Paths struct {
+	List []string // in the order in which they were added
+	has  map[string]bool
+}
+
+// Add adds the paths that are new.
+func (p *Paths) Add(paths ...string) {
+	for _, path := range paths {
+		if p.has[path] {
+			continue
+		}
+		if p.has == nil {
+			p.has = map[string]bool{}
+		}
+		p.has[path] = true
+		p.List = append(p.List, path)
 	}
 }
 
@@ -57,6 +71,8 @@ type scanner struct {
 	in    bytes.Buffer
 	json  jsontext.Decoder
 	found Found
+
+	unknown Paths // only the size of the data limits them, because a guard must see each one
 }
 
 var scanners = sync.Pool{New: func() any { return new(scanner) }}
@@ -71,6 +87,8 @@ func (s *Shape) Scan(data []byte) Found {
 	c.in, c.found = *bytes.NewBuffer(data), Found{}
 	c.json.Reset(&c.in, lenient...)
 	_ = c.value(s.root) // decoding reports it
+	c.found.Unknown = c.unknown.List
+	c.unknown = Paths{}
 	return c.found
 }
 
@@ -122,7 +140,7 @@ func (c *scanner) name(n *node) (*node, error) {
 			return m.node, nil
 		}
 	}
-	c.found.addUnknown(join(n.path, string(name[:min(len(name), nameMax)])))
+	c.unknown.Add(join(n.path, string(name[:min(len(name), nameMax)])))
 	return &node{}, nil
 }
 
@@ -134,4 +152,23 @@ func Covers(names []string, path string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		return name == "*" || path == name || strings.HasPrefix(path, name+".")
 	})
+}
+
+// Lacks reports whether [Shape.Scan] would find a field unknown, or an object in which that field is.
+func (s *Shape) Lacks(path string) bool { return s.root.lacks(path, nil) }
+
+func (n *node) lacks(path string, lists []*node) bool {
+	if n.elem != nil && !slices.Contains(lists, n) { // a type may be a list of itself
+		return n.elem.lacks(path, append(lists, n))
+	}
+
+	for name, m := range n.members {
+		if strings.EqualFold(name, path) {
+			return false
+		}
+		if len(path) > len(name) && strings.EqualFold(name+".", path[:len(name)+1]) {
+			return m.lacks(path[len(name)+1:], nil)
+		}
+	}
+	return n.members != nil
 }

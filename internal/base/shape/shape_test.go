@@ -159,3 +159,21 @@ func TestTruncated(t *testing.T) {
 	require.ErrorContains(t, s.Truncated([]byte(`{"Small":{"a":0.123456789}}`)), "than a float32 holds")
 	require.ErrorContains(t, s.Truncated([]byte(`{"Large":9007199254740993}`)), "than a float64 holds")
 }
+
+func TestLacksFindsTheFieldsThatAScanFindsUnknown(t *testing.T) {
+	type lists []lists
+	s := Of(reflect.TypeFor[struct {
+		Lines  []struct{ Price int }
+		ByName map[string]struct{ Price int }
+		Raw    json.RawMessage
+		Lists  lists
+		Dotted int `json:"a.b"`
+	}](), true)
+
+	for _, path := range []string{"Lines", "lines.price", "ByName.Price", "Raw.anything", "Lists.anything", "a.b"} {
+		require.False(t, s.Lacks(path), path)
+	}
+	for _, path := range []string{"Tip", "Lines.Discount", "ByName.Discount", "Meta.Source", "LinesPrice"} {
+		require.True(t, s.Lacks(path), path)
+	}
+}

@@ -68,6 +68,10 @@ func (d *mirrorDecoder) checkSkipped(header int32, data []byte) {
 		return
 	}
 	d.skipped[header] = true
+	if len(d.skipped) == skippedKindsMax {
+		d.sink.mirrors[0].warnf("the sink has skipped %d kinds, and no longer checks whether further ones have changes of a mirrored table: compare the kinds of its mirrors with waltz log kinds", skippedKindsMax)
+	}
+
 	table, is, _ := d.Open(data) // other data is what kind is for
 	if _, err := d.Operation(); !is || err != nil || len(table) == 0 {
 		return

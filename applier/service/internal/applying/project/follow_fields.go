@@ -14,8 +14,9 @@ const fieldSampleSize = 10
 
 // fieldSample has the fields of a followed kind's first transactions.
 type fieldSample struct {
-	found shape.Found
-	size  int
+	found  shape.Found
+	others shape.Paths // some fields that the type lacks, for the message
+	size   int
 }
 
 // SampleFields returns the step that warns of misspelled fields in the types of followed kinds. Those
@@ -42,12 +43,18 @@ func (d *Decoder) SampleFields() Step {
 	}
 }
 
+// otherFieldsMax limits the unknown fields that a message names.
+const otherFieldsMax = 100
+
 func (d *Decoder) sample(s *fieldSample, t *model.Transaction) {
 	if s.size == fieldSampleSize {
 		return
 	}
 	s.size++
 	s.found.Add(&t.Found)
+	room := min(len(t.Found.Unknown), otherFieldsMax-len(s.others.List))
+	s.others.Add(t.Found.Unknown[:room]...)
+
 	var missing []string
 	for i, f := range t.Kind.Shape.Fields {
 		if !s.found.Has(i) && !slices.Contains(t.Kind.OptionalFields, f.Path) {
@@ -56,6 +63,6 @@ func (d *Decoder) sample(s *fieldSample, t *model.Transaction) {
 	}
 	if len(missing) > 0 && (s.size == fieldSampleSize || len(missing) == len(t.Kind.Shape.Fields)) {
 		d.Logger.Once("followed fields", t.Kind.Name, "the type of a followed kind has fields that its transactions have lacked so far, so they are zero: if one is misspelled, correct it and raise Options.Version",
-			"kind", t.Kind.Name, "fields", missing, "other_fields_in_the_log", s.found.Unknown)
+			"kind", t.Kind.Name, "fields", missing, "other_fields_in_the_log", s.others.List)
 	}
 }

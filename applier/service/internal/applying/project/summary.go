@@ -12,8 +12,9 @@ import (
 // kindSummary collects what the transactions of one kind in a batch have.
 type kindSummary struct {
 	registry.Seen
-	found shape.Found
-	whole bool // one has all fields of this program
+	found   shape.Found
+	unknown shape.Paths
+	whole   bool // one has all fields of this program
 }
 
 // summarize returns what the transactions of each kind have, in the order in which the kinds appear.
@@ -33,7 +34,8 @@ func (p *Projector) summarize(batch []*model.Transaction) (all []*registry.Seen)
 			continue
 		}
 		k.found.Add(&t.Found)
-		k.Unknown = k.found.Unknown
+		k.unknown.Add(t.Found.Unknown...)
+		k.Unknown = k.unknown.List
 		for _, path := range t.Found.Unknown {
 			if c.Took(model.OwnFieldLock(path)) {
 				k.Skippable = xslices.AppendNew(k.Skippable, path)

@@ -77,6 +77,9 @@ func (o *Omissions) check(ctx context.Context, c *waltz.Committed, part omission
 		return model.Outdated(c, "this instance does not know %s, and the tables have it: start the version that knows it", what)
 	}
 	o.allowed.Store(part, true)
-	o.count.Add(1)
+	if o.count.Add(1) == omissionsMax {
+		o.Metadata.Logger.Warn("this instance skips so many kinds and fields that it no longer checks whether a newer release applies further ones: "+
+			"stop it before a newer release uses a new kind or field", "limit", omissionsMax)
+	}
 	return nil
 }

@@ -191,8 +191,15 @@ func (a *admission) kind(k *Declared) {
 
 // fields compares the fields of a kind with the record. first is the state of new ones.
 func (a *admission) fields(k *Declared, was *Kind, first State) {
+	full := len(was.Fields) >= fieldsMax
 	for _, f := range k.Fields {
 		a.about(findings.Field, k.Name+"."+f.Path)
+
+		// A full record takes no more skipped fields, so only the log knows of them.
+		if full && was.field(f.Path) == nil && a.Passed(k.Header, f.Path) {
+			put(&was.Fields, f.Path, &Part{State: skipped})
+		}
+
 		part := was.field(f.Path)
 		switch {
 		case part == nil:

@@ -43,7 +43,7 @@ requests that it has accepted, and ends with exit code 0.
 
 If the log can't be reached, writes are refused with status 503. One at a time waits for the
 log, up to --request-max. The others are refused at once.`,
-		Example: `  ledger serve --log waltz://127.0.0.1:7171 --db sqlite:///tmp/bank/view.db --listen 127.0.0.1:8080
+		Example: `  ledger serve --edition 2 --log waltz://127.0.0.1:7171 --db sqlite:///tmp/bank/view.db --listen 127.0.0.1:8080
   curl -X PUT -H 'Content-Type: application/json' -d '{"deposit_minor":10000}' http://127.0.0.1:8080/v1/accounts/1
   curl -H 'Content-Type: application/json' -H 'Idempotency-Key: rent-2026-01' \
     -d '{"from":1,"to":2,"amount_minor":2500}' http://127.0.0.1:8080/v1/transfers`,

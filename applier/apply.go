@@ -201,7 +201,7 @@ func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside) (at int, err 
 		Ref: w.ref, Old: p.old, New: p.new, Stamp: b.stampOf(p.new), Epoch: w.epoch, Owner: w.a.o.Instance,
 		Transactions: max(0, b.effects(p)-aside.items()), Skipped: aside.skipped, Release: w.row.Release,
 		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(), Expected: w.expect(w.quarantine.digest, p.old),
-		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp, Bookkeeping: w.skips.Statement(b.skipsOf(p)),
+		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp, Bookkeeping: w.recorder.Statement(b.skipsOf(p), b.uses.UpTo(p.new)),
 		Work: func(context.Context, Tx) error { return nil },
 	}
 	if w.a.o.Mode == ModeLease {
@@ -240,7 +240,7 @@ func graceful(ctx context.Context, grace time.Duration) (context.Context, func()
 // committed records the results of a step.
 func (w *worker[Tx, S]) committed(b *batch[Tx], p part, aside *setAside, took time.Duration) {
 	w.noteSetAside(aside)
-	w.skips.Committed(b.skipsOf(p))
+	w.recorder.Committed(b.skipsOf(p), b.uses.UpTo(p.new))
 	w.row.Stamp = b.stampOf(p.new)
 	w.moved(p, max(0, b.effects(p)-aside.items()), took)
 }

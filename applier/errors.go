@@ -38,6 +38,9 @@ var (
 	ErrLateHandler = kinds.ErrLate
 	// ErrSecondVersion means that edition 2 refuses to begin a version beside another one. See Options.OwnTables.
 	ErrSecondVersion = errors.New("the schema has another version of the view")
+	// ErrSecondView means that edition 2 refuses to begin a view beside another one that has applied one of its
+	// kinds. Run returns it. See Options.OwnTables.
+	ErrSecondView = errors.New("another view has applied the same kinds in the schema")
 
 	// The following errors stop a view, or Open returns them. Their texts say what has
 	// happened to which partition, and what to do.

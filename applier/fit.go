@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/history"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -45,6 +46,8 @@ func Fits(ctx context.Context, log Log, row driver.Row) (behind int64, _ error) 
 // is damaged.
 func checkRow(row driver.Row, logID string) error {
 	switch {
+	case row.Code == viewstate.CodeDropped: // it has lost its log's ID, too
+		return damagedError(row)
 	case row.LogID != logID:
 		return otherLogError(row.Name, row.Partition, row.LogID, logID)
 	case row.Damaged:
@@ -112,6 +115,11 @@ func feedError(row driver.Row, err error) error {
 }
 
 func damagedError(row driver.Row) error {
+	if row.Code == viewstate.CodeDropped {
+		text := fmt.Sprintf("view %s: version %d was removed by waltz view drop, and would apply the whole log to its tables again: %s",
+			row.Name, row.Version, viewstate.DroppedRemedy(viewstate.View{Name: row.Name, Version: row.Version}))
+		return &worded{text, []error{ErrInconsistent}}
+	}
 	if inconsistencies[row.Code] != "" {
 		return &inconsistentError{row.Ref, row.Code}
 	}

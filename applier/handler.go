@@ -130,17 +130,19 @@ func shapeOf[T any](kind waltz.Kind[T]) *shape.Shape {
 	return shape.Of(reflect.TypeFor[T](), true)
 }
 
-// checkFields returns an [ErrOutdated] if some data has a field that the handler neither knows nor ignores.
-func (h *Handler[Tx]) checkFields(data []byte) error {
+// checkFields returns the fields of some data, or an [ErrOutdated] if the handler neither knows nor ignores one.
+func (h *Handler[Tx]) checkFields(data []byte) (found shape.Found, _ error) {
 	if h.shape == nil {
-		return nil
+		return found, nil
 	}
-	for _, path := range h.shape.Scan(data).Unknown {
+
+	found = h.shape.Scan(data)
+	for _, path := range found.Unknown {
 		if !shape.Covers(h.ignoring, path) {
-			return unknownPart{viewstate.AwaitsField + path}
+			return found, unknownPart{viewstate.AwaitsField + path}
 		}
 	}
-	return nil
+	return found, nil
 }
 
 // Named returns the handler with another name for its kind, for logs and errors. Handlers of

@@ -47,7 +47,9 @@ func (a *Applier[Tx, S]) runWithHeartbeat(ctx context.Context) error {
 	w := heartbeat.Start(heartbeat.Options{
 		Subject:  heartbeat.Subject{Kind: heartbeat.View, Name: a.o.Name, Version: a.o.Version},
 		Instance: a.o.Instance, DB: db, Dialect: sqldialect.Of(a.o.Heartbeat.Dialect), Board: board, Logger: a.logger,
-		State: func(context.Context) heartbeat.State { return heartbeat.State{Release: version.Own().Release} },
+		State: func(context.Context) heartbeat.State {
+			return heartbeat.State{Release: version.Own().Release, Edition: a.o.Edition}
+		},
 	})
 	w.TakeTurns(a.db)
 

@@ -20,7 +20,7 @@ type reading struct {
 	strict    bool // edition 2
 	unknown   UnknownHeaders
 	letters   bool // the transactions are dead letters, which need a handler
-	remembers bool // skipped kinds are stored
+	remembers bool // skipped and applied kinds are stored
 	ignores   map[waltz.Header]bool
 	ownKinds  *sync.Map // headers whose names have shown that they are Waltz's own
 	facts     viewstate.KindFacts
@@ -75,7 +75,7 @@ func (r *reading) equal(other *reading, mark waltz.ID) bool {
 // loadReading reads the rules again if the epoch has changed, as every change of them makes it. It ends a
 // worker whose feed has used other rules.
 func (w *worker[Tx, S]) loadReading(ctx context.Context) error {
-	if w.skips != nil && w.readingEpoch == w.row.Epoch {
+	if w.recorder != nil && w.readingEpoch == w.row.Epoch {
 		return nil
 	}
 
@@ -100,7 +100,7 @@ func (w *worker[Tx, S]) loadReading(ctx context.Context) error {
 		w.reading = now
 	}
 	w.readingEpoch = w.row.Epoch
-	w.skips = w.a.kinds.Skips(w.ref.Partition, now.facts)
+	w.recorder = w.a.kinds.Recorder(w.ref.Partition, now.facts)
 	return nil
 }
 
@@ -156,8 +156,10 @@ func (a *Applier[Tx, S]) Understands(c *waltz.Committed) bool {
 		if h.headers != nil && !slices.Contains(h.headers, c.Header) {
 			continue
 		}
-		if r.strict && h.checkFields(c.Data) != nil {
-			return false
+		if r.strict {
+			if _, err := h.checkFields(c.Data); err != nil {
+				return false
+			}
 		}
 		handled = true
 	}

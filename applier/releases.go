@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/kinds"
+	"github.com/waltz-log/waltz/applier/internal/opened"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/concern"
@@ -20,11 +21,18 @@ import (
 
 // newRegister collects what the options and handlers declare about kinds.
 func (a *Applier[Tx, S]) newRegister() (*kinds.Register, error) {
-	r := kinds.Release{Handles: map[waltz.Header]string{}, FromNowOn: map[waltz.Header]bool{}, Ignores: map[waltz.Header]bool{}}
+	r := kinds.Release{
+		Handles: map[waltz.Header]string{}, FromNowOn: map[waltz.Header]bool{}, Ignores: map[waltz.Header]bool{},
+		Types: map[waltz.Header][]kinds.Type{}, Strict: a.o.Edition >= edition.Second,
+	}
 	for _, h := range a.handlers {
+		r.HandlesAll = r.HandlesAll || h.headers == nil
 		for _, header := range h.headers {
 			r.Handles[header] = cut(cmp.Or(h.names[header], h.kind), kindMax)
 			r.FromNowOn[header] = r.FromNowOn[header] || h.fromNowOn
+			if h.shape != nil {
+				r.Types[header] = append(r.Types[header], kinds.Type{Shape: h.shape, Ignoring: h.ignoring})
+			}
 		}
 	}
 	for _, kind := range a.o.Ignore {
@@ -37,7 +45,7 @@ func (a *Applier[Tx, S]) newRegister() (*kinds.Register, error) {
 
 	register := &kinds.Register{
 		View: viewstate.View{Name: a.o.Name, Version: a.o.Version}, Release: r,
-		RefuseLate: a.o.Edition >= edition.Second, Logger: a.logger,
+		Logger: a.logger, Search: a.searchKinds,
 	}
 	if !a.o.NoKinds {
 		register.DB, _ = a.db.(kinds.Database)
@@ -45,8 +53,54 @@ func (a *Applier[Tx, S]) newRegister() (*kinds.Register, error) {
 	return register, nil
 }
 
-// enterRelease stores the kinds of this release. After a transient error, Run does that before its first batch.
+// searchKinds implements [kinds.Register.Search].
+func (a *Applier[Tx, S]) searchKinds(ctx context.Context, m viewstate.Mark, headers []waltz.Header) (map[waltz.Header]waltz.ID, error) {
+	end, err := a.log.HighWaterMark(ctx, m.Partition)
+	last := min(m.HighWaterMark, end) // the log may have lost its tail, which Run reports
+	if err != nil || last == waltz.None {
+		return nil, err
+	}
+	feed, err := a.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: m.Partition, Headers: headers})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = feed.Close() }() // it was only read
+
+	found := map[waltz.Header]waltz.ID{}
+	for {
+		in, err := feed.Next(ctx, 0)
+		if err != nil {
+			return found, err
+		}
+		for _, c := range in.Transactions {
+			if c.ID <= last && slices.Contains(headers, c.Header) {
+				found[c.Header] = c.ID
+			}
+		}
+		if in.HighWaterMark >= last || len(found) == len(headers) {
+			return found, nil
+		}
+	}
+}
+
+// announce tells the other views of this process that this one is open, and logs an old edition.
+func (a *Applier[Tx, S]) announce() {
+	if a.o.hosted {
+		return
+	}
+	opened.Add(opened.View{View: a.kinds.View, LogID: a.identity.LogID})
+	if a.o.Edition < edition.Second {
+		a.logger.Info("the view has edition 1, so it skips the kinds and fields that it does not know: set Edition: 2 in its options")
+	}
+}
+
+// enterRelease stores the kinds of this release. After a transient error, or if an overlap holds the view, Run does
+// that before its first batch.
 func (a *Applier[Tx, S]) enterRelease(ctx context.Context) error {
+	if a.overlap.holds {
+		return nil
+	}
+
 	_, err := a.kinds.Load(ctx)
 	if errors.Is(err, ErrLateHandler) {
 		return fmt.Errorf("view %s: %w", a.o.Name, err)

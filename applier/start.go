@@ -32,10 +32,13 @@ func (p *partition[Tx, S]) beforeStart(row driver.Row) bool {
 	return row.HighWaterMark == waltz.None && p.start != waltz.None
 }
 
+// startOwner is the owner of a row that only [Applier.StartAfter] has moved.
+const startOwner = "start"
+
 // moveToStart stores the first mark of a row, unless another instance has changed the row.
 func (p *partition[Tx, S]) moveToStart(ctx context.Context, row driver.Row) error {
 	err := p.step(ctx, &driver.Step[Tx]{
-		Ref: p.ref, Old: waltz.None, New: p.start, Epoch: row.Epoch, Owner: "start",
+		Ref: p.ref, Old: waltz.None, New: p.start, Epoch: row.Epoch, Owner: startOwner,
 		Work: func(context.Context, Tx) error { return nil },
 	})
 	if errors.Is(err, driver.ErrLost) {

@@ -23,12 +23,14 @@ func newViewDrop() *command {
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "drop NAME",
 		Short: "Remove an abandoned version of an applier's view",
-		Long: `Remove what Waltz keeps for one version of a view with handlers: its high-water marks,
-idempotency keys, dead letters, kinds and heartbeats. Stop the version's instances first.
+		Long: `Remove what Waltz keeps for one version of a view with handlers: its idempotency keys,
+dead letters and heartbeats. The status no longer shows it. Stop the version's instances
+first.
 
-The version's own tables stay. Drop them, too, because a new start of this version would
-apply the whole log to them again. If the command is interrupted, run it again with
---force.`,
+The version's own tables stay. If it has applied transactions, it can't start in this
+schema again, because it would apply the whole log to those tables a second time. Once you
+have dropped or emptied them, --tables-empty lifts that refusal. If the command is
+interrupted, run it again with --force.`,
 		Example: "  waltz view drop stock --version 2 --db postgres://owner@localhost/stock",
 		Args:    cobra.ExactArgs(1),
 	})
@@ -37,6 +39,7 @@ apply the whole log to them again. If the command is interrupted, run it again w
 	f.IntVar(&flags.version, "version", 0, "version to remove")
 	f.DurationVar(&flags.options.Idle, "idle", 10*time.Second, "refuse a version that an instance has written within this time")
 	f.BoolVar(&flags.options.Force, "force", false, "also remove the only version, or one that runs")
+	f.BoolVar(&flags.options.TablesEmpty, "tables-empty", false, "confirm that the version's tables are dropped or empty, so that it may begin again")
 	need(cmd, "version")
 	return cmd
 }
@@ -57,20 +60,24 @@ func (flags *viewDropFlags) run(ctx context.Context, cmd *invocation, args []str
 
 	view := viewstate.View{Name: args[0], Version: flags.version}
 	about := fmt.Sprintf("version %d of view %s", view.Version, view.Name)
-	var found bool
+	var dropped viewedit.Dropped
 	err := viewdb.With(cmd.db, func(db viewdb.DB) (err error) {
-		found, err = viewedit.Drop(ctx, db, view, flags.options)
+		dropped, err = viewedit.Drop(ctx, db, view, flags.options)
 		return err
 	})
 	if err != nil {
 		return blameSchema(ctx, cmd.db, fmt.Errorf("remove %s: %w", about, err))
 	}
-	if !found {
+	if !dropped.Found {
 		return fmt.Errorf("the database has no %s; to see what there is: waltz dead list", about)
 	}
 
 	return printResult(cmd, viewDropResult{view.Name, view.Version, true}, func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, "%s is removed; drop the tables that only it has used, too, because a new start would apply the whole log to them again\n", about)
+		next := "a new start would begin with the log's first transaction"
+		if dropped.Guarded {
+			next = "drop the tables that only it has used, too; it can't start here again until you repeat this command with --tables-empty"
+		}
+		_, err := fmt.Fprintf(w, "%s is removed; %s\n", about, next)
 		return err
 	})
 }

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -29,11 +32,13 @@ var ErrLate = errors.New("the handler comes too late")
 
 // Register is the access of one instance to what its view remembers. Its methods may be called concurrently.
 type Register struct {
-	DB         Database // nil: the view remembers nothing
-	View       viewstate.View
-	Release    Release
-	RefuseLate bool
-	Logger     *slog.Logger
+	DB      Database // nil: the view remembers nothing
+	View    viewstate.View
+	Release Release
+	Logger  *slog.Logger
+	// Search returns a transaction up to a mark for each of some kinds that the log has there. It is called
+	// only for the new handlers of a view that has skipped more kinds than it remembers.
+	Search func(context.Context, viewstate.Mark, []waltz.Header) (map[waltz.Header]waltz.ID, error)
 
 	entered atomic.Bool
 	off     atomic.Bool // the table can't be used
@@ -61,7 +66,9 @@ func (r *Register) Load(ctx context.Context) (viewstate.KindFacts, error) {
 
 	facts, err := r.load(ctx)
 	if err == nil {
-		r.entered.Store(true)
+		if !r.entered.Swap(true) {
+			r.logUnknownParts(facts)
+		}
 		r.latest.Store(&facts)
 		r.logMissed(facts)
 		return facts, nil
@@ -91,19 +98,29 @@ func (r *Register) load(ctx context.Context) (facts viewstate.KindFacts, _ error
 		}
 	}
 
+	var marks []viewstate.Mark
 	err := r.DB.ReadState(ctx, func(s viewstate.Store) (err error) {
 		facts, err = s.KindFacts(ctx, r.View)
+		if err == nil && starting {
+			marks, err = s.Marks(ctx, r.View)
+		}
 		return err
 	})
-	if err != nil || !changes(facts, edit) {
+	if err != nil || !changes(facts, marks, edit) {
 		return facts, err
 	}
+	forgotten := r.forgottenSkips(ctx, facts, marks)
 
 	var late []waltz.Header
 	err = r.DB.EditState(ctx, func(s viewstate.Store) error {
 		return s.EditKindFacts(ctx, r.View, func(stored viewstate.KindFacts, marks []viewstate.Mark) {
 			facts = stored
-			if starting && r.RefuseLate {
+			for h, position := range forgotten {
+				if !stored.EverHandled(h) { // otherwise another instance of this release was faster
+					stored[fact(h, viewstate.Skipped)] = position
+				}
+			}
+			if starting && r.Release.Strict {
 				late = r.Release.late(stored)
 			}
 			if len(late) == 0 {
@@ -115,6 +132,33 @@ func (r *Register) load(ctx context.Context) (facts viewstate.KindFacts, _ error
 		return nil, r.lateError(facts, late[0])
 	}
 	return facts, err
+}
+
+// forgottenSkips searches the log for the kinds of new handlers, if the view may have skipped them without a record.
+// It returns a position for each kind that it finds.
+func (r *Register) forgottenSkips(ctx context.Context, facts viewstate.KindFacts, marks []viewstate.Mark) map[waltz.Header]string {
+	// Handled kinds count, too, because FromNowOn turns a skipped kind into a handled one.
+	mayBeFull := len(facts.With(viewstate.Skipped))+len(facts.With(viewstate.Handled)) >= skippedMax
+	doubtful := slices.DeleteFunc(slices.Collect(maps.Keys(r.Release.Handles)), func(h waltz.Header) bool {
+		return facts.EverHandled(h) || facts.Has(h, viewstate.Skipped)
+	})
+	if !mayBeFull || len(doubtful) == 0 {
+		return nil
+	}
+
+	r.Logger.Info("the view remembers only some of its skipped kinds, so it searches the log for the kinds of new handlers", "limit", skippedMax)
+	positions := map[waltz.Header]string{}
+	for _, m := range marks {
+		found, err := r.Search(ctx, m, doubtful)
+		if err != nil {
+			r.Logger.Warn("can't tell whether the view has skipped transactions that its new handlers need: if such transactions exist, rebuild the view",
+				"partition", m.Partition, "error", err)
+		}
+		for h, id := range found {
+			positions[h] = fmt.Sprintf("%d:%d", m.Partition, id)
+		}
+	}
+	return positions
 }
 
 // probe makes sure that no batch will fail because of the table.
@@ -134,9 +178,16 @@ func (r *Register) probe(ctx context.Context) error {
 }
 
 func (r *Register) lateError(facts viewstate.KindFacts, h waltz.Header) error {
-	own := viewstate.KindFacts{fact(h, viewstate.Handled): r.Release.Handles[h]}
 	return fmt.Errorf("%w: the view has skipped transactions of the kind %s, such as %s: to apply them, rebuild the view in a new schema or database; "+
-		"to do without them, declare the handler with FromNowOn", ErrLate, own.Describe(h), facts[fact(h, viewstate.Skipped)])
+		"to do without them, declare the handler with FromNowOn", ErrLate, describe(h, r.Release.Handles[h]), facts[fact(h, viewstate.Skipped)])
+}
+
+// logUnknownParts warns if a rebuild with this release would wait, or would skip what the tables have.
+func (r *Register) logUnknownParts(facts viewstate.KindFacts) {
+	if unknown := r.Release.unknownParts(facts); len(unknown) > 0 {
+		r.Logger.Warn("this release could not rebuild the view, because it neither handles nor ignores some kinds or fields that the view has applied: "+
+			"keep their handlers and fields, or, if the tables don't need them, declare them with Options.Ignore and Handler.Ignoring", "unknown", strings.Join(unknown, "; "))
+	}
 }
 
 // logMissed logs each missed kind once, and again after an operator has ended its alarm.

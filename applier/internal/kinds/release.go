@@ -1,9 +1,10 @@
 // Package kinds lets a view with handlers remember which kinds of transactions its releases handle, and which
-// it has skipped. A kind with both facts is missed: the tables lack some of its transactions.
+// it has skipped. A kind with both facts is missed: the tables lack some of its transactions. The view also
+// remembers which kinds and fields it has applied, because a rebuild meets those again.
 //
 // The table waltz_view_kinds is the authority. Two rules keep it true while several releases run:
 //
-//   - A batch stores the kinds that it skips in the SQL transaction that moves the mark.
+//   - A batch stores what it skips and applies in the SQL transaction that moves the mark.
 //   - Every other change locks the marks, and raises their epochs. So the batch of an instance that has
 //     not read the change fails its compare-and-set.
 //
@@ -23,6 +24,10 @@ type Release struct {
 	Handles   map[waltz.Header]string // with the names of the kinds
 	FromNowOn map[waltz.Header]bool   // the handler may come after transactions of its kind were skipped
 	Ignores   map[waltz.Header]bool
+	Types     map[waltz.Header][]Type // of the handlers that decode JSON
+
+	HandlesAll bool // a handler gets the transactions of every kind
+	Strict     bool // it has edition 2
 }
 
 func fact(h waltz.Header, f viewstate.Fact) viewstate.KindFact {
@@ -52,6 +57,13 @@ func (r Release) enter(facts viewstate.KindFacts, marks []viewstate.Mark) {
 		delete(facts, fact(h, viewstate.Dropped))
 		facts[fact(h, viewstate.Handled)] = name
 	}
+	r.adoptApplied(facts, marks)
+
+	if r.Strict {
+		delete(facts, fact(0, viewstate.FirstEdition))
+	} else {
+		facts[fact(0, viewstate.FirstEdition)] = ""
+	}
 
 	// Only the first release that ignores a kind drops its handler. If the kind was ignored before its
 	// handler came, this is an older release that starts again.
@@ -76,8 +88,8 @@ func (r Release) reenter(facts viewstate.KindFacts, _ []viewstate.Mark) {
 }
 
 // changes reports whether edit has anything to do.
-func changes(facts viewstate.KindFacts, edit func(viewstate.KindFacts, []viewstate.Mark)) bool {
+func changes(facts viewstate.KindFacts, marks []viewstate.Mark, edit func(viewstate.KindFacts, []viewstate.Mark)) bool {
 	edited := maps.Clone(facts)
-	edit(edited, nil)
+	edit(edited, marks)
 	return !maps.Equal(facts, edited)
 }

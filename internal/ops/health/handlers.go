@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
@@ -44,6 +45,13 @@ func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
 		return f
 	}
 
+	if code == viewstate.CodeSecondView {
+		f.Text = "It was refused, and has applied nothing, because another view has applied the same kinds in this schema. " +
+			"If the two share no table, set applier.Options.OwnTables. If it is that view under a new name, deploy the former name again, and remove the new one:"
+		f.Command = in.viewCommand(v, "drop")
+		return f
+	}
+
 	f.Text = fmt.Sprintf("It has stopped before transaction %d (%s). The log output of its process says more. Remove the cause, and start it again.", r.HighWaterMark+1, code)
 	switch {
 	case v.repair != "":
@@ -77,6 +85,48 @@ func (in *inspector) judgeKinds(ctx context.Context, v *View, db viewdb.DB) erro
 			"Rebuild it in a new schema or database, with that release. Only if the tables don't need those transactions, end this alarm:",
 			facts.Describe(h), facts[viewstate.KindFact{Header: h, Fact: viewstate.Skipped}])
 		v.addWith(runbook.ViewMisfit, Bad, text, in.forgetCommand(v, facts, h))
+	}
+
+	if facts.Has(0, viewstate.FirstEdition) {
+		v.addFirstEdition()
+	}
+	if err != nil {
+		return err
+	}
+	return v.noteOverlap(ctx, db, facts)
+}
+
+// addFirstEdition adds the risk of edition 1 once. Both the kinds and the heartbeats show it, and either may be missing.
+func (v *View) addFirstEdition() {
+	const text = "It has edition 1, so it skips the kinds and fields that it does not know. Set Edition: 2 in its applier.Options."
+	if !slices.ContainsFunc(v.notices, func(f Finding) bool { return f.Text == text }) {
+		v.risk(text)
+	}
+}
+
+// abandonedAfter is the time without a batch after which a view that is behind may have been replaced.
+const abandonedAfter = 10 * time.Second
+
+// noteOverlap names a view that has replaced this one with the same kinds, as happens after a change of the name.
+func (v *View) noteOverlap(ctx context.Context, db viewdb.DB, facts viewstate.KindFacts) error {
+	if len(v.Lagging) == 0 {
+		return nil
+	}
+	written, err := db.State().WrittenWithin(ctx, v.stored(), abandonedAfter)
+	if err != nil || written {
+		return err
+	}
+
+	others, err := db.State().Overlaps(ctx, v.stored(), facts.With(viewstate.Handled))
+	for _, m := range others {
+		passed := func(r driver.Row) bool {
+			return r.LogID == m.LogID && r.Partition == m.Partition && r.HighWaterMark < m.HighWaterMark
+		}
+		if slices.ContainsFunc(v.rows, passed) {
+			v.notice("", fmt.Sprintf("The view %s has applied the same kinds in this schema. If that is this view under another name, "+
+				"its tables have transactions twice: rebuild it in a new schema or database. Dropping a name repairs nothing.", m.Name))
+			break
+		}
 	}
 	return err
 }

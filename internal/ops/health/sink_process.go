@@ -44,6 +44,9 @@ func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) 
 	if v.kind == "sink" && cmp.Or(v.process.Edition, in.edition) == edition.First {
 		v.risk("It has edition 1. Write edition: 2 in its file. Its log output says what that changes.")
 	}
+	if v.kind == "view" && v.process.Edition == edition.First {
+		v.addFirstEdition()
+	}
 	switch {
 	case v.captured && v.Role == Active && in.source.Sink == "": // with the file, the source has the findings
 		return v.judgeCaptureState(ctx, db)

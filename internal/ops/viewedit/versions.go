@@ -16,48 +16,55 @@ import (
 
 // DropOptions say how a version is dropped.
 type DropOptions struct {
-	Force bool          // also drop the only version, or one that runs
-	Idle  time.Duration // how long nobody must have written it
+	Force       bool          // also drop the only version, or one that runs
+	Idle        time.Duration // how long nobody must have written it
+	TablesEmpty bool          // its tables are dropped or empty, so it may begin again
 }
 
-// Drop removes the marks, keys, letters, kinds and heartbeats of a version. The view's own tables stay. It
-// returns false if there is no such version. After a crash, the same call finishes the work.
-func Drop(ctx context.Context, db viewdb.DB, v viewstate.View, o DropOptions) (found bool, _ error) {
-	if err := refuseHosted(ctx, db, v.Name); err != nil {
-		return false, err
-	}
-	all, err := db.State().MarksOfVersions(ctx, v.Name)
-	if err != nil {
-		return false, err
-	}
-	own := slices.DeleteFunc(slices.Clone(all), func(m viewstate.Mark) bool { return m.View != v })
-	if len(own) == 0 {
-		return false, nil
-	}
+// Dropped is the result of [Drop].
+type Dropped struct {
+	Found   bool // the version exists, or was dropped before
+	Guarded bool // its marks keep it from applying the log to its tables again
+}
 
+// Drop removes the keys, letters and heartbeats of a version. The view's own tables stay. If the version has filled
+// them, its marks and kinds stay hidden, and otherwise they are removed, too. After a crash, the same call finishes
+// the work.
+func Drop(ctx context.Context, db viewdb.DB, v viewstate.View, o DropOptions) (out Dropped, _ error) {
+	if err := refuseHosted(ctx, db, v.Name); err != nil {
+		return out, err
+	}
 	subject := heartbeat.Subject{Kind: heartbeat.View, Name: v.Name, Version: v.Version}
 	if !o.Force {
-		if len(own) == len(all) {
-			return true, errors.New("it is the only version, and its next start would apply the whole log to its tables again: if nothing else uses its schema or database, drop that instead; if its name was a mistake, use --force")
-		}
-		if err := refuseRunning(ctx, db, subject, o.Idle); err != nil {
-			return true, err
+		if err := refuseInUse(ctx, db, subject, o.Idle); err != nil {
+			return out, err
 		}
 	}
 
 	// From here on, no instance continues with the version.
 	conn := sqltable.Standard(db.Pool)
-	if err := conn.Exec(ctx, viewstate.Invalidate(db.Dialect, v)); err != nil {
-		return true, err
+	if err := conn.Exec(ctx, viewstate.Drop(db.Dialect, v)); err != nil {
+		return out, err
 	}
+	own, err := db.State().DroppedMarks(ctx, v)
+	if err != nil || len(own) == 0 {
+		return out, err
+	}
+	filled := slices.ContainsFunc(own, func(m viewstate.Mark) bool { return m.Applied > 0 })
+	out = Dropped{Found: true, Guarded: filled && !o.TablesEmpty}
+
 	for _, m := range own {
 		if err := db.State().DeleteKeys(ctx, m.Number, viewstate.KeysPage); err != nil {
-			return true, err
+			return out, err
 		}
 	}
 	_ = heartbeat.Forget(ctx, conn, db.Dialect, subject) // a drop needs no privilege for this
 
-	return true, sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
+	return out, sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
+		if out.Guarded {
+			return sqltable.ExecAll(ctx, tx, viewstate.Hide(db.Dialect, v)...)
+		}
+
 		state := viewstate.On(tx, db.Dialect)
 		hasKinds, err := state.HasViewKinds(ctx)
 		if err == nil && hasKinds {
@@ -68,6 +75,25 @@ func Drop(ctx context.Context, db viewdb.DB, v viewstate.View, o DropOptions) (f
 		}
 		return sqltable.ExecAll(ctx, tx, viewstate.Forget(db.Dialect, v)...)
 	})
+}
+
+// refuseInUse returns an error for the only version of a view, and for a version that may run.
+func refuseInUse(ctx context.Context, db viewdb.DB, s heartbeat.Subject, idle time.Duration) error {
+	all, err := db.State().MarksOfVersions(ctx, s.Name)
+	if err != nil {
+		return err
+	}
+	own := slices.DeleteFunc(slices.Clone(all), func(m viewstate.Mark) bool { return m.Version != s.Version })
+	if len(own) == 0 {
+		return nil
+	}
+
+	refused := own[0].Applied == 0 && own[0].Code == viewstate.CodeSecondView
+	if len(own) == len(all) && !refused {
+		return errors.New("it is the only version, and could never continue with its tables: if nothing else uses its schema or database, drop that instead; " +
+			"if the view has run under two names, its tables may have every transaction twice, so rebuild it in a new schema or database; to remove it all the same, use --force")
+	}
+	return refuseRunning(ctx, db, s, idle)
 }
 
 // refuseHosted returns an error for a service or a sink, which has more state than a view.

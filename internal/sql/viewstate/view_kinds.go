@@ -3,6 +3,8 @@ package viewstate
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -38,7 +40,24 @@ const (
 	Skipped Fact = "skipped"
 	// Excused means that the first handler came late on purpose. The detail has the marks of that moment, as JSON.
 	Excused Fact = "excused"
+	// Applied means that a handler has applied a transaction of the kind. The detail is the kind's name.
+	Applied Fact = "applied"
+	// FirstEdition means that the release that has started last has edition 1. Its header is 0, and means nothing.
+	FirstEdition Fact = "edition 1"
 )
+
+// fieldPrefix begins the facts of [AppliedField].
+const fieldPrefix = "."
+
+// AppliedField returns the fact that a handler has applied a transaction with some field. The detail is the field's
+// path. The fact has only a hash of the path, because its column takes 16 characters.
+func AppliedField(path string) Fact {
+	sum := sha256.Sum256([]byte(path))
+	return Fact(fieldPrefix + hex.EncodeToString(sum[:7]))
+}
+
+// IsField reports whether a fact is a result of [AppliedField].
+func (f Fact) IsField() bool { return strings.HasPrefix(string(f), fieldPrefix) }
 
 // KindFact identifies a row of a view in [ViewKindsTable].
 type KindFact struct {
@@ -54,6 +73,9 @@ func (k KindFacts) Has(h txn.Header, f Fact) bool {
 	_, has := k[KindFact{h, f}]
 	return has
 }
+
+// EverHandled reports whether a release has, or has had, a handler for a kind.
+func (k KindFacts) EverHandled(h txn.Header) bool { return k.Has(h, Handled) || k.Has(h, Former) }
 
 // With returns the kinds that have a fact, in ascending order.
 func (k KindFacts) With(f Fact) (all []txn.Header) {

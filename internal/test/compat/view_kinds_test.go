@@ -75,3 +75,18 @@ func TestKindsAndDiscardsOfAView(t *testing.T) {
 		require.Equal(t, []string{"discarded", "discarded"}, selectRows(t, v.db, "SELECT state FROM waltz_dead_letters"))
 	})
 }
+
+// The release neither shows nor starts a version that the checkout has dropped.
+func TestADroppedVersionAfterARollback(t *testing.T) {
+	eachBaseline(t, checkViewKinds, func(t *testing.T, old, now *release) {
+		v := newTill(t, old, newSQLite(t))
+		v.pay(old, "paid", 1)
+		require.NoError(t, v.apply(old, "paid"))
+
+		run(t, now.waltz(t), "view", "drop", "till", "--version", "1", "--force", "--db", v.db)
+
+		require.ErrorContains(t, v.apply(old, "paid"), "rebuild")
+		require.NotContains(t, run(t, old.waltz(t), "dead", "list", "--db", v.db), "till")
+		require.Equal(t, []string{"1"}, v.amounts())
+	})
+}

@@ -1,6 +1,7 @@
 package editions
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -220,10 +221,10 @@ func (o *output) String() string {
 // second returns the options of a release with edition 2.
 func second(ignore ...string) applier.Options { return applier.Options{Edition: 2, Ignore: ignore} }
 
-// open opens an instance of the view "books", which is closed when the test ends.
+// open opens an instance of a view, by default "books", which is closed when the test ends.
 func (s *site) open(o applier.Options, handlers ...handler) (_ *instance, err error) {
 	in := &instance{t: s.t, output: &output{}}
-	o.Name = "books"
+	o.Name = cmp.Or(o.Name, "books")
 	o.LettersEvery = 10 * time.Millisecond
 	o.Logger = slog.New(slog.NewTextHandler(in.output, &slog.HandlerOptions{Level: slog.LevelWarn}))
 

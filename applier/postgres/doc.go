@@ -59,6 +59,13 @@
 // It then keeps nothing in the session. Prepared statements and timeouts last for one
 // SQL transaction, other statements are unnamed, and there are no session locks.
 //
+// # Migrations
+//
+// Each statement has checks that notice a migration of its tables. They follow a snapshot's query in
+// the same round trip, and precede a batch's COMMIT. If a snapshot is older than a rewrite, or if a
+// prepared statement has outdated types, the error is txcontext.ErrSchemaChanged, and the pool's
+// connections are replaced. The applier then repeats the batch, and a runner repeats the context.
+//
 // # How a batch is written
 //
 // A batch is one SQL transaction and takes two round trips, and one more whenever a handler waits

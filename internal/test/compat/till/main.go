@@ -55,7 +55,7 @@ func run[Tx, S any](open opener[Tx, S], exec func(context.Context, Tx, string) e
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer func() { _ = client.Close() }()
 
 	o := applier.Options{Name: "till", Edition: 2, Logger: slog.Default()}
 	var handlers []applier.Handler[Tx]
@@ -68,7 +68,7 @@ func run[Tx, S any](open opener[Tx, S], exec func(context.Context, Tx, string) e
 	if err != nil {
 		return err
 	}
-	defer view.Close()
+	defer func() { _ = view.Close() }()
 
 	end, err := client.HighWaterMark(ctx, 0)
 	if err != nil {

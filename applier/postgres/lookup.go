@@ -71,11 +71,14 @@ func (s *session) readAll(ctx context.Context, all []*sqltable.Query, o batchOpt
 		b.Queue(q.SQL, q.Args...).Query(func(rows pgx.Rows) error { return q.Read(rows) })
 	}
 
-	checks, err := (&handle{s: s, snapshot: true}).queueChecks(ctx, b, texts...)
+	checks, err := (&handle{s: s}).queueChecks(ctx, b, texts...)
 	if err != nil {
 		return err
 	}
 	if o.commit {
+		if err := s.closeStatements(ctx); err != nil {
+			return err
+		}
 		b.Queue("COMMIT")
 	}
 
@@ -100,6 +103,7 @@ func (s *session) beginBatch(ctx context.Context, atOnce bool) (*pgx.Batch, erro
 	}
 
 	clear(s.used)
+	s.snapshot = true
 	if s.conn.PgConn().TxStatus() != 'I' {
 		b.Queue(endRead)
 	}

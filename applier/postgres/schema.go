@@ -87,7 +87,7 @@ func (s *session) inspect(ctx context.Context, sql string) (*schemaguard.Stateme
 		return nil, err
 	}
 
-	checks, err := s.catalog.Inspect(ctx, s.queryCatalog, sql)
+	checks, err := s.catalog.Inspect(ctx, s.queryCatalog, sql, s.snapshot)
 	if _, changed := errors.AsType[*schemaguard.ChangedError](err); changed {
 		err = fmt.Errorf("%w: %w", txcontext.ErrSchemaChanged, err)
 	}
@@ -186,7 +186,7 @@ func (h *handle) queueChecks(ctx context.Context, b *pgx.Batch, queries ...strin
 		}
 
 		// A statement that has passed holds its locks. But it may reach further tables with other arguments.
-		if h.snapshot && (!h.checked[statement] || statement.Indirect) {
+		if h.s.snapshot && (!h.checked[statement] || statement.Indirect) {
 			all = xslices.AppendNew(all, statement.ReadChecks...)
 		}
 	}

@@ -87,6 +87,22 @@ func TestASnapshotThatIsOlderThanItsTableFails(t *testing.T) {
 			`ALTER TABLE other."Odd ""Name" ALTER id TYPE bigint`, `SELECT coalesce(sum(cents), 0) FROM Other."Odd ""Name"`,
 		},
 		{"a materialized view", "CREATE MATERIALIZED VIEW m AS TABLE spent", "REFRESH MATERIALIZED VIEW m", "SELECT coalesce(sum(cents), 0) FROM m"},
+		{
+			"through a function that catches an error", `CREATE FUNCTION total() RETURNS bigint LANGUAGE plpgsql AS $$ DECLARE n bigint;
+				BEGIN SELECT cents INTO STRICT n FROM spent; RETURN n; EXCEPTION WHEN no_data_found THEN RETURN 0; END $$`, rewrite, "SELECT total()",
+		},
+		{
+			"an SQL view gets another table", "CREATE TABLE shadow (LIKE spent); CREATE VIEW v AS TABLE spent",
+			"INSERT INTO shadow TABLE spent; CREATE OR REPLACE VIEW v AS TABLE shadow", "SELECT coalesce(sum(cents), 0) FROM v",
+		},
+		{
+			"another partition takes the place", "CREATE TABLE shadow (LIKE spent); CREATE TABLE parted (LIKE spent) PARTITION BY LIST (id); ALTER TABLE parted ATTACH PARTITION spent DEFAULT",
+			"INSERT INTO shadow TABLE spent; ALTER TABLE parted DETACH PARTITION spent; ALTER TABLE parted ATTACH PARTITION shadow DEFAULT", "SELECT coalesce(sum(cents), 0) FROM parted",
+		},
+		{
+			"another schema takes the name", "CREATE SCHEMA other; CREATE SCHEMA next; CREATE TABLE other.x AS TABLE spent; CREATE TABLE next.x (LIKE spent)",
+			"INSERT INTO next.x TABLE other.x; DROP SCHEMA other CASCADE; ALTER SCHEMA next RENAME TO other", "SELECT coalesce(sum(cents), 0) FROM other.x",
+		},
 	}
 
 	oneConnection(t, func(t *testing.T, b *bench) {
@@ -437,4 +453,48 @@ func TestATracerSeesAQueryThatHasChecks(t *testing.T) {
 
 	require.NoError(t, err)
 	require.EqualValues(t, 1, tracer.ended.Load())
+}
+
+func TestTheChecksForMigrationsStopNoHandler(t *testing.T) {
+	cases := []struct {
+		name, before string
+		statements   []string
+	}{
+		{
+			"a temporary table", "CREATE FUNCTION total() RETURNS void LANGUAGE plpgsql AS $$ BEGIN CREATE TEMP TABLE w AS TABLE spent; DROP TABLE w; END $$",
+			[]string{"SELECT total()", "UPDATE spent SET cents = 1"},
+		},
+		{
+			"a search path for each tenant", "CREATE SCHEMA other; CREATE TABLE other.spent (LIKE spent)",
+			[]string{"UPDATE spent SET cents = 2", "SELECT set_config('search_path', 'other,public', true)", "UPDATE spent SET cents = 2"},
+		},
+	}
+
+	oneConnection(t, func(t *testing.T, b *bench) {
+		for i, c := range cases {
+			b.reset(c.before)
+			require.NoError(t, b.step(waltz.ID(i-1), func(ctx context.Context, tx *Tx) (err error) {
+				for _, statement := range c.statements {
+					err = errors.Join(err, tx.Queue(ctx, statement))
+				}
+				return err
+			}), c.name)
+			require.EqualValues(t, i+1, b.count("SELECT cents FROM public.spent"), c.name)
+		}
+	})
+}
+
+func TestALookupLeavesNoStatementBehindAPooler(t *testing.T) {
+	oneConnection(t, func(t *testing.T, b *bench) {
+		b.reset("")
+		const prepared = "SELECT count(*) FROM pg_prepared_statements WHERE statement LIKE 'SELECT ''changed''%'"
+		for i := range 20 {
+			var q lookup.Request
+			var sum int64
+			require.NoError(t, sqltable.First(t.Context(), &q.Rows, fmt.Sprintf("SELECT sum(cents)::text AS c%d FROM spent", i), &sum))
+			_, err := b.LookUp(t.Context(), b.row.Ref, &q)
+			require.NoError(t, err)
+		}
+		require.Zero(t, b.count(prepared))
+	})
 }

@@ -70,7 +70,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 // read calls use with the snapshot that has begun, and returns its error. If use has got results that can't be
 // trusted, that is the error instead, whatever use has made of them.
 func (s *session) read(ctx context.Context, use func(*Snapshot) error) error {
-	h := &handle{s: s, snapshot: true}
+	h := &handle{s: s}
 	defer h.end(nil) //nolint:errcheck // only for a panic
 
 	err := use(&Snapshot{h})
@@ -103,6 +103,7 @@ func (s *session) readMark(ctx context.Context, mark string, args []any) error {
 
 func (s *session) beginReading(ctx context.Context) error {
 	clear(s.used)
+	s.snapshot = true
 	if s.d.pooled {
 		return s.begin(ctx, oneState)
 	}

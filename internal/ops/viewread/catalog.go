@@ -67,6 +67,7 @@ type entry struct {
 	describe  func(context.Context, snapshot) (*keyset.Relation, error)
 	described atomic.Pointer[described]
 	lookups   lookups
+	locksSeen atomic.Pointer[bool] // the role may read the server's locks; nil until it was asked
 }
 
 type described struct {

@@ -129,7 +129,11 @@ func (r *Reader) lookUp(ctx context.Context, view, key string, request keyset.Re
 }
 
 func (r *Reader) readBatch(ctx context.Context, s snapshot, h *head, e *entry, wanted map[string]*keyset.Lookup) (map[string]*result, error) {
-	if err := keyset.LookUp(ctx, s.tx, maps.Values(wanted), s.unreplaced(e)); err != nil {
+	checks, err := s.unreplaced(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	if err := keyset.LookUp(ctx, s.tx, maps.Values(wanted), checks); err != nil {
 		return nil, err
 	}
 	results := map[string]*result{}

@@ -154,7 +154,11 @@ func (r *Reader) fill(ctx context.Context, s snapshot, res *result, key recentKe
 			return err
 		}
 		found.columns = relation.Columns()
-		if found.Page, err = relation.Read(ctx, s.tx, request, s.unreplaced(res.entry)...); err != nil {
+		checks, err := s.unreplaced(ctx, res.entry)
+		if err != nil {
+			return err
+		}
+		if found.Page, err = relation.Read(ctx, s.tx, request, checks...); err != nil {
 			return err
 		}
 		if res.entry.outside == "" {
@@ -166,20 +170,29 @@ func (r *Reader) fill(ctx context.Context, s snapshot, res *result, key recentKe
 }
 
 // unreplaced returns the statements that fail if an entry's tables, which have been read, are not those of the snapshot.
-func (s snapshot) unreplaced(e *entry) []readtx.Statement {
+func (s snapshot) unreplaced(ctx context.Context, e *entry) ([]readtx.Statement, error) {
 	// Only the server's locks tell which tables lie behind the application's own tables and views.
-	if s.dialect == sqldialect.PostgreSQL && (e.outside != "" || e.ownSQL) {
+	needsLocks := s.dialect == sqldialect.PostgreSQL && (e.outside != "" || e.ownSQL)
+	if needsLocks && e.locksSeen.Load() == nil {
+		allowed, err := schemaguard.Allowed(ctx, sqltable.Standard(s.tx))
+		if err != nil {
+			return nil, err
+		}
+		e.locksSeen.Store(&allowed)
+	}
+
+	if needsLocks && *e.locksSeen.Load() {
 		return []readtx.Statement{{SQL: schemaguard.ChangedTables, Quick: true, Read: func(rows sqltable.Scanner) error {
 			if rows.Next() {
 				return errReplaced
 			}
 			return nil
-		}}}
+		}}}, nil
 	}
 
 	query := s.schema().SelectInSnapshot(e.tables)
 	if query == "" {
-		return nil
+		return nil, nil
 	}
 	return []readtx.Statement{{SQL: query, Quick: true, Read: func(rows sqltable.Scanner) error {
 		for range e.tables {
@@ -188,7 +201,7 @@ func (s snapshot) unreplaced(e *entry) []readtx.Statement {
 			}
 		}
 		return nil
-	}}}
+	}}}, nil
 }
 
 // remembered returns the page for a query at a sight, if another read has had its rows. Otherwise it returns nil.

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// words has the names in a statement, which the only argument lists.
+	// words has the names in a statement, which the first argument lists.
 	words = `string_to_array($1::text, chr(1))::name[]`
 
 	// columnTypes is a fingerprint of the names and types of some rows of pg_attribute.
@@ -22,30 +22,40 @@ const (
 	// plainTable holds for a row of pg_class whose table leads to no other.
 	plainTable = `relkind IN ('r', 'm') AND NOT relhassubclass AND NOT relrowsecurity`
 
+	// readsTables holds for a row of pg_proc that may read tables. Immutable functions in C, such as those of citext, don't.
+	readsTables = `oid >= 16384 AND (provolatile <> 'i' OR prolang NOT IN (SELECT oid FROM pg_catalog.pg_language WHERE lanname IN ('c', 'internal')))`
+	// catchesErrors holds if the statement calls a function, and some function has a block that catches errors.
+	// Such a block gives up its locks, so nobody knows which tables it has read.
+	catchesErrors = `EXISTS (SELECT FROM pg_catalog.pg_proc WHERE proname = ANY (` + words + `) AND ` + readsTables + `)
+		AND EXISTS (SELECT FROM pg_catalog.pg_proc WHERE oid >= 16384 AND prosrc ~* 'exception\s+(when|--|/\*)')`
+
 	// dependencies has a row for each field of [dependency]. The table of the marks needs no check, because its
-	// readers fail if their row is missing. Immutable functions in C, such as those of citext, read no tables.
-	dependencies = `SELECT 'changed', name, 0::bigint, 0, 0::bigint, 0::bigint, false
-		FROM (` + beginOfChanged + `newest = ANY (` + words + `)` + endOfChanged + `) AS changed
+	// readers fail if their row is missing. The second argument says whether the transaction has one snapshot.
+	dependencies = `SELECT 'changed', name, '', 0::bigint, 0, 0::bigint, 0::bigint, false
+		FROM (` + beginOfChanged + `newest = ANY (` + words + `)` + endOfChanged + `
+			UNION ALL SELECT name FROM ` + rewrittenTables + ` WHERE ` + catchesErrors + `) AS changed WHERE $2::boolean
 	UNION ALL
-	SELECT 'table', c.oid::regclass::text, c.oid::bigint, relnatts,
+	SELECT 'catcher', '', '', 0, 0, 0, 0, false WHERE ` + catchesErrors + `
+	UNION ALL
+	SELECT 'table', c.oid::regclass::text, format('%s.%I', relnamespace::regnamespace, relname), c.oid::bigint, relnatts,
 		(SELECT ` + columnTypes + ` FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attnum > 0),
 		(SELECT ` + columnTypes + ` FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attname = ANY (` + words + `)),
 		` + plainTable + `
 	FROM pg_catalog.pg_class c WHERE relname = ANY (` + words + `) AND c.oid IN (SELECT relation FROM ` + lockedTables + `)
 		AND relname <> 'waltz_high_water_marks' AND has_schema_privilege(relnamespace, 'USAGE')
 	UNION ALL
-	SELECT 'function', proname::text, pronamespace::bigint, 0, ` + signatures + `, ` + signatures + `, false
+	SELECT 'function', proname::text, proname::text, pronamespace::bigint, 0, ` + signatures + `, ` + signatures + `, false
 	FROM pg_catalog.pg_proc WHERE proname = ANY (` + words + `)
 		AND pronamespace IN (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = ANY (current_schemas(true) || ` + words + `))
 	GROUP BY proname, pronamespace
-	HAVING proname ~ '_to_xml|^ts_stat$|^ts_rewrite$'
-		OR bool_or(oid >= 16384 AND (provolatile <> 'i' OR prolang NOT IN (SELECT oid FROM pg_catalog.pg_language WHERE lanname IN ('c', 'internal'))))`
+	HAVING proname ~ '_to_xml|^ts_stat$|^ts_rewrite$' OR bool_or(` + readsTables + `)`
 )
 
 // dependency is a table or a function that a statement names.
 type dependency struct {
 	kind, name string
-	oid        int64 // of the table, or of the function's schema
+	fullName   string // does not depend on the search path, which a handler may change
+	oid        int64  // of the table, or of the function's schema
 	columns    int
 	types      int64 // fingerprint of all columns, or of the signatures
 	namedTypes int64 // the same for the columns that the statement names
@@ -53,8 +63,8 @@ type dependency struct {
 }
 
 // sameTypes returns the condition that the types are as they were. Columns that were added since don't count.
-func (d dependency) sameTypes(ofColumns string) string {
-	name := sqldialect.PostgreSQL.QuoteText(d.name)
+func (d dependency) sameTypes(name, ofColumns string) string {
+	name = sqldialect.PostgreSQL.QuoteText(name)
 	if d.kind == "function" {
 		return fmt.Sprintf(`(SELECT %s FROM pg_catalog.pg_proc WHERE proname = %s AND pronamespace = '%d') = %d`, signatures, name, d.oid, d.types)
 	}
@@ -65,14 +75,14 @@ func (d dependency) sameTypes(ofColumns string) string {
 // readCheck returns a query for one boolean.
 func (d dependency) readCheck() string {
 	if !d.plain {
-		return "SELECT " + d.sameTypes("")
+		return "SELECT " + d.sameTypes(d.name, "")
 	}
-	return fmt.Sprintf(`SELECT %s AND EXISTS (SELECT FROM pg_catalog.pg_class WHERE oid = '%d' AND %s AND %s)`, d.sameTypes(" AND "+latest), d.oid, plainTable, latest)
+	return fmt.Sprintf(`SELECT %s AND EXISTS (SELECT FROM pg_catalog.pg_class WHERE oid = '%d' AND %s AND %s)`, d.sameTypes(d.name, " AND "+latest), d.oid, plainTable, latest)
 }
 
 // writeCheck returns a statement that fails with [WriteCheckCode]. The server logs its text.
 func (d dependency) writeCheck() string {
-	return fmt.Sprintf(`SELECT (CASE WHEN %s THEN '0' ELSE 'a migration has changed a table, so Waltz prepares its statements again' END)::integer`, d.sameTypes(""))
+	return fmt.Sprintf(`SELECT (CASE WHEN %s THEN '0' ELSE 'a migration has changed a table, so Waltz prepares its statements again' END)::integer`, d.sameTypes(d.fullName, ""))
 }
 
 // WriteCheckCode is the SQLSTATE with which one of [Statement.WriteChecks] fails.
@@ -131,9 +141,11 @@ type Query func(ctx context.Context, query string, args []any, read func(sqltabl
 
 // Inspect makes new checks for a statement that the transaction has just parsed or executed. It returns a
 // [*ChangedError] if the snapshot is too old for a table, or if the statement's types have changed since the last call.
-func (c *Catalog) Inspect(ctx context.Context, query Query, sql string) (*Statement, error) {
+//
+// snapshot is false at the level READ COMMITTED, where each statement sees the newest tables.
+func (c *Catalog) Inspect(ctx context.Context, query Query, sql string, snapshot bool) (*Statement, error) {
 	key := shapeOf(sql)
-	found, err := readDependencies(ctx, query, key)
+	found, err := readDependencies(ctx, query, key, snapshot)
 	if err != nil {
 		return nil, err
 	}
@@ -171,11 +183,11 @@ func (s *Statement) retyped(now dependency) bool {
 	})
 }
 
-func readDependencies(ctx context.Context, query Query, shape string) (all []dependency, _ error) {
-	err := query(ctx, dependencies, []any{shape}, func(rows sqltable.Scanner) error {
+func readDependencies(ctx context.Context, query Query, shape string, snapshot bool) (all []dependency, _ error) {
+	err := query(ctx, dependencies, []any{shape, snapshot}, func(rows sqltable.Scanner) error {
 		for rows.Next() {
 			var d dependency
-			if err := rows.Scan(&d.kind, &d.name, &d.oid, &d.columns, &d.types, &d.namedTypes, &d.plain); err != nil {
+			if err := rows.Scan(&d.kind, &d.name, &d.fullName, &d.oid, &d.columns, &d.types, &d.namedTypes, &d.plain); err != nil {
 				return err
 			}
 			all = append(all, d)
@@ -188,6 +200,10 @@ func readDependencies(ctx context.Context, query Query, shape string) (all []dep
 func newStatement(all []dependency) *Statement {
 	s := &Statement{dependencies: all}
 	for _, d := range all {
+		if d.kind == "catcher" {
+			s.ReadChecks = append(s.ReadChecks, "SELECT NOT EXISTS (SELECT FROM "+rewrittenTables+")")
+			continue
+		}
 		s.ReadChecks = append(s.ReadChecks, d.readCheck())
 		s.WriteChecks = append(s.WriteChecks, d.writeCheck())
 	}
@@ -199,7 +215,7 @@ func newStatement(all []dependency) *Statement {
 }
 
 // shapeOf returns the names, keywords and symbols of a statement, as the argument for [words]. Without its
-// literals, a list of any length is one comma.
+// literals and parentheses, a list of values or rows of any length is one comma.
 func shapeOf(sql string) string {
 	var all []string
 	for t := range sqllex.All(sqldialect.PostgreSQL, sql) {
@@ -207,7 +223,9 @@ func shapeOf(sql string) string {
 		case sqllex.Quoted:
 			all = append(all, t.Content())
 		case sqllex.Word, sqllex.Symbol:
-			all = append(all, strings.Map(lowerASCII, t.Text))
+			if !t.Is("(", ")") {
+				all = append(all, strings.Map(lowerASCII, t.Text))
+			}
 		}
 	}
 	return strings.Join(slices.Compact(all), "\x01")

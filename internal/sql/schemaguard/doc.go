@@ -22,6 +22,7 @@
 // Then [Catalog.Inspect] decides.
 //
 // A statement can also reach tables that it does not name: through an SQL view, a partitioned or inherited
-// table, a policy of row security, or a function. Its check then reads pg_locks each time. Tables that only an
-// operator or a cast reads are not found.
+// table, a policy of row security, or a function. Its check then reads pg_locks each time. A function that catches
+// an error gives up locks, so in a database with such a function, every rewritten table counts for a statement that
+// calls any function. Tables that only an operator or a cast reads are not found.
 package schemaguard

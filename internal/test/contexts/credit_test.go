@@ -256,7 +256,9 @@ func (s *shop) logger() *slog.Logger {
 }
 
 // asService is the program as a service with its own SQL. It has only one build.
-type asService struct{ at func(string) services.Database }
+type asService struct {
+	at func(string) services.Database
+}
 
 func (p asService) declare(s *shop) (services.Options, services.Event, func(*services.Decision, int64) (int64, error)) {
 	customers := services.NewEntity("customer", func(ctx context.Context, view services.View, customer int64) (n int64, err error) {

@@ -1,6 +1,9 @@
 package contexts
 
 import (
+	_ "embed"
+	"strings"
+
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/migrations"
@@ -28,9 +31,12 @@ func (s *shop) widenPoints() {
 	s.buyers.widePoints.Store(true)
 }
 
+//go:embed testdata/fill.sql
+var fillTotals string
+
 func (s *shop) addTotals() {
-	fill := s.on("LOCK TABLE waltz_high_water_marks IN EXCLUSIVE MODE;", "SELECT count(*) FROM waltz_high_water_marks FOR UPDATE;") +
-		"\nDELETE FROM totals;\nINSERT INTO totals SELECT customer, sum(cents) FROM purchases GROUP BY customer;"
+	_, afterLock, _ := strings.Cut(fillTotals, "\n")
+	fill := s.on(fillTotals, "SELECT count(*) FROM waltz_high_water_marks FOR UPDATE;\n"+afterLock)
 
 	s.migrate("CREATE TABLE totals (customer bigint PRIMARY KEY, cents bigint NOT NULL);")
 	s.deploy(func(b *build) { b.writesTotals = true })

@@ -15,7 +15,8 @@ var denied = regexp.MustCompile(`\b42501\b|\b(1044|1142|1143|1227|1370) (\(|ER_)
 
 // WithGrants adds the remedy to an error that seems to come from a missing privilege.
 func WithGrants(err error, flags string) error {
-	if err == nil || errors.Is(err, ErrNeedsOwner) || errors.Is(err, waltz.ErrDenied) {
+	_, hasRemedy := errors.AsType[manualError](err)
+	if err == nil || hasRemedy || errors.Is(err, ErrNeedsOwner) || errors.Is(err, waltz.ErrDenied) {
 		return err
 	}
 	if !denied.MatchString(err.Error()) && !errors.Is(err, viewstate.ErrNoSchema) {

@@ -118,5 +118,10 @@ func (d *deployment) byHand(ctx context.Context, err error) error {
 	if err == nil || len(statements) == 0 {
 		return err
 	}
-	return fmt.Errorf("%w\nif the service may not change its tables, run this as their owner, and start it again:\n%s;", err, strings.Join(statements, ";\n"))
+	return manualError{fmt.Errorf("%w\nif the service may not change its tables, run this as their owner, and start it again:\n%s;", err, strings.Join(statements, ";\n"))}
 }
+
+// manualError ends with the statements that cure it.
+type manualError struct{ error }
+
+func (e manualError) Unwrap() error { return e.error }

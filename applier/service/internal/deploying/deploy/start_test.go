@@ -199,5 +199,5 @@ func TestOperatorsReadTheStoredFormat(t *testing.T) {
 	require.Empty(t, summary.Followed)
 	summary.Locked = nil
 	summary.Followed = nil
-	require.Equal(t, viewstate.Summary{Version: 1, Served: true, Tables: []string{"seats"}, Entities: []string{"hall"}}, summary)
+	require.Equal(t, viewstate.Summary{Version: 1, Served: true, Tables: []string{"seats"}, Made: []string{"seats"}, Entities: []string{"hall"}}, summary)
 }

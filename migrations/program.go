@@ -29,7 +29,7 @@ type Program struct {
 	// GoMigrations says whether the migrations in Go are this program's. Those are the ones that functions such as
 	// goose.AddMigrationContext have registered, for the whole executable. Default [WarnOfRegistered].
 	GoMigrations GoMigrations
-	// Logger gets the warnings of Up. Default slog.Default().
+	// Logger gets the warnings of Up and Check. Default slog.Default().
 	Logger *slog.Logger
 }
 
@@ -59,6 +59,9 @@ func (p Program) Up(ctx context.Context, db *sql.DB) error {
 			}
 		}
 		if err := p.checkLeftOut(ctx, db, own); err != nil {
+			return err
+		}
+		if err := p.checkMarkLocks(ctx, db, own); err != nil {
 			return err
 		}
 		if _, err := own.Up(ctx); err != nil {
@@ -98,6 +101,11 @@ func (p Program) Check(ctx context.Context, db *sql.DB) error {
 	}
 	if pending {
 		return namePending(ctx, own)
+	}
+
+	// No file is pending, so none can pass a migration in Go. An error must not stop a program that has served.
+	if err := p.checkLeftOut(ctx, db, own); err != nil {
+		cmp.Or(p.Logger, slog.Default()).Warn("migrations in Go may be left out", "error", err)
 	}
 	return nil
 }

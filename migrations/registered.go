@@ -17,8 +17,8 @@ import (
 type GoMigrations int
 
 const (
-	// WarnOfRegistered runs none of them. [Program.Up] logs those that the database lacks, and returns an error
-	// instead of running an SQL file that comes after one of them.
+	// WarnOfRegistered runs none of them. [Program.Up] and [Program.Check] log those that the database lacks.
+	// Up returns an error instead of running an SQL file that comes after one of them.
 	WarnOfRegistered GoMigrations = iota
 	// RunRegistered runs them together with the SQL files, in the order of their versions.
 	RunRegistered

@@ -112,6 +112,9 @@ func TestAMigrationInGoThatFillsNoGapIsOnlyNamed(t *testing.T) {
 		require.Equal(t, 6, p.start())
 
 		require.Regexp(t, "left out.*"+file, p.output.String())
+		p.output.Reset()
+		require.NoError(t, p.Check(t.Context(), p.db))
+		require.Regexp(t, "left out.*"+file, p.output.String(), "an instance may only check")
 	}
 }
 

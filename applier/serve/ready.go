@@ -81,7 +81,11 @@ func (r *Readiness) CheckView(ends []waltz.ID) error {
 
 	var errs []error
 	for _, s := range r.View.Status() {
-		errs = append(errs, checkState(s), r.checkMarkLocked(s, ends))
+		errs = append(errs, checkState(s))
+		behind := r.checkMarkLocked(s, ends)
+		if s.State != applier.StateWaiting { // the wait is the reason why it is behind
+			errs = append(errs, behind)
+		}
 	}
 	return errors.Join(errs...)
 }

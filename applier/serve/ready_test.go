@@ -55,6 +55,7 @@ func (waiting) Status() []applier.PartitionStatus {
 func TestNotReadyWhileTheViewWaitsOrTheInstanceDrains(t *testing.T) {
 	r := serve.Readiness{View: waiting{}}
 	require.EqualError(t, r.CheckView(nil), "it waits for the kind fee")
+	require.EqualError(t, r.CheckView([]waltz.ID{9}), "it waits for the kind fee", "it is behind, but not being rebuilt")
 
 	r.Drain()
 	require.EqualError(t, r.Check(t.Context()), "this instance is shutting down")

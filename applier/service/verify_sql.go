@@ -57,7 +57,11 @@ func VerifySQL(ctx context.Context, o Options, scratch Database, v verify.Option
 			return scratch.openEach(ctx, log, o.Hosted(), c.replayOne)
 		},
 	}
-	return d.Verify(ctx, applier.FromClient(c.log), c.options.applier(), v)
+	result, err := d.Verify(ctx, applier.FromClient(c.log), c.options.applier(), v)
+	if result != nil {
+		result.LiveOnly = nil // they include the tables of reports, which another check compares
+	}
+	return result, err
 }
 
 func (c candidate) checkScratch(scratch Database) error {

@@ -76,6 +76,7 @@ func (v *verification) noteMigrations(ctx context.Context, recording *verdicts.R
 		}
 
 		// An earlier release can't vouch for the migrations of a later one.
+		v.lacksMigrations = v.lacksMigrations || replayed.Version < seen.Version
 		seen.Version = min(seen.Version, replayed.Version)
 		recording.AddMigrations(seen)
 	}
@@ -102,9 +103,21 @@ func (v *verification) record(ctx context.Context, recording *verdicts.Recording
 	}
 	recording.Clear(func(check string) bool {
 		title, isTable := strings.CutPrefix(check, verdicts.TablePrefix)
-		return isTable && (v.o.ForgetOmitted || !slices.Contains(titles, title))
+		dropped := isTable && !slices.Contains(titles, title)
+		forgotten := v.o.ForgetOmitted && v.mayForget(check)
+		return dropped || forgotten
 	})
 
 	result.Unresolved = slices.DeleteFunc(recording.Open(), func(check string) bool { return !strings.HasPrefix(check, verdicts.TablePrefix) })
+	result.forgettable = slices.ContainsFunc(result.Unresolved, v.mayForget)
 	return recording.Store(ctx, v.live)
+}
+
+// mayForget reports whether [Options.Omit] is the reason why the table of a check was not compared fully.
+func (v *verification) mayForget(check string) bool {
+	title, isTable := strings.CutPrefix(check, verdicts.TablePrefix)
+	if !isTable || v.lacksMigrations { // the difference may be in a column that this release does not know
+		return false
+	}
+	return slices.ContainsFunc(v.o.Omit, func(name string) bool { return name == title || strings.HasPrefix(name, title+".") })
 }

@@ -120,6 +120,22 @@ func TestADifferenceEndsWithItsTable(t *testing.T) {
 	require.NotContains(t, b.status(), anyDifference)
 }
 
+func TestAnEarlierReleaseClearsNoDifferenceInWhatItLacks(t *testing.T) {
+	b := newBank(t, "sqlite")
+	b.commit(b.start(), moved, move{1, 10})
+	b.later = "-- +goose Up\nCREATE TABLE notes (id int);\nALTER TABLE accounts ADD tip int;"
+	require.NoError(t, sqldb.With(b.address, func(db *sql.DB) error { return b.migrate(t.Context(), db) }))
+	b.exec("INSERT INTO notes VALUES (1)", "UPDATE accounts SET tip = 1")
+	require.NotContains(t, b.record(verify.Options{}).String(), "only in the live database")
+	b.later = ""
+
+	result := b.record(verify.Options{Omit: []string{"accounts.note"}, ForgetOmitted: true})
+
+	require.Equal(t, []string{"table accounts", "table notes"}, result.Unresolved)
+	require.NotContains(t, result.String(), "ForgetOmitted")
+	require.Contains(t, result.String(), `only in the live database: ["notes"]`)
+}
+
 func TestAPassKeepsADifferenceThatWasRecordedAfterItBegan(t *testing.T) {
 	onEachSystem(t, func(t *testing.T, b *bank) {
 		b.start()
@@ -159,7 +175,8 @@ func TestTheStatusNotesEachLaterMigration(t *testing.T) {
 		require.Contains(t, b.status(), "risk: "+notVerified)
 
 		b.record(verify.Options{})
-		require.Contains(t, b.status(), notVerified, "the earlier release lacks the migration")
+		require.Regexp(t, "risk: Its last verification, .* only the migrations up to 2, but the database has migration 9", b.status())
+		require.NotContains(t, b.status(), notVerified, "nothing was migrated since")
 		b.later = later
 		b.record(verify.Options{})
 		require.NotContains(t, b.status(), notVerified)
@@ -169,6 +186,7 @@ func TestTheStatusNotesEachLaterMigration(t *testing.T) {
 		require.Contains(t, b.status(), notVerified, "after a down")
 		require.NoError(t, program.Up(t.Context(), db))
 		require.Contains(t, b.status(), notVerified, "after a down and up")
+		require.Contains(t, b.status(), "goose redo")
 	})
 }
 

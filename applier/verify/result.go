@@ -21,9 +21,14 @@ type Result struct {
 	Marks   []Mark  `json:"marks"`    // of the state that was compared
 	LeftOut int     `json:"left_out"` // dead letters, open or discarded, which the replay has skipped
 	Tables  []Table `json:"tables"`
+	// LiveOnly names the tables of the view's schema that were not compared, because the migrations don't create them.
+	// It is empty for a service.
+	LiveOnly []string `json:"live_only,omitempty"`
 	// Unresolved names the earlier differences that waltz status keeps, because this verification has not compared
 	// their tables or columns. It is set only with [Options.Record].
 	Unresolved []string `json:"unresolved,omitempty"`
+
+	forgettable bool // Options.ForgetOmitted would clear one of them
 }
 
 // Mark is the high-water mark of one partition.
@@ -72,9 +77,16 @@ func (r *Result) String() string {
 	for _, t := range r.Tables {
 		t.write(&b)
 	}
+	if len(r.LiveOnly) > 0 {
+		fmt.Fprintf(&b, "\n  not compared, and only in the live database: %q", r.LiveOnly)
+	}
+
 	if len(r.Unresolved) > 0 {
-		fmt.Fprintf(&b, "\nwaltz status keeps the earlier differences in %q, which were not compared fully: "+
-			"if what you omit does not follow from the log, verify once with Options.ForgetOmitted", r.Unresolved)
+		remedy := "verify with the release whose migrations create those tables and all their columns"
+		if r.forgettable {
+			remedy = "if what you omit does not follow from the log, verify once with Options.ForgetOmitted"
+		}
+		fmt.Fprintf(&b, "\nwaltz status keeps the earlier differences in %q, which were not compared fully: %s", r.Unresolved, remedy)
 	}
 	return b.String()
 }

@@ -55,6 +55,10 @@ func (v *verification) prepareScratch(ctx context.Context) ([]table, error) {
 		return nil, err
 	}
 
+	if v.liveOnly, err = v.findLiveOnly(ctx, liveSchema, schema, after); err != nil {
+		return nil, err
+	}
+
 	var all []table
 	unused := slices.Clone(v.o.Omit)
 	for _, created := range after {
@@ -87,6 +91,22 @@ func (v *verification) prepareScratch(ctx context.Context) ([]table, error) {
 		return nil, errors.New("the migrations have created no table to compare in the scratch database")
 	}
 	return all, nil
+}
+
+// findLiveOnly returns the tables of the live schema that are not among those created in the scratch schema.
+func (v *verification) findLiveOnly(ctx context.Context, liveSchema, schema string, created []sqlcatalog.TableName) (names []string, _ error) {
+	live, err := v.catalog(v.live).ReachableTables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range live {
+		ofProgram := t.Schema == liveSchema && !strings.HasPrefix(t.Name, "waltz_")
+		replayed := slices.Contains(created, t) || slices.Contains(created, sqlcatalog.TableName{Schema: schema, Name: t.Name})
+		if ofProgram && !replayed {
+			names = append(names, t.Name)
+		}
+	}
+	return names, nil
 }
 
 // checkScratch refuses an address that leads to any table. Addresses can't be compared, because many lead to one

@@ -47,8 +47,9 @@ type Options struct {
 	// is bad until a recorded verification finds that table equal, or the view is rebuilt. The status also notes
 	// each later migration of goose. No values of rows are stored. Default: only read.
 	Record bool
-	// ForgetOmitted lets Record also clear earlier differences in the tables and columns that are not compared now.
+	// ForgetOmitted lets Record also clear earlier differences in the tables and columns that Omit names.
 	// Set it once, after you have added to Omit what does not follow from the log. Default: those differences stay.
+	// They also stay if the release lacks the database's latest migration.
 	ForgetOmitted bool
 }
 
@@ -109,7 +110,9 @@ type verification struct {
 	o             Options
 	live, scratch *sql.DB
 
-	versionTables []verdicts.Migrations // those of goose that the program's migrations have created
+	versionTables   []verdicts.Migrations // those of goose that the program's migrations have created
+	lacksMigrations bool                  // the live database has a later one, as after a rollback; only a recording finds that out
+	liveOnly        []string              // see [Result.LiveOnly]
 }
 
 func (v *verification) catalog(h sqltable.Handle) sqlcatalog.Catalog {
@@ -189,7 +192,7 @@ func (v *verification) replayAndCompare(ctx context.Context, early *target, tabl
 	}
 	defer func() { _ = replayed.Rollback() }() // it has only read
 
-	result := &Result{View: v.view.Name, Marks: final.marks(), LeftOut: len(final.letters), Tables: []Table{}}
+	result := &Result{View: v.view.Name, Marks: final.marks(), LeftOut: len(final.letters), Tables: []Table{}, LiveOnly: v.liveOnly}
 	for _, t := range tables {
 		v.view.Logger.Info("comparing a table", "view", v.view.Name, "table", t.title)
 		compared, err := v.compare(ctx, snapshot, replayed, t)

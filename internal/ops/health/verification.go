@@ -74,9 +74,18 @@ func unverified(ctx context.Context, db viewdb.DB, e verdicts.Entry) string {
 	if now == *e.Migrations {
 		return ""
 	}
-	const text = "It was migrated, and is not verified since. Its last verification was at %s, with migration %d, and the database now has migration %d. " +
-		"Record a verification with the release that has these migrations."
-	return fmt.Sprintf(text, e.At.Format(time.RFC3339), e.Migrations.Version, now.Version)
+
+	then := *e.Migrations
+	text := "It was migrated, and is not verified since. Its last verification was at %s, with migration %d, "
+	switch {
+	case now.Rows == then.Rows && now.LastID == then.LastID: // the table is unchanged
+		text = "Its last verification, at %s, was by a release that has only the migrations up to %d, but the database has migration %d."
+	case now.Version == then.Version:
+		text += "and the database has migration %d again, but goose has undone or applied migrations meanwhile, as goose redo does."
+	default:
+		text += "and the database now has migration %d."
+	}
+	return fmt.Sprintf(text, e.At.Format(time.RFC3339), then.Version, now.Version) + " Record a verification with the release that has these migrations."
 }
 
 // judgeDropped adds the tables of a service that are missing.

@@ -46,9 +46,7 @@ func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
 	}
 
 	if code == viewstate.CodeSecondView {
-		f.Text = "It was refused, and has applied nothing, because another view has applied the same kinds in this schema. " +
-			"If the two share no table, set applier.Options.OwnTables. If it is that view under a new name, deploy the former name again, and remove the new one:"
-		f.Command = in.viewCommand(v, "drop")
+		f.Text, f.Command = in.explainSecondView(v)
 		return f
 	}
 
@@ -64,6 +62,38 @@ func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
 		f.Runbook = runbook.DeadLetters
 	}
 	return f
+}
+
+// explainSecondView returns the text and the command for a view that was refused beside another one.
+func (in *inspector) explainSecondView(v *View) (text, command string) {
+	text = "It was refused, and has applied nothing, because another view has applied the same kinds in this schema. " +
+		"If the two share no table, set applier.Options.OwnTables. "
+	const renamed = "If it is that view under a new name, deploy the former name again, and remove the new one"
+
+	i := slices.IndexFunc(in.dropped, func(d droppedVersion) bool { return d.place == v.place })
+	if i < 0 {
+		return text + renamed + ":", in.viewCommand(v, "drop")
+	}
+
+	// The marks don't tell which view was in the way.
+	if slices.ContainsFunc(in.Views, func(o View) bool { return o.place == v.place && o.Name != v.Name }) {
+		text += renamed + ", unless the former one was dropped. "
+	}
+	remedy, command := in.droppedRemedy(in.dropped[i])
+	return text + remedy, command
+}
+
+// droppedVersion is a version that waltz view drop has removed, and whose tables may still be filled.
+type droppedVersion struct {
+	viewstate.View
+	place viewdb.Place
+}
+
+// droppedRemedy says how a view can begin in spite of a dropped version.
+func (in *inspector) droppedRemedy(d droppedVersion) (text, command string) {
+	text = fmt.Sprintf("Version %d of view %s was dropped, and no view may apply the log to its tables again. "+
+		"Rebuild it in a new schema or database. Or drop or empty those tables, and only then confirm that:", d.Version, d.Name)
+	return text, fmt.Sprintf("waltz view drop %s --version %d --tables-empty %s", shell.Quote(d.Name), d.Version, dbFlag(d.place, in.source.environ...))
 }
 
 // judgeKinds adds the transactions that a view waits before, and the kinds that it has missed.

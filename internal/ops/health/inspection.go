@@ -47,6 +47,7 @@ type inspector struct {
 	edition int                // of the sink file, or 0
 	recopy  *sinkstate.Capture // of a captured sink that is replacing the version that readers see, or nil
 	fitTime time.Duration      // spent on comparing views with the log
+	dropped []droppedVersion
 }
 
 func (m *Monitor) newInspector(ctx context.Context, s Source, h *history) *inspector {
@@ -116,12 +117,22 @@ func (in *inspector) database(ctx context.Context, except []string) error {
 		}
 	}
 	if len(in.Views)+len(in.Findings)+len(except) == 0 {
-		in.add(Unknown, "No service, sink or applier has used this database yet. Is the address right?", "")
+		in.addNoViews()
 	}
 	if err := in.services(ctx); err != nil {
 		return err
 	}
 	return in.others(ctx)
+}
+
+// addNoViews explains why a database has no view.
+func (in *inspector) addNoViews() {
+	if len(in.dropped) == 0 {
+		in.add(Unknown, "No service, sink or applier has used this database yet. Is the address right?", "")
+		return
+	}
+	text, command := in.droppedRemedy(in.dropped[0])
+	in.add(Unknown, "No view is left in this database. "+text, command)
 }
 
 // place adds the wanted views of a place.
@@ -149,6 +160,14 @@ func (in *inspector) addViews(ctx context.Context, p viewdb.Place, db viewdb.DB,
 	if err := cmp.Or(err1, err2, err3); err != nil {
 		return err
 	}
+	dropped, err := db.State().AllDropped(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range dropped {
+		in.dropped = append(in.dropped, droppedVersion{m.View, p})
+	}
+
 	for rows := range byVersion(all) {
 		name, version := rows[0].Name, rows[0].Version
 		if !wanted(name) || in.source.Only != "" && name != in.source.Only {

@@ -30,6 +30,11 @@ func (s Store) DroppedMarks(ctx context.Context, v View) ([]Mark, error) {
 	return s.marksAndPlaceholders(ctx, "WHERE name = ? AND version = ? AND last_error_code = ?", v.Name, v.Version, CodeDropped)
 }
 
+// AllDropped returns the marks of all dropped versions that have applied transactions.
+func (s Store) AllDropped(ctx context.Context) ([]Mark, error) {
+	return s.marksAndPlaceholders(ctx, "WHERE applied > 0 AND last_error_code = ?", CodeDropped)
+}
+
 // DroppedRemedy says how the tables of a dropped version can be used again.
 func DroppedRemedy(v View) string {
 	return fmt.Sprintf("rebuild the view in a new schema or database; or, once you have dropped or emptied the tables of that version, "+

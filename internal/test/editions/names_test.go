@@ -199,3 +199,26 @@ func TestDroppingAFormerNameLetsNoOtherNameBegin(t *testing.T) {
 	s.start(second(), on(paid)).reaches(last)
 	require.Equal(t, []int{1}, s.amounts())
 }
+
+func TestTheStatusSaysHowToBeginAfterADrop(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	const remedy = "waltz view drop former --version 1 --tables-empty"
+	s := newServedSite(t, newSQLite(t))
+	last := s.fillAs("former", second())
+	s.succeeds(`waltz view drop former --version 1 --force --db "$DB"`)
+
+	status := s.fails(`waltz status --log "$LOG" --db "$DB" --timeout 2m`)
+	require.Contains(t, status, remedy)
+	require.NotContains(t, status, "Is the address right?")
+
+	require.ErrorIs(t, <-s.start(second(), on(paid)).ended, applier.ErrSecondView)
+	status = s.fails(`waltz status --log "$LOG" --db "$DB" --timeout 2m`)
+	require.Contains(t, status, remedy)
+	require.NotContains(t, status, "former name")
+
+	s.exec(`DELETE FROM entries`)
+	s.succeeds(remedy + ` --db "$DB"`)
+	s.start(second(), on(paid)).reaches(last)
+	s.status().TurnsGreen()
+}

@@ -65,6 +65,7 @@ func (s *shop) removeMemo() {
 	s.deploy(func(b *build) { b.dropsMemo = true })
 	s.deploy(func(b *build) { b.dropsMemo = false })
 	s.deploy(func(b *build) { b.dropsMemo = true })
+	s.verify("purchases.memo")
 	s.buyers.noMemo.Store(true)
 	s.migrate(alter + "DROP COLUMN memo;")
 }

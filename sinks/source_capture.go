@@ -225,7 +225,7 @@ func (src *captureSource) withRunner(ctx context.Context, log applier.Log, o app
 		if err := runner.Prepare(ctx, func() error { return src.tryOut(ctx, r, nil) }, pgsource.Transient); err != nil {
 			return err
 		}
-		return src.withCapturer(ctx, source.Unwrap(), src.db.logger(o.Logger), func(ctx context.Context) error { return run(runner, ctx) })
+		return src.withCapturer(ctx, source.Unwrap(), src.db.logger(o.Logger), runner, run)
 	})
 }
 
@@ -284,8 +284,8 @@ func (src *captureSource) storedNames(ctx context.Context) (names capture.Names)
 	return names
 }
 
-// withCapturer runs the sink's capturer, and calls do when that has started. If one of them ends, both do.
-func (src *captureSource) withCapturer(ctx context.Context, client *waltz.Client, log *slog.Logger, do func(context.Context) error) error {
+// withCapturer runs the sink's capturer, and calls run when that has started. If one of them ends, both do.
+func (src *captureSource) withCapturer(ctx context.Context, client *waltz.Client, log *slog.Logger, runner *captured.Runner, run func(*captured.Runner, context.Context) error) error {
 	needs := binding.Files{src.selects}
 	c, err := capturer.New(capturer.Options{
 		Name: src.name, Source: src.postgres, Log: client, Tables: needs.Tables(), Needs: needs.Needs, Logger: log,
@@ -300,12 +300,10 @@ func (src *captureSource) withCapturer(ctx context.Context, client *waltz.Client
 	both.Go(func() error { return c.Run(capturing) })
 	both.Go(func() error {
 		defer stop()
-		select {
-		case <-c.Started():
-			return do(running)
-		case <-running.Done():
-			return context.Cause(running)
+		if err := runner.AwaitCapturer(running, c.Started()); err != nil {
+			return err
 		}
+		return run(runner, running)
 	})
 	return both.Wait()
 }

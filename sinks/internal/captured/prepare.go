@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -43,6 +45,31 @@ func (r *Runner) Prepare(ctx context.Context, tryOut func() error, passes func(e
 		if pauses.Wait(ctx) != nil {
 			return context.Cause(ctx)
 		}
+	}
+}
+
+// AwaitCapturer waits until the sink's own capturer has closed started. If that takes long, it reports why.
+func (r *Runner) AwaitCapturer(ctx context.Context, started <-chan struct{}) error {
+	select {
+	case <-started:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(10 * r.poll):
+	}
+
+	// As a problem of the capturer, it also tells readers that the views don't follow the source.
+	const reason = "its capturer is still starting; a new replication slot waits for the source's open transactions"
+	r.Monitor.set(report{State: Waiting, Detail: reason, CapturerProblem: reason})
+	parallel.Wake(r.news)
+	stop := parallel.Start(ctx, r.keepReporting)
+	defer stop()
+
+	select {
+	case <-started:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 

@@ -49,3 +49,26 @@ func TestReadersLearnThatTheSinkHasStopped(t *testing.T) {
 		want(viewread.Complete)
 	})
 }
+
+func TestASinkWhoseCapturerIsSlowToStartSaysThatItWaits(t *testing.T) {
+	r := newRig(t, "sqlite", 4)
+	first := r.start()
+	r.settle()
+	first.stop()
+	started, ended := make(chan struct{}), make(chan error, 1)
+
+	go func() { ended <- r.runner().AwaitCapturer(r.ctx, started) }()
+
+	r.await("a report", func() bool { return r.status().State != NotRunning })
+	require.Equal(t, Waiting, r.status().State)
+	require.Contains(t, r.status().Detail, "open transactions")
+	reader, err := viewread.Open(viewread.Source{Name: "reports", DB: r.address, Captured: true}, viewread.Options{Timeout: 2 * time.Minute})
+	r.must(err)
+	defer func() { r.must(reader.Close()) }()
+	page, err := reader.Read(r.ctx, viewread.Query{View: "balance"})
+	r.must(err)
+	require.Contains(t, page.Stale, "capturer")
+
+	close(started)
+	require.NoError(t, <-ended)
+}

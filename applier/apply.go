@@ -85,6 +85,9 @@ func (w *worker[Tx, S]) lastChance(ctx context.Context, b *batch[Tx], p part) er
 	if it.err != nil {
 		return w.poison(ctx, b, p, it.err)
 	}
+
+	w.decisive = true
+	defer func() { w.decisive = false }()
 	_, err := w.commit(ctx, b, p, nil)
 	if err == nil || !w.divisible(err) {
 		return err
@@ -202,7 +205,7 @@ func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside) (at int, err 
 		Transactions: max(0, b.effects(p)-aside.items()), Skipped: aside.skipped, Release: w.row.Release,
 		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(), Expected: w.expect(w.quarantine.digest, p.old),
 		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp, Bookkeeping: w.recorder.Statement(b.skipsOf(p), b.uses.UpTo(p.new)),
-		Work: func(context.Context, Tx) error { return nil },
+		Work: func(context.Context, Tx) error { return nil }, Decisive: w.decisive,
 	}
 	if w.a.o.Mode == ModeLease {
 		s.Lease = w.a.o.LeaseDuration

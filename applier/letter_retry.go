@@ -190,6 +190,7 @@ func (r *letterRetry[Tx, S]) causedByLetter(err error) bool {
 // apply applies letters and deletes them, in one SQL transaction.
 func (r *letterRetry[Tx, S]) apply(ctx context.Context, from, to int) error {
 	s := &driver.Step[Tx]{Ref: r.ref, Old: r.row.HighWaterMark, New: r.row.HighWaterMark, Epoch: r.row.Epoch, Owner: r.a.o.Instance, Transactions: to - from, Reached: r.reached()}
+	s.Decisive = true
 	s.Seen = r.row.HighWaterMark
 	s.SeenStamp = r.row.Stamp
 	for _, l := range r.toApply[from:to] {

@@ -143,6 +143,7 @@ func (s *spec) maintainer(l tables.Layout, log applier.Log, w *waiter) *maintain
 func (s *spec) applierOptions(o applier.Options) applier.Options {
 	f := &s.file
 	o = o.Hosted()
+	o.NoPipeline = true // a batch has few statements, and each error must name its table
 	o.Name, o.Version, o.NoKeys = s.rules.Name, s.rules.Version, true
 	o.Policy = map[string]applier.Policy{
 		"dead_letter": applier.PolicyDeadLetter, "quarantine_key": applier.PolicyQuarantineKey, "skip": applier.PolicySkip,

@@ -181,6 +181,9 @@ type Step[Tx any] struct {
 	// Bookkeeping is a statement without arguments that belongs to the step, or "". Only the drivers of this
 	// module get one.
 	Bookkeeping string
+	// Decisive says that the step's error decides what becomes of a transaction. So a handler must get the
+	// error of its statement from the call that it expects it from, because it may classify it.
+	Decisive bool
 }
 
 // Key is an idempotency key and the first transaction that has it.

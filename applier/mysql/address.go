@@ -36,7 +36,7 @@ var pinned = map[string]struct {
 }{
 	"clientFoundRows":       {yes, "a row that was found and already held its values must count, or a lease that is renewed looks lost"},
 	"interpolateParams":     {yes, "without it each statement takes three round trips"},
-	"multiStatements":       {no, "the text of a handler could hold a COMMIT"},
+	"multiStatements":       {no, "the text of a handler could hold a COMMIT, so only Waltz joins statements"},
 	"parseTime":             {yes, "times are time.Time"},
 	"loc":                   {[]string{"UTC"}, "times in the database are UTC"},
 	"time_zone":             {[]string{"'+00:00'", "+00:00"}, "times in the database are UTC"},
@@ -73,8 +73,11 @@ type address struct {
 	login
 	config  *driver.Config
 	session session
-	text    string       // address without the password, for errors
-	log     *slog.Logger // nil: slog's default
+
+	singleStatements bool // the address says multiStatements=false
+
+	text string       // address without the password, for errors
+	log  *slog.Logger // nil: slog's default
 
 	checkPeriod  time.Duration // see [primary.Options.Period]
 	total        int           // see [connlimit.Share]
@@ -143,6 +146,8 @@ func (a *address) parameters(q url.Values, hostPort string) (wrong []error) {
 			wrong = append(wrong, fmt.Errorf("%s is given %d times", name, len(q[name])))
 		case is && !slices.Contains(pin.values, value):
 			wrong = append(wrong, fmt.Errorf("%s=%s: leave it out, or write %s=%s: %s", name, value, name, pin.values[0], pin.why))
+		case name == "multiStatements":
+			a.singleStatements = true
 		case is || name == "socket" || slices.Contains(unneeded, name):
 		case name == primary.PeriodParameter:
 			period, err := primary.ParsePeriod(value)

@@ -20,6 +20,19 @@ func refusedAsNew(err error) bool {
 	return is && slices.Contains([]uint16{1264, 3819, 4025}, e.Number) // out of range; CHECK on MySQL and on MariaDB
 }
 
+// execAdding executes an upsert that adds. It waits before and after, because only its own error may be forgotten.
+func (s *Set) execAdding(ctx context.Context, query string) error {
+	if err := s.tx.h.Wait(); err != nil {
+		return err
+	}
+
+	_, err := s.tx.h.ExecContext(ctx, query)
+	if refusedAsNew(err) && s.tx.h.Forget(err) {
+		return s.writeAlone(ctx, query)
+	}
+	return err
+}
+
 // writeAlone writes the rows of an upsert's statement one by one.
 func (s *Set) writeAlone(ctx context.Context, query string) error {
 	for rest := query[len(s.head) : len(query)-len(s.tail)]; rest != ""; {

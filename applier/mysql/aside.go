@@ -29,7 +29,7 @@ func (d *database) Aside(ctx context.Context, keep bool, work func(context.Conte
 	if err := c.begin(ctx, "START TRANSACTION"); err != nil {
 		return err
 	}
-	tx := &Tx{d.handle(c, nil), c, c.facts}
+	tx := d.tx(c, nil)
 	if err := tx.h.End(work(ctx, tx)); err != nil || !keep {
 		return err
 	}

@@ -42,6 +42,8 @@ type connector struct {
 	session session
 	address string // without the password
 	log     *slog.Logger
+	multi   bool        // connections accept multi-statement texts, if those reach the server
+	warned  atomic.Bool // that they don't
 
 	route    *route
 	account  *account
@@ -99,11 +101,34 @@ func (e *silentError) Timeout() bool   { return true }
 func (e *silentError) Temporary() bool { return true }
 
 func (c *connector) connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := c.route.logIn(ctx, c.config)
+	if !c.multi {
+		return c.connectWith(ctx, c.config)
+	}
+
+	config := c.config.Clone()
+	config.MultiStatements = true
+	conn, refusal := c.connectWith(ctx, config)
+	if !errors.Is(refusal, errNoPipeline) {
+		return conn, refusal
+	}
+
+	// The next connection tries again, because it may take another way.
+	conn, err := c.connectWith(ctx, c.config)
+	if err == nil && c.log != nil && !c.warned.Swap(true) {
+		c.log.Warn("each statement waits for its answer, which is slower", "database", c.address, "error", refusal)
+	}
+	return conn, err
+}
+
+func (c *connector) connectWith(ctx context.Context, config *mysql.Config) (driver.Conn, error) {
+	conn, err := c.route.logIn(ctx, config)
 	if err != nil {
 		return nil, err
 	}
 	err = c.settle(ctx, conn, conn.facts.server)
+	if err == nil && conn.multi {
+		err = probePipeline(ctx, conn)
+	}
 	if err == nil {
 		err = track(ctx, c.route.watcher, conn)
 	}

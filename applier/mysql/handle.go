@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/applier/mysql/internal/multi"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -23,12 +24,29 @@ type Tx struct {
 	h *guard.Handle
 	c *conn
 	facts
+	texts *multi.Cache
 }
 
-// ExecContext executes a statement. RowsAffected is the number of rows that the
-// statement has found, even if they already had the new values. For an INSERT ... ON
-// DUPLICATE KEY UPDATE, an inserted row counts as 1 and a changed row as 2.
+func (d *database) tx(c *conn, told func()) *Tx {
+	h := d.handle(c, told)
+	h.Flush = c.flush
+	return &Tx{h: h, c: c, facts: c.facts, texts: &d.texts}
+}
+
+// ExecContext executes a statement. It usually queues the statement, and does not wait for the answer
+// until the handler reads its result or makes a query. If the statement fails, a later call returns the
+// error, or the applier gets it, and nothing is committed. Before a transaction counts as failed, it is
+// applied once more with statements that wait, so that its handler sees its error. The arguments may be
+// changed after the call.
+//
+// RowsAffected is the number of rows that the statement has found, even if they already had the new
+// values. For an INSERT ... ON DUPLICATE KEY UPDATE, an inserted row counts as 1 and a changed row as 2.
 func (t *Tx) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	if t.c.pipe.on {
+		if s, single := t.texts.Parse(query); single {
+			return t.send(ctx, s, args)
+		}
+	}
 	return t.h.ExecContext(ctx, query, args...)
 }
 
@@ -44,8 +62,9 @@ func (t *Tx) QueryRowContext(ctx context.Context, query string, args ...any) *sq
 }
 
 // PrepareContext prepares a statement. It can be used until the handler returns. It
-// takes two round trips more than ExecContext.
+// is much slower than ExecContext, because all later statements of the batch wait for their answers.
 func (t *Tx) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
+	t.c.pipe.on = false // its executions would overtake queued statements
 	return t.h.PrepareContext(ctx, query)
 }
 

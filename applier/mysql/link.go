@@ -9,6 +9,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/applier/mysql/internal/multi"
 	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 )
@@ -35,6 +36,7 @@ type link struct {
 	driverConn
 	net     net.Conn
 	facts   facts
+	multi   bool          // the server executes all statements of a text
 	tracked *primary.Conn // nil if no watcher tracks it
 	closed  chan struct{}
 	closing sync.Once
@@ -43,7 +45,7 @@ type link struct {
 
 // dial opens a connection, and reads the facts about its server.
 func dial(ctx context.Context, config *mysql.Config) (*link, error) {
-	l := &link{closed: make(chan struct{}), release: func() {}}
+	l := &link{multi: config.MultiStatements, closed: make(chan struct{}), release: func() {}}
 	config = config.Clone()
 	config.DialFunc = func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
 		var dialer net.Dialer
@@ -98,14 +100,25 @@ func (l *link) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	return l.driverConn.BeginTx(l.late(ctx), o)
 }
 
+// mustPrepare reports whether only preparing a text makes sure that it is one statement.
+func (l *link) mustPrepare(query string, args []driver.NamedValue) bool {
+	return l.multi && multi.MayBeSeveral(query, args)
+}
+
 // ExecContext implements driver.ExecerContext.
 func (l *link) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if l.mustPrepare(query, args) {
+		return nil, driver.ErrSkip
+	}
 	r, err := guard.Exec(l.late(ctx), l.driverConn, query, args)
 	return r, withSetting(err)
 }
 
 // QueryContext implements driver.QueryerContext.
 func (l *link) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	if l.mustPrepare(query, args) {
+		return nil, driver.ErrSkip
+	}
 	if ctx.Done() == nil {
 		return guard.Query(ctx, l.driverConn, query, args)
 	}

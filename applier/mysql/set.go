@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier/mysql/internal/multi"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -211,10 +212,10 @@ func (s *Set) Exec(ctx context.Context) error {
 		return s.tx.h.Fail(s.err)
 	}
 	err := s.each(func(query string, rows int) error {
-		r, err := s.tx.ExecContext(ctx, query)
-		if s.upsert != nil && len(s.upsert.Add)+len(s.upsert.Sum) > 0 && refusedAsNew(err) && s.tx.h.Forget(err) {
-			return s.writeAlone(ctx, query)
+		if s.upsert != nil && len(s.upsert.Add)+len(s.upsert.Sum) > 0 {
+			return s.execAdding(ctx, query)
 		}
+		r, err := s.tx.send(ctx, multi.Statement{Text: query}, nil)
 		if err != nil || !s.complete {
 			return err
 		}

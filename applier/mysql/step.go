@@ -36,14 +36,16 @@ func (d *database) Apply(ctx context.Context, step *driver.Step[*Tx]) error {
 		return err
 	}
 	defer c.release(ctx)
+	c.pipe = pipeline{on: c.link.multi && !step.Decisive, staged: step.Reached != nil}
+
 	if err := c.begin(ctx, "START TRANSACTION"); err != nil {
 		return err
 	}
 	if err := d.perform(ctx, c, step); err != nil {
-		return err
+		return endedEarly(err)
 	}
 	if err := c.commit(ctx); err != nil {
-		return err
+		return endedEarly(err)
 	}
 	reached(step, driver.StageCommitted)
 	return nil
@@ -54,12 +56,16 @@ func (d *database) perform(ctx context.Context, c *conn, step *driver.Step[*Tx])
 	if err := begin(ctx, c, step); err != nil {
 		return err
 	}
-	if _, err := c.exec(ctx, setSavepoint); err != nil {
+	if _, err := c.send(ctx, setSavepoint); err != nil {
 		return err
 	}
 	reached(step, driver.StageMarked)
-	tx := &Tx{d.handle(c, func() { reached(step, driver.StageStatement) }), c, c.facts}
-	if err := tx.h.End(step.Work(ctx, tx)); err != nil {
+	tx := d.tx(c, func() { reached(step, driver.StageStatement) })
+	err := tx.h.End(step.Work(ctx, tx))
+	if c.pipe.failed != nil { // the handler that has got this error may have classified what was another one's
+		return c.pipe.failed
+	}
+	if err != nil {
 		return err
 	}
 	if err := d.storeKeys(ctx, c, step); err != nil {
@@ -69,7 +75,12 @@ func (d *database) perform(ctx context.Context, c *conn, step *driver.Step[*Tx])
 		return err
 	}
 	if step.Bookkeeping != "" {
-		if _, err := c.exec(ctx, step.Bookkeeping); err != nil {
+		if _, err := c.send(ctx, step.Bookkeeping); err != nil {
+			return err
+		}
+	}
+	if c.pipe.staged {
+		if err := c.flush(); err != nil {
 			return err
 		}
 	}
@@ -78,7 +89,7 @@ func (d *database) perform(ctx context.Context, c *conn, step *driver.Step[*Tx])
 		return err
 	}
 	lease := step.Lease.Microseconds()
-	_, err := c.exec(ctx, finish, lease, lease, step.Number)
+	_, err = c.send(ctx, finish, lease, lease, step.Number)
 	return err
 }
 
@@ -109,14 +120,17 @@ const lockTimeout = 1205
 // expectOne executes a statement that must find one row. If it doesn't, or if another
 // instance keeps the row locked for too long, the error is ErrLost.
 func expectOne(ctx context.Context, c *conn, query string, args ...any) error {
-	n, err := c.exec(ctx, query, args...)
+	answer, err := c.send(ctx, query, args...)
+	if err == nil {
+		err = c.flush()
+	}
 	if e, is := errors.AsType[*mysql.MySQLError](err); is && e.Number == lockTimeout {
 		return driver.ErrLost
 	}
 	if err != nil {
 		return err
 	}
-	if n == 0 {
+	if answer.Rows == 0 {
 		return driver.ErrLost
 	}
 	return nil
@@ -135,7 +149,7 @@ func (d *database) storeKeys(ctx context.Context, c *conn, step *driver.Step[*Tx
 		rows.Add(step.Number, []byte(k.Key), int64(k.ID))
 	}
 	return rows.each(func(query string, _ int) error {
-		_, err := c.exec(ctx, query)
+		_, err := c.send(ctx, query)
 		return err
 	})
 }
@@ -155,7 +169,7 @@ func insertLetters(ctx context.Context, c *conn, step *driver.Step[*Tx]) error {
 		if data == nil {
 			data = []byte{}
 		}
-		_, err := c.exec(ctx, insertLetter,
+		_, err := c.send(ctx, insertLetter,
 			step.Name, step.Version, int(step.Partition), int64(l.ID), string(l.State), int(l.Header), tables.Fit(l.Kind, 255), []byte(l.Key), tables.Fit(l.ViewKeys, 1<<24-1), data, l.Time.UTC().Truncate(time.Microsecond),
 			l.Class, tables.Fit(l.Code, 64), tables.Fit(l.Text, tables.TextMax), tables.Fit(l.Instance, 100), l.Attempts)
 		if err != nil {

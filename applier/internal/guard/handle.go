@@ -13,6 +13,8 @@ type Handle struct {
 	// Direct executes a statement without database/sql. It may be nil. SQLite needs it,
 	// because database/sql would cost as much as a small statement.
 	Direct func(query string, args []any) (driver.Result, error)
+	// Flush executes the statements that the caller has queued after [Handle.Admit]. It may be nil.
+	Flush func() error
 
 	conn     *sql.Conn
 	stepCtx  context.Context // context of the step or snapshot
@@ -39,8 +41,35 @@ func (h *Handle) contextFor(ctx context.Context) context.Context {
 	return context.WithValue(ctx, key{}, h.Guard)
 }
 
-// usable returns an error if the handle must not be used now, or if ctx has ended.
+// usable returns an error if a statement can't be executed now.
 func (h *Handle) usable(ctx context.Context) error {
+	if err := h.alive(ctx); err != nil || h.Flush == nil {
+		return err
+	}
+	return h.Wait()
+}
+
+// Wait executes the queued statements. It returns an error if the handle must not be used any more.
+func (h *Handle) Wait() error {
+	if err := h.Open(); err != nil {
+		return err
+	}
+	if err := h.Flush(); err != nil {
+		return h.Fail(err)
+	}
+	return nil
+}
+
+// Admit makes the checks for a statement that the caller queues.
+func (h *Handle) Admit(ctx context.Context, query string) error {
+	if err := h.alive(ctx); err != nil {
+		return err
+	}
+	return h.begin(query)
+}
+
+// alive returns an error if the handle must not be used now, or if ctx has ended.
+func (h *Handle) alive(ctx context.Context) error {
 	if err := h.Open(); err != nil {
 		return err
 	}

@@ -1,0 +1,136 @@
+// Package multi joins statements of MariaDB and MySQL into multi-statement texts, which take one round trip.
+//
+// A connection that accepts such texts would also run "DELETE FROM t; COMMIT" as two statements. And a
+// quote that one text leaves open would turn the next statement's values into code. So a text is joined
+// only if the server, under every sql_mode, and the driver, which writes the values into it, agree on
+// where its quotes and comments end. Any other text goes alone. If it could be several statements, it is
+// prepared, because the server prepares only one.
+package multi
+
+import (
+	"database/sql/driver"
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
+)
+
+// Separator stands between two statements. The first one may end with a line comment.
+const Separator = "\n;"
+
+// Statement is a text that is one statement for certain, whatever its arguments are.
+type Statement struct {
+	Text         string // without a semicolon at its end
+	Placeholders int
+}
+
+// Parse reports whether a text can be joined with others.
+func Parse(text string) (Statement, bool) {
+	s := Statement{Text: strings.TrimRight(text, "; \t\r\n")} // the server ignores that end, too
+	if strings.ContainsRune(s.Text, 0) {
+		return s, false
+	}
+
+	for t := range sqllex.All(sqldialect.MySQL, s.Text) {
+		if !unambiguous(t) {
+			return s, false
+		}
+		if t.Kind == sqllex.Placeholder {
+			s.Placeholders++
+		}
+	}
+	return s, true
+}
+
+// unambiguous reports whether all servers and the driver read a token in the same way.
+func unambiguous(t sqllex.Token) bool {
+	switch {
+	case t.Unterminated, t.Kind == sqllex.Executable:
+		return false
+	case t.Kind == sqllex.Comment:
+		return plainComment(t.Text)
+	case t.Kind == sqllex.Quoted:
+		return true
+	case t.Kind == sqllex.String: // under ANSI_QUOTES, a backslash in double quotes escapes nothing
+		return t.Text[0] == '\'' || !strings.Contains(t.Text, `\`)
+	}
+
+	// MariaDB's mode MSSQL quotes names with brackets, and MySQL quotes code with dollar signs.
+	return !strings.ContainsAny(t.Text, `;[$\`)
+}
+
+// plainComment is false for an optimizer hint, which has quotes of its own, and for comments whose
+// beginning or end the driver misses.
+func plainComment(comment string) bool {
+	if rest, is := strings.CutPrefix(comment, "--"); is {
+		return rest == "" || strings.ContainsAny(rest[:1], " \t\r")
+	}
+	return !strings.HasPrefix(comment, "/*+") && !strings.HasPrefix(comment, "/*/")
+}
+
+// MayBeSeveral reports whether the server could take a text for several statements, after the driver has
+// written the arguments into it.
+func MayBeSeveral(text string, args []driver.NamedValue) bool {
+	if !strings.Contains(text, ";") && !slices.ContainsFunc(args, hasSemicolon) {
+		return false
+	}
+
+	_, single := Parse(text)
+	return !single
+}
+
+func hasSemicolon(arg driver.NamedValue) bool {
+	switch v := arg.Value.(type) {
+	case string:
+		return strings.Contains(v, ";")
+	case []byte:
+		return slices.Contains(v, ';')
+	case json.RawMessage:
+		return slices.Contains(v, ';')
+	}
+	return false
+}
+
+// Limits of a Cache, in bytes of text.
+const (
+	cacheMax      = 1 << 20
+	cachedTextMax = 16 << 10
+)
+
+// Cache remembers the results of [Parse]. Its zero value is ready, and it is safe for concurrent use.
+type Cache struct {
+	mu     sync.Mutex
+	parsed map[string]parsed
+	bytes  int
+}
+
+type parsed struct {
+	Statement
+	single bool
+}
+
+// Parse is like the function [Parse].
+func (c *Cache) Parse(text string) (Statement, bool) {
+	if len(text) > cachedTextMax {
+		return Parse(text)
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p, known := c.parsed[text]
+	if known {
+		return p.Statement, p.single
+	}
+
+	if c.parsed == nil || c.bytes > cacheMax { // some handlers write their values into the text
+		c.parsed = map[string]parsed{}
+		c.bytes = 0
+	}
+	p.Statement, p.single = Parse(text)
+	c.parsed[text] = p
+	c.bytes += len(text)
+	return p.Statement, p.single
+}

@@ -25,7 +25,7 @@ type Log interface {
 // Options configures a runner. The zero value works.
 type Options struct {
 	// InFlightMax limits how many contexts run at the same time. Further ones wait.
-	// Default 256, range 1 to 1,000,000.
+	// Those that wait for their turn at a lock don't count. Default 256, range 1 to 1,000,000.
 	InFlightMax int
 	// AttemptsMax limits the executions of one run. Default 100. With -1, only the
 	// caller's context limits them.
@@ -36,6 +36,13 @@ type Options struct {
 	BackoffMin time.Duration
 	// BackoffMax limits all pauses. Default 100 ms, range from BackoffMin.
 	BackoffMax time.Duration
+	// LazySnapshot saves a round trip on PostgreSQL, MariaDB and MySQL: the snapshot begins with the first query
+	// of Execute, and not before Execute. Set it if Execute reads nothing but its snapshot and its own arguments,
+	// because what it has read elsewhere before that query may be older than the snapshot.
+	//
+	// Execute is then also called for a key that is done, or on an incomplete view. Its first query fails,
+	// and Run ignores what it returns. An Execute that makes no query is called twice.
+	LazySnapshot bool
 	// Hooks are called when something happens, for metrics.
 	Hooks Hooks
 	// Logger gets a line when the runner's state changes, and none for single

@@ -90,6 +90,9 @@ func (r *reserver) noteRival(locks []waltz.Lock, lost bool) {
 // mayReserve is false without locks, because that would reserve the whole partition.
 func (w *run[S]) mayReserve() bool { return w.reserver != nil && w.send == nil && len(w.tx.Locks) > 0 }
 
+// meetsRival reports whether another runner has lately asked for the locks of the last execution.
+func (w *run[S]) meetsRival() bool { return w.mayReserve() && w.reserver.isContended(w.tx.Locks) }
+
 // reserveIfStarving is called after a conflict with winner. Among the runs of one runner, a
 // reservation only costs a round trip, so there it is the last resort.
 func (w *run[S]) reserveIfStarving(ctx context.Context, winner waltz.ID) {

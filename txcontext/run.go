@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/txcontext/internal/turns"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -31,6 +32,9 @@ type run[S any] struct {
 	reserver *reserver          // nil if the log has no reservations
 	reserved *waltz.Reservation // for the next append, or nil
 	rival    waltz.ID           // the last winner of a conflict that seemed to be of another runner, or 0
+
+	turn    *turns.Turn // nil until it has met other runs at a lock
+	vacated bool        // it has given up its place while it waits for its turn
 
 	cancel context.CancelCauseFunc // ends its context
 	index  int                     // in the runner's list; the runner's mutex guards it
@@ -64,6 +68,7 @@ const migrationsMax = 20
 // commit executes and appends until the log commits or the run must end.
 func (w *run[S]) commit(ctx context.Context) error {
 	defer w.release() // Execute may panic
+	defer w.passTurn()
 	for {
 		attempts := w.res.Attempts
 		err := w.execute(ctx)
@@ -79,9 +84,14 @@ func (w *run[S]) commit(ctx context.Context) error {
 			}
 		}
 		executed := err == nil && !w.res.AlreadyDone
-		if executed && w.mayReserve() && w.reserved == nil && w.reserver.isContended(w.tx.Locks) {
+		if executed && w.reserved == nil && (w.meetsLine() || w.meetsRival()) {
 			w.res.Attempts-- // the execution has only found the locks
-			w.reserve(ctx, false)
+			if err := w.awaitTurn(ctx); err != nil {
+				return w.runError(ctx, err)
+			}
+			if w.meetsRival() {
+				w.reserve(ctx, false)
+			}
 			continue
 		}
 		if executed {
@@ -187,18 +197,16 @@ func (w *run[S]) unlessLost(ctx context.Context, id waltz.ID, wait func(context.
 // execute calls Execute on a new snapshot. The transaction gets the snapshot's
 // high-water mark (I5).
 func (w *run[S]) execute(ctx context.Context) error {
+	if w.lazy != nil {
+		if counts, err := w.executeLazily(ctx); counts {
+			return err
+		}
+	}
+
 	repeated := false // the view has a newer state, and calls the function again
 	return w.view.Snapshot(ctx, w.work.Partition, w.work.Key, func(ctx context.Context, s S, at State) error {
-		w.res.Mark = at.Mark
-		// The log may have a transaction with this key that the snapshot does not
-		// show yet. Then the append is refused, because the key is also a lock, and
-		// the next snapshot shows the transaction.
-		if w.work.Key != "" && at.Done != waltz.None {
-			w.res.ID, w.res.AlreadyDone = at.Done, true
-			return nil
-		}
-		if at.Open > 0 {
-			return &IncompleteError{Partition: w.work.Partition, Mark: at.Mark, Open: at.Open}
+		if needed, err := w.judge(at); !needed {
+			return err
 		}
 		if repeated && w.usedUp() {
 			return w.noAttempts()
@@ -212,10 +220,31 @@ func (w *run[S]) execute(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		w.send = b.append
-		w.tx, err = b.transaction(w.work.Key, at)
-		return err
+		return w.build(&b, at)
 	})
+}
+
+// judge reports whether the run needs an execution in a state.
+func (w *run[S]) judge(at State) (needed bool, _ error) {
+	w.res.Mark = at.Mark
+	// The log may have a transaction with this key that the snapshot does not
+	// show yet. Then the append is refused, because the key is also a lock, and
+	// the next snapshot shows the transaction.
+	if w.work.Key != "" && at.Done != waltz.None {
+		w.res.ID, w.res.AlreadyDone = at.Done, true
+		return false, nil
+	}
+	if at.Open > 0 {
+		return false, &IncompleteError{Partition: w.work.Partition, Mark: at.Mark, Open: at.Open}
+	}
+	return true, nil
+}
+
+// build takes the transaction of an execution.
+func (w *run[S]) build(b *Builder, at State) (err error) {
+	w.send = b.append
+	w.tx, err = b.transaction(w.work.Key, at)
+	return err
 }
 
 // append appends the transaction. If the outcome is unknown, it asks for it as long
@@ -303,13 +332,24 @@ func (w *run[S]) awaitRetry(ctx context.Context, refusal error) error {
 	if w.usedUp() {
 		return w.noAttempts()
 	}
+
+	_, conflict := errors.AsType[*waltz.LockConflictError](refusal)
+	if conflict {
+		if err := w.awaitTurn(ctx); err != nil {
+			return err
+		}
+	}
+	if conflict && w.turn.Followed() { // the runs behind it would pause, too
+		pause = 0
+	}
+
 	if err := w.waitFor(ctx, id); err != nil {
 		return err
 	}
 	if err := retry.Sleep(ctx, pause); err != nil {
 		return err
 	}
-	if _, conflict := errors.AsType[*waltz.LockConflictError](refusal); conflict && w.mayReserve() {
+	if conflict && w.mayReserve() {
 		w.reserveIfStarving(ctx, id)
 	}
 	w.o.Hooks.Retried(w.work.Partition, w.refusal, time.Since(began))

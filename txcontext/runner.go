@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/txcontext/internal/turns"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -15,9 +16,11 @@ import (
 type Runner[S any] struct {
 	log  Log
 	view View[S]
+	lazy lazySnapshot[S] // nil unless the options ask for it and the view has it
 	o    Options
 
 	reservers map[waltz.Partition]*reserver // never changes
+	lines     turns.Lines
 
 	places  chan struct{} // has one token for each context in flight
 	closing chan struct{} // closed when the runner accepts no more contexts
@@ -38,6 +41,9 @@ func NewRunner[S any](log Log, view View[S], o Options) (*Runner[S], error) {
 		return nil, err
 	}
 	r := &Runner[S]{log: log, view: view, o: o, reservers: newReservers(log)}
+	if o.LazySnapshot {
+		r.lazy = lazySnapshotOf(view)
+	}
 	r.places = make(chan struct{}, o.InFlightMax)
 	r.closing = make(chan struct{})
 	r.mu.idle = make(chan struct{})
@@ -146,7 +152,7 @@ func (r *Runner[S]) enter(ctx context.Context, w *run[S]) error {
 }
 
 func (r *Runner[S]) leave(w *run[S]) {
-	<-r.places
+	w.vacate()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := len(r.mu.inFlight) - 1

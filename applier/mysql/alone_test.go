@@ -39,13 +39,12 @@ func TestUpsertSubtractsFromAColumnThatCannotBeNegative(t *testing.T) {
 		require.Equal(t, "01 6 a 0.00; 1 b 2 b 0.00; "+odd+" "+odd+" 7 a 12345678901234567890.02", got)
 
 		err = s.apply(t.Context(), func(ctx context.Context, tx *Tx) error {
-			_, ignored := tx.ExecContext(ctx, "INSERT INTO "+u.Table+" (k, n) VALUES ('x', -1)")
-			require.Error(t, ignored)
+			_, _ = tx.ExecContext(ctx, "INSERT INTO "+u.Table+" (k, n) VALUES ('x', -1)")
 			set := u.For(tx)
 			set.Add("y", "", 1, "", "0")
 			return set.Exec(ctx)
 		})
-		require.ErrorContains(t, err, "an earlier statement has failed")
+		require.True(t, refusedAsNew(err), "the set must not forget the error of an earlier statement: %v", err)
 	}
 }
 

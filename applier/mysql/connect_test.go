@@ -59,7 +59,7 @@ func TestConnectionsAreSettled(t *testing.T) {
 	for pool, level := range map[string]string{"writes": "READ-COMMITTED", "reads": "REPEATABLE-READ"} {
 		db := d.writes
 		if pool == "reads" {
-			db = d.reads
+			db = d.readers.queries
 		}
 		var isolation, mode, zone string
 		require.NoError(t, db.QueryRow("SELECT @@"+d.isolation()+", @@sql_mode, @@time_zone").Scan(&isolation, &mode, &zone))

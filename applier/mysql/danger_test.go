@@ -201,8 +201,7 @@ func TestSwallowedDeadlock(t *testing.T) {
 	var err error
 	w.deadlock(func(then func()) {
 		err = w.apply(0, func(ctx context.Context, tx *Tx) {
-			_, e := tx.ExecContext(ctx, mine)
-			require.NoError(t, e)
+			require.NoError(t, waited(tx.ExecContext(ctx, mine)))
 			then()
 			_, _ = tx.ExecContext(ctx, victim)
 			_, _ = tx.ExecContext(ctx, after)
@@ -220,10 +219,9 @@ func TestRewordedDeadlockIsTriedAgain(t *testing.T) {
 		err = w.d.Apply(t.Context(), &driver.Step[*Tx]{
 			Ref: w.rows[0].Ref, Old: waltz.None, New: 0, Transactions: 1,
 			Work: func(ctx context.Context, tx *Tx) error {
-				_, e := tx.ExecContext(ctx, "UPDATE effects SET n = n + 1 WHERE id = 8")
-				require.NoError(t, e)
+				require.NoError(t, waited(tx.ExecContext(ctx, "UPDATE effects SET n = n + 1 WHERE id = 8")))
 				then()
-				if _, e := tx.ExecContext(ctx, "UPDATE effects SET n = n + 1 WHERE id = 7"); e != nil {
+				if e := waited(tx.ExecContext(ctx, "UPDATE effects SET n = n + 1 WHERE id = 7")); e != nil {
 					return errors.New("could not apply the order") // as fmt.Errorf with %v
 				}
 				return nil

@@ -73,6 +73,32 @@ func (t *Tx) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error
 type Snapshot struct {
 	h      *guard.Handle
 	server server
+
+	c     *conn
+	texts *multi.Cache
+	start *start // nil once the snapshot has begun
+}
+
+// begin sends the start of the snapshot, if no query has taken it along.
+func (s *Snapshot) begin() error {
+	first := s.start
+	if first == nil {
+		return nil
+	}
+	s.start = nil
+	return first.sendAlone(s.c)
+}
+
+// beginWith lets a query take the start of the snapshot along, if both can share a text.
+func (s *Snapshot) beginWith(query string, args []any) {
+	if s.start == nil || !s.c.link.multi || s.h.Open() != nil {
+		return
+	}
+	if parsed, single := s.texts.Parse(query); single && parsed.Placeholders == len(args) {
+		s.c.open = true
+		s.c.link.start = s.start
+		s.start = nil
+	}
 }
 
 // ExecContext executes a statement. The server refuses it if it writes.
@@ -82,11 +108,13 @@ func (s *Snapshot) ExecContext(ctx context.Context, query string, args ...any) (
 
 // QueryContext executes a query.
 func (s *Snapshot) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	s.beginWith(query, args)
 	return s.h.QueryContext(ctx, query, args...)
 }
 
 // QueryRowContext executes a query for one row. Scan returns its error.
 func (s *Snapshot) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+	s.beginWith(query, args)
 	return s.h.QueryRowContext(ctx, query, args...)
 }
 

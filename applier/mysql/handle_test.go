@@ -155,8 +155,7 @@ func TestContextEndsInAStatement(t *testing.T) {
 		_, err := tx.ExecContext(ctx, "INSERT INTO stock VALUES (1, '', 0, '')")
 		require.NoError(t, err)
 		time.AfterFunc(50*time.Millisecond, expire)
-		_, err = tx.ExecContext(ctx, "UPDATE stock SET n = SLEEP(1)")
-		return err
+		return waited(tx.ExecContext(ctx, "UPDATE stock SET n = SLEEP(1)"))
 	})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.Empty(t, s.stock(t))
@@ -207,9 +206,9 @@ func TestSnapshots(t *testing.T) {
 	})
 	f, _ := s.d.Fault(err)
 	require.Equal(t, "1792 ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION", f.Code)
-	require.LessOrEqual(t, s.d.reads.Stats().OpenConnections, readsMax)
+	require.LessOrEqual(t, s.d.readers.queries.Stats().OpenConnections, readsMax)
 
-	s.d.ending.Lock() // the snapshots end in the background
-	defer s.d.ending.Unlock()
-	require.Zero(t, s.d.reads.Stats().InUse)
+	s.d.readers.ending.Lock() // the snapshots end in the background
+	defer s.d.readers.ending.Unlock()
+	require.Zero(t, s.d.readers.queries.Stats().InUse)
 }

@@ -41,6 +41,7 @@ type link struct {
 	closed  chan struct{}
 	closing sync.Once
 	release func() // of the last call's context
+	start   *start // of a snapshot; the next query takes it along
 }
 
 // dial opens a connection, and reads the facts about its server.
@@ -119,10 +120,16 @@ func (l *link) QueryContext(ctx context.Context, query string, args []driver.Nam
 	if l.mustPrepare(query, args) {
 		return nil, driver.ErrSkip
 	}
-	if ctx.Done() == nil {
-		return guard.Query(ctx, l.driverConn, query, args)
+
+	var next driver.QueryerContext = l.driverConn
+	if ctx.Done() != nil {
+		next = watching{l}
 	}
-	return guard.Query(ctx, watching{l}, query, args)
+	if l.start != nil {
+		next = startingQuery{l.start, next}
+		l.start = nil
+	}
+	return guard.Query(ctx, next, query, args)
 }
 
 // PrepareContext implements driver.ConnPrepareContext.

@@ -13,7 +13,7 @@ var _ lookup.Database = (*database)(nil)
 // LookUp implements lookup.Database. One statement sees one state, so it needs no SQL transaction.
 func (d *database) LookUp(ctx context.Context, r driver.Ref, q *lookup.Request) (lookup.Result, error) {
 	return d.Answer(ctx, r, q, func(all []*sqltable.Query) error {
-		c, err := connect(ctx, d.lookups)
+		c, err := connect(ctx, d.readers.lookups)
 		if err != nil {
 			return err
 		}

@@ -34,7 +34,7 @@ const patience = 2 * time.Minute
 func TestGuarantees(t *testing.T) {
 	testrun.Also(testrun.OnMySQLInCI)
 	appliertest.Run(t, appliertest.Database[*Tx, *Snapshot]{
-		KeyTypes: keyTypes, Write: writeRows, Snapshots: readsMax,
+		KeyTypes: keyTypes, Write: writeRows, Snapshots: readsMax, Late: true,
 		New: func(t *testing.T) appliertest.Empty[*Tx, *Snapshot] {
 			return newEmpty(t, servers.MariaDB(t).NewDatabase(t))
 		},
@@ -108,4 +108,12 @@ func open(ctx context.Context, url string, o applier.Options) (*database, error)
 		return nil, err
 	}
 	return a.database(ctx, o)
+}
+
+// waited returns the error of a statement after it has run.
+func waited(r sql.Result, err error) error {
+	if err == nil {
+		_, err = r.RowsAffected()
+	}
+	return err
 }

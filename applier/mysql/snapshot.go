@@ -8,34 +8,47 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/applier/internal/tables"
-	"github.com/waltz-log/waltz/internal/sql/connlimit"
+	"github.com/waltz-log/waltz/applier/mysql/internal/multi"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/txcontext"
 )
 
-var _ lookup.Opener[*Snapshot] = (*database)(nil)
-
-// readState is the first query of a snapshot. It also looks up the idempotency key.
-const readState = "SELECT high_water_mark, greatest(stamp, 0), open_letters, epoch,\n" +
-	"	coalesce((SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = ?), -1)\n" +
-	"FROM waltz_high_water_marks m WHERE " + tables.IsRow
+var (
+	_ lookup.Opener[*Snapshot] = (*database)(nil)
+	_ lookup.Lazy[*Snapshot]   = (*database)(nil)
+)
 
 const readDigest = "SELECT (" + tables.DigestUpTo + "m.high_water_mark) FROM waltz_high_water_marks m WHERE m.number = ?"
 
-// Snapshot implements driver.Database. At REPEATABLE READ, the first query decides
-// which state the others see. Here it reads the mark.
+// Snapshot implements driver.Database.
 func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read func(context.Context, *Snapshot, txcontext.State) error) error {
-	return d.inSnapshot(ctx, func(c *conn, s *Snapshot) error {
-		var at txcontext.State
-		if err := c.queryRow(ctx, readState, tables.WithRow(r, []byte(key)), &at.Mark, &at.Stamp, &at.Open, &at.Epoch, &at.Done); err != nil {
+	var at txcontext.State
+	keep := func(state txcontext.State) error {
+		at = state
+		return nil
+	}
+
+	return d.LazySnapshot(ctx, r, key, keep, func(ctx context.Context, s *Snapshot) error {
+		if err := s.h.Wait(); err != nil {
 			return err
 		}
 		if at.Open > 0 && digest.Wanted(ctx) {
-			if err := c.queryRow(ctx, readDigest, []any{r.Number}, &at.Digest); err != nil {
+			if err := s.QueryRowContext(ctx, readDigest, r.Number).Scan(&at.Digest); err != nil {
 				return err
 			}
 		}
-		err := read(ctx, s, at)
+		return read(ctx, s, at)
+	})
+}
+
+// LazySnapshot implements lookup.Lazy.
+func (d *database) LazySnapshot(ctx context.Context, r driver.Ref, key string, accept func(txcontext.State) error, read func(context.Context, *Snapshot) error) error {
+	return d.withReader(ctx, func(s *Snapshot) error {
+		args, _ := multi.Convert(s.c.link, tables.WithRow(r, []byte(key))) // they are numbers and texts
+		s.start = &start{args: args, accept: accept}
+		s.h.Flush = s.begin
+
+		err := read(ctx, s)
 		if failed := s.h.End(nil); hasNumber(failed, []uint16{definitionChanged}) { // read may have taken it for a missing row
 			return fmt.Errorf("%w: %w", txcontext.ErrSchemaChanged, failed)
 		}
@@ -46,13 +59,13 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 // definitionChanged is the error of a query whose snapshot is older than its table.
 const definitionChanged = 1412
 
-// OpenSnapshot implements lookup.Opener. MySQL has no pipelines, so the checks are one statement.
+// OpenSnapshot implements lookup.Opener. The checks are one statement.
 func (d *database) OpenSnapshot(ctx context.Context, o lookup.Opening[*Snapshot], read func(context.Context, *Snapshot) error) error {
 	var readErr error // the opening must not see it, or it might begin again
 	err := o.Open(ctx, func(checks *sqltable.Batch) error {
-		return d.inSnapshot(ctx, func(c *conn, s *Snapshot) error {
-			if err := c.accept(ctx, o, checks, s); err != nil {
-				return err
+		return d.withReader(ctx, func(s *Snapshot) error {
+			if err := s.c.accept(ctx, o, checks, s); err != nil {
+				return s.h.Fail(err) // so the connection is not passed on
 			}
 			readErr = read(ctx, s)
 			return nil
@@ -64,8 +77,11 @@ func (d *database) OpenSnapshot(ctx context.Context, o lookup.Opening[*Snapshot]
 	return readErr
 }
 
-// accept lets an opening judge the connection's snapshot. checks may be nil.
+// accept begins a snapshot, and lets an opening judge it. checks may be nil.
 func (c *conn) accept(ctx context.Context, o lookup.Opening[*Snapshot], checks *sqltable.Batch, s *Snapshot) error {
+	if err := c.begin(ctx, beginRead); err != nil {
+		return err
+	}
 	if checks == nil {
 		return o.Accept(ctx, s)
 	}
@@ -79,37 +95,15 @@ func (c *conn) accept(ctx context.Context, o lookup.Opening[*Snapshot], checks *
 	return o.AcceptBatch(ctx, checks)
 }
 
-// inSnapshot calls use in a read-only SQL transaction.
-func (d *database) inSnapshot(ctx context.Context, use func(*conn, *Snapshot) error) (err error) {
-	pool := d.reads
-	if connlimit.IsUrgent(ctx) {
-		pool = d.lookups
-	}
-	c, err := connect(ctx, pool)
+// withReader calls use with a snapshot that has not begun yet.
+func (d *database) withReader(ctx context.Context, use func(*Snapshot) error) error {
+	r, err := d.readers.take(ctx)
 	if err != nil {
 		return err
 	}
-	defer d.endSnapshot(ctx, c)
+	defer d.readers.give(r)
 
-	if err := c.begin(ctx, "START TRANSACTION READ ONLY"); err != nil {
-		return err
-	}
-	h := d.handle(c, nil)
-	defer func() { _ = h.End(err) }() // if the reader continues after an error, that does no harm
-	return use(c, &Snapshot{h, c.facts.server})
-}
-
-// endSnapshot releases a connection in the background, so that the reader does not wait for the ROLLBACK.
-func (d *database) endSnapshot(ctx context.Context, c *conn) {
-	intact := c.stop() // now, because the reader may end ctx next
-	c.stop = func() bool { return intact }
-
-	if !d.ending.TryRLock() { // the database is being closed
-		c.release(ctx)
-		return
-	}
-	go func() {
-		defer d.ending.RUnlock()
-		c.release(ctx)
-	}()
+	h := d.handle(r.conn, nil)
+	defer func() { r.failed = h.End(nil) != nil }() // if the reader continues after an error, that does no harm
+	return use(&Snapshot{h: h, server: r.facts.server, c: r.conn, texts: &d.texts})
 }

@@ -43,10 +43,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 	}
 	defer d.readers.give(ctx, c)
 
-	query, args := readState, []any{r.Number, r.Name, r.Version, int(r.Partition), []byte(key)}
-	if key != "" && !d.unchecked {
-		query = readStateWithKey
-	}
+	query, args := d.stateQuery(r, key)
 	err = c.readMark(ctx, query, args)
 	if errors.Is(err, pgx.ErrNoRows) { // one of Waltz's own tables may just have been rewritten
 		c.rollback(ctx)
@@ -56,7 +53,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		d.afterError(c.session, err)
 		return err
 	}
-	at := txcontext.State{Mark: waltz.ID(c.row[0]), Open: int(c.row[1]), Epoch: c.row[2], Done: waltz.ID(c.row[3]), Stamp: waltz.Stamp(c.row[4])}
+	at := c.state()
 	return c.read(ctx, func(s *Snapshot) error {
 		if at.Open > 0 && digest.Wanted(ctx) {
 			if err := s.QueryRow(ctx, readDigest, r.Number).Scan(&at.Digest); err != nil {
@@ -65,6 +62,20 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		}
 		return read(ctx, s, at)
 	})
+}
+
+// stateQuery returns the first query of a snapshot.
+func (d *database) stateQuery(r driver.Ref, key string) (string, []any) {
+	args := []any{r.Number, r.Name, r.Version, int(r.Partition), []byte(key)}
+	if key == "" || d.unchecked {
+		return readState, args
+	}
+	return readStateWithKey, args
+}
+
+// state returns what readMark has read.
+func (s *session) state() txcontext.State {
+	return txcontext.State{Mark: waltz.ID(s.row[0]), Open: int(s.row[1]), Epoch: s.row[2], Done: waltz.ID(s.row[3]), Stamp: waltz.Stamp(s.row[4])}
 }
 
 // read calls use with the snapshot that has begun, and returns its error. If use has got results that can't be

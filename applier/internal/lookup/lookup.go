@@ -29,6 +29,13 @@ type Database interface {
 	LookUp(ctx context.Context, r driver.Ref, q *Request) (Result, error)
 }
 
+// Lazy is a driver.Database whose snapshots can begin in the round trip of their first query.
+type Lazy[S any] interface {
+	// LazySnapshot calls read at once, and accept before the first query of read has a result. If accept returns
+	// an error, all queries fail. accept is not called if read makes no query, or if the snapshot can't begin.
+	LazySnapshot(ctx context.Context, r driver.Ref, key string, accept func(txcontext.State) error, read func(context.Context, S) error) error
+}
+
 // Func answers a request about a partition of one view.
 type Func func(ctx context.Context, p waltz.Partition, q *Request) (Result, error)
 

@@ -33,6 +33,8 @@ func TestKilledWithLetters(t *testing.T) { kills.KilledWithLetters(t) }
 
 func TestContextsOnTheRealLog(t *testing.T) { kills.ContextsOnTheRealLog(t) }
 
+func TestLazyContexts(t *testing.T) { kills.LazyContexts(t) }
+
 // An instance with a lease is stopped in the middle of an SQL transaction for
 // longer than the lease. The server releases its locks, and another instance goes on.
 // When the first one wakes up, it must do no harm.

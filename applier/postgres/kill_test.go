@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/killtest"
 )
 
@@ -20,6 +21,10 @@ var kills = killtest.Database[*Tx, *Snapshot]{
 	Exec: func(ctx context.Context, tx *Tx, query string, args ...any) error {
 		for i := range args {
 			query = strings.Replace(query, "?", "$"+strconv.Itoa(i+1), 1)
+		}
+		if strings.HasPrefix(query, "INSERT") {
+			_, err := tx.Exec(ctx, query, args...) // a process that is killed guesses its tag
+			return err
 		}
 		return tx.Queue(ctx, query, args...) // so errors come late
 	},
@@ -35,6 +40,16 @@ func TestKilledAtEveryStage(t *testing.T) { kills.KilledAtEveryStage(t) }
 func TestKilledWithLetters(t *testing.T) { kills.KilledWithLetters(t) }
 
 func TestContextsOnTheRealLog(t *testing.T) { kills.ContextsOnTheRealLog(t) }
+
+func TestLazyContexts(t *testing.T) {
+	t.Run("direct", kills.LazyContexts)
+
+	pooled := kills
+	pooled.New = func(t *testing.T) string {
+		return through(t, kills.New(t), dbtest.PgBouncer(t, servers.PostgreSQL(t), "transaction").Addr())
+	}
+	t.Run("pooled", pooled.LazyContexts)
+}
 
 // A process is stopped in the middle of an SQL transaction for longer than its
 // leases. When the server has ended that transaction, another process goes on. When

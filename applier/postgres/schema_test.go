@@ -498,3 +498,45 @@ func TestALookupLeavesNoStatementBehindAPooler(t *testing.T) {
 		require.Zero(t, b.count(prepared))
 	})
 }
+
+func TestALazySnapshotThatWaitsForARewriteFails(t *testing.T) {
+	oneConnection(t, func(t *testing.T, b *bench) {
+		b.reset("")
+		sum := func() (sum int64, _ error) {
+			accept := func(txcontext.State) error { return nil }
+			err := b.LazySnapshot(t.Context(), b.row.Ref, "key", accept, func(ctx context.Context, s *Snapshot) error {
+				_ = s.QueryRow(ctx, sumSpent).Scan(&sum)
+				return nil
+			})
+			return sum, err
+		}
+		for range 2 { // then the snapshot begins in the query's batch
+			got, err := sum()
+			require.NoError(t, err)
+			require.EqualValues(t, 100, got)
+		}
+
+		migration := connect(t, b.address)
+		_, err := migration.Exec(t.Context(), "BEGIN; ALTER TABLE spent ADD reference uuid DEFAULT gen_random_uuid()")
+		require.NoError(t, err)
+		var got int64
+		ended := make(chan error)
+		go func() {
+			var err error
+			got, err = sum()
+			ended <- err
+		}()
+		require.Eventually(t, func() bool {
+			return b.count("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation'") > 0
+		}, time.Minute, time.Millisecond)
+		_, err = migration.Exec(t.Context(), "COMMIT")
+		require.NoError(t, err)
+
+		// If the server has waited while it parsed the batch, the snapshot has begun after the migration.
+		if err := <-ended; err != nil || !b.pooled {
+			require.ErrorIs(t, err, txcontext.ErrSchemaChanged, "the sum was %d", got)
+		} else {
+			require.EqualValues(t, 100, got)
+		}
+	})
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/postgres/internal/guess"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
@@ -27,9 +28,45 @@ func TestGuaranteesBehindPgBouncer(t *testing.T) {
 	run(t, 2, true, func(t *testing.T) string { return through(t, migrated(t), bouncer.Addr()) })
 }
 
-// run uses Queue for all statements, so all errors come late.
+// The same tests with an Exec that guesses its tags.
+func TestGuaranteesWithPipelineExec(t *testing.T) {
+	t.Run("direct", func(t *testing.T) { appliertest.Run(t, guessing(suite(readersMax, true, migrated))) })
+	t.Run("pooled", func(t *testing.T) {
+		testrun.Long(t)
+		bouncer := dbtest.PgBouncer(t, servers.PostgreSQL(t), "transaction")
+		appliertest.Run(t, guessing(suite(2, true, func(t *testing.T) string { return through(t, migrated(t), bouncer.Addr()) })))
+	})
+}
+
+func guessing(s appliertest.Database[*Tx, *Snapshot]) appliertest.Database[*Tx, *Snapshot] {
+	s.Exec = func(ctx context.Context, tx *Tx, query string, args ...any) error {
+		_, err := tx.Exec(ctx, numbered(query), args...)
+		return err
+	}
+
+	plain := s.New
+	s.New = func(t *testing.T) appliertest.Empty[*Tx, *Snapshot] {
+		empty := plain(t)
+		connect := empty.Connect
+		empty.Connect = func() (driver.Database[*Tx, *Snapshot], error) {
+			d, err := connect()
+			if err == nil {
+				d.(*database).tags = new(guess.Memory)
+			}
+			return d, err
+		}
+		return empty
+	}
+	return s
+}
+
 func run(t *testing.T, snapshots int, again bool, address func(t *testing.T) string) {
-	appliertest.Run(t, appliertest.Database[*Tx, *Snapshot]{
+	appliertest.Run(t, suite(snapshots, again, address))
+}
+
+// suite uses Queue for all statements, so all errors come late.
+func suite(snapshots int, again bool, address func(t *testing.T) string) appliertest.Database[*Tx, *Snapshot] {
+	return appliertest.Database[*Tx, *Snapshot]{
 		KeyTypes: keyTypes, Write: writeRows, Snapshots: snapshots,
 		Late: true, Again: again,
 		New: func(t *testing.T) appliertest.Empty[*Tx, *Snapshot] { return newEmpty(t, address(t)) },
@@ -43,7 +80,7 @@ func run(t *testing.T, snapshots int, again bool, address func(t *testing.T) str
 			err = s.QueryRow(ctx, numbered(query), args...).Scan(&n)
 			return n, err
 		},
-	})
+	}
 }
 
 func newEmpty(t *testing.T, address string) appliertest.Empty[*Tx, *Snapshot] {

@@ -66,7 +66,8 @@ func (d Database[Tx, S]) Main() {
 // Apply does a victim's work in this process: it applies the whole log.
 func (d Database[Tx, S]) Apply(ctx context.Context, v Victim) error {
 	o := applier.Options{
-		Name: "hits", BatchTransactionsMax: cmp.Or(v.BatchMax, 7), RetryMin: time.Millisecond, RetryMax: 50 * time.Millisecond,
+		PipelineExec: true,
+		Name:         "hits", BatchTransactionsMax: cmp.Or(v.BatchMax, 7), RetryMin: time.Millisecond, RetryMax: 50 * time.Millisecond,
 		Hooks: applier.Hooks{Stage: v.hook()},
 	}
 	if v.Lease > 0 {

@@ -32,7 +32,8 @@ func onPostgreSQL() database[*postgres.Tx, *postgres.Snapshot] {
 			for i := range args {
 				statement = strings.Replace(statement, "?", fmt.Sprint("$", i+1), 1)
 			}
-			return tx.Queue(ctx, statement, args...)
+			_, err := tx.Exec(ctx, statement, args...)
+			return err
 		},
 		balance: func(ctx context.Context, s *postgres.Snapshot, wallet int64) (balance int64, err error) {
 			err = s.QueryRow(ctx, `SELECT balance FROM wallets WHERE wallet = $1`, wallet).Scan(&balance)

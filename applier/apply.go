@@ -138,7 +138,7 @@ func (w *worker[Tx, S]) persist(ctx context.Context, b *batch[Tx], p part, aside
 	defer wait.job.Reset()
 	for interrupted := false; ; {
 		began := time.Now()
-		at, err = w.try(b, p, aside)
+		at, err = w.try(b, p, aside, w.decisive || interrupted && p.to-p.from == 1)
 		if err == nil {
 			w.committed(b, p, aside, time.Since(began))
 			return at, nil
@@ -192,7 +192,7 @@ func (u unresolved) Unwrap() error { return u.error }
 
 // try does one SQL transaction once. After the end of Run's context, it may still go
 // on within StopGrace.
-func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside) (at int, err error) {
+func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside, decisive bool) (at int, err error) {
 	at, w.handlersRan = unknown, false
 	if err := b.checkStep(p); err != nil {
 		return at, err
@@ -205,7 +205,7 @@ func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside) (at int, err 
 		Transactions: max(0, b.effects(p)-aside.items()), Skipped: aside.skipped, Release: w.row.Release,
 		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(), Expected: w.expect(w.quarantine.digest, p.old),
 		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp, Bookkeeping: w.recorder.Statement(b.skipsOf(p), b.uses.UpTo(p.new)),
-		Work: func(context.Context, Tx) error { return nil }, Decisive: w.decisive,
+		Work: func(context.Context, Tx) error { return nil }, Decisive: decisive,
 	}
 	if w.a.o.Mode == ModeLease {
 		s.Lease = w.a.o.LeaseDuration

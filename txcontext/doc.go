@@ -48,7 +48,8 @@
 // in the same snapshot. The transaction is appended with the high-water mark of this
 // snapshot. So a committed transaction was computed from a state that is still valid
 // (I5). The snapshot is closed before the append begins, so a slow log keeps no database
-// transaction open.
+// transaction open. With [Options.LazySnapshot], the first two questions travel with the first query of
+// Execute.
 //
 // Nobody checks a decline, because nothing is appended. So the runner asks the log for its end.
 // If the view lacks transactions from before the call, the runner waits for them and executes
@@ -56,9 +57,15 @@
 //
 // After a lock conflict, it is useless to try again before the view shows the
 // transaction that won. So the runner waits for that transaction and then executes
-// again at once. After a second conflict it also pauses for a random time, so that
-// contexts that need the same lock don't meet again. If the transaction was only refused
-// because the view was too old (stale), that does not count as an attempt.
+// again. If the transaction was only refused because the view was too old (stale), that does
+// not count as an attempt.
+//
+// After a conflict, the runs of one runner take turns at their write locks, in the order of their
+// arrival. A run that finds such a line does not append, but waits for its turn and executes again. That is
+// no attempt, and no hook reports it as a retry. While it waits, it does not count for
+// [Options.InFlightMax]. A run whose deadline is too near lets others go first, and a turn ends after a
+// second. A run for which nobody waits pauses for a random time after its second conflict, so that it does
+// not meet another runner again.
 //
 // A runner that is nearer to the log would win every conflict. So a run that keeps losing against
 // another runner reserves its locks: see [waltz.Client.Reserve]. While rivals keep asking for these

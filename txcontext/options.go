@@ -27,7 +27,7 @@ type Options struct {
 	// InFlightMax limits how many contexts run at the same time. Further ones wait.
 	// Those that wait for their turn at a lock don't count. Default 256, range 1 to 1,000,000.
 	InFlightMax int
-	// AttemptsMax limits the executions of one run. Default 100. With -1, only the
+	// AttemptsMax limits the executions of one run that count for [Result.Attempts]. Default 100. With -1, only the
 	// caller's context limits them.
 	AttemptsMax int
 	// BackoffMin limits the pause after the second lock conflict of a run. This limit

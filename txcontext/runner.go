@@ -78,7 +78,7 @@ func (r *Runner[S]) Run(ctx context.Context, w Work[S], opts ...Option) (Result,
 }
 
 // Shutdown stops the runner. New contexts get [ErrClosed]. Shutdown returns nil when
-// all contexts in flight have ended. If ctx ends first, they are stopped: they end
+// all contexts in flight have ended, also those that wait for their turn at a lock. If ctx ends first, they are stopped: they end
 // with [ErrClosed], or with a *waltz.UnknownError if an append was under way.
 // Shutdown then waits for them and returns ctx's error. It may be called again. It
 // does not close the log and the view.

@@ -29,7 +29,11 @@ func (w *run[S]) awaitTurn(ctx context.Context) error {
 	last, taken := w.turn.Try()
 	for !taken {
 		w.vacate() // for the callers that need other locks
+		w.tx.Data = nil
 		if err := w.turn.Wait(ctx); err != nil {
+			if w.refusal == nil { // the log would have said so
+				w.refusal = &waltz.LockConflictError{Partition: w.work.Partition, TransactionID: last}
+			}
 			return fmt.Errorf("wait for other runs that need the same lock: %w", err)
 		}
 		last, taken = w.turn.Try()

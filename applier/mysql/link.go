@@ -9,7 +9,6 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
-	"github.com/waltz-log/waltz/applier/mysql/internal/multi"
 	"github.com/waltz-log/waltz/internal/sql/grace"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 )
@@ -101,26 +100,14 @@ func (l *link) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	return l.driverConn.BeginTx(l.late(ctx), o)
 }
 
-// mustPrepare reports whether only preparing a text makes sure that it is one statement.
-func (l *link) mustPrepare(query string, args []driver.NamedValue) bool {
-	return l.multi && multi.MayBeSeveral(query, args)
-}
-
 // ExecContext implements driver.ExecerContext.
 func (l *link) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	if l.mustPrepare(query, args) {
-		return nil, driver.ErrSkip
-	}
-	r, err := guard.Exec(l.late(ctx), l.driverConn, query, args)
+	r, err := guard.Exec(l.late(ctx), single{link: l}, query, args)
 	return r, withSetting(err)
 }
 
 // QueryContext implements driver.QueryerContext.
 func (l *link) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	if l.mustPrepare(query, args) {
-		return nil, driver.ErrSkip
-	}
-
 	var next driver.QueryerContext = l.driverConn
 	if ctx.Done() != nil {
 		next = watching{l}
@@ -129,7 +116,7 @@ func (l *link) QueryContext(ctx context.Context, query string, args []driver.Nam
 		next = startingQuery{l.start, next}
 		l.start = nil
 	}
-	return guard.Query(ctx, next, query, args)
+	return guard.Query(ctx, single{link: l, queryer: next}, query, args)
 }
 
 // PrepareContext implements driver.ConnPrepareContext.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/mysql/internal/multi"
 )
@@ -14,6 +15,8 @@ const (
 	pieceBytes = 256 << 10
 	// stagedStatements is the length of a piece if a hook watches the stages, so that some lie between pieces.
 	stagedStatements = 4
+	// silenceMax is after how long a statement is sent at once. The server ends an SQL transaction that seems idle.
+	silenceMax = 100 * time.Millisecond
 )
 
 // pipeline is the state of a connection whose statements don't wait for their answers.
@@ -21,6 +24,7 @@ type pipeline struct {
 	on     bool // further statements may be queued
 	staged bool
 	piece  multi.Piece
+	sentAt time.Time
 	failed error // of a piece
 }
 
@@ -47,7 +51,12 @@ func (c *conn) queue(s multi.Statement, args []any) (*multi.Answer, error) {
 			return nil, err
 		}
 	}
-	return piece.Add(s, values), nil
+
+	answer := piece.Add(s, values)
+	if time.Since(c.pipe.sentAt) > silenceMax {
+		return answer, c.flush()
+	}
+	return answer, nil
 }
 
 // flush executes the queued statements in one round trip.
@@ -57,6 +66,7 @@ func (c *conn) flush() error {
 	}
 
 	err := c.Raw(func(any) error { return c.pipe.piece.Send(c.endless, c.link.driverConn) })
+	c.pipe.sentAt = time.Now()
 	c.pipe.failed = c.cause(withSetting(err))
 	return c.pipe.failed
 }
@@ -132,13 +142,13 @@ func probePipeline(ctx context.Context, l *link) error {
 	}
 
 	piece.Add(multi.Statement{Text: "DO (SELECT waltz_probe)"}, nil)
-	piece.Add(multi.Statement{Text: "SET @waltz_probe = 1"}, nil)
+	piece.Add(multi.Statement{Text: "SET time_zone = '+01:00'"}, nil)
 	if err := piece.Send(ctx, l.driverConn); !hasNumber(err, []uint16{unknownColumn}) {
 		return errors.Join(errNoPipeline, err)
 	}
 
-	got, err := ask(ctx, l, "SELECT @waltz_probe IS NULL")
-	if err != nil || got[0] != "1" {
+	got, err := ask(ctx, l, "SELECT @@time_zone")
+	if err != nil || got[0] != "+00:00" {
 		return errors.Join(errNoPipeline, err)
 	}
 	return nil

@@ -55,7 +55,7 @@ func drawCall(t *rapid.T) call {
 	value := rapid.OneOf(
 		text.AsAny(), rapid.Map(text, func(s string) any { return []byte(s) }), rapid.Map(text, func(s string) any { return json.RawMessage(s) }),
 		rapid.Int64().AsAny(), rapid.Float64().AsAny(), rapid.Bool().AsAny(),
-		rapid.SampledFrom([]any{nil, []byte(nil), sql.NullString{}, time.Date(2020, 2, 29, 1, 2, 3, 4567, time.UTC), uint64(1 << 63), strings.Repeat("'", 70_000)}),
+		rapid.SampledFrom([]any{nil, []byte(nil), sql.NullString{}, time.Date(2020, 2, 29, 1, 2, 3, 4567, time.UTC), time.Unix(1e12, 0), []byte("a;"), uint64(1 << 63), strings.Repeat("'", 70_000)}),
 	)
 
 	s := call{Read: rapid.IntRange(0, 3).Draw(t, "read") == 0, Text: rapid.SampledFrom([]string{
@@ -66,6 +66,7 @@ func drawCall(t *rapid.T) call {
 		"UPDATE v SET n = n + ?, b = ? WHERE id < 3",
 		"DELETE FROM v WHERE id = ? AND b <> ?",
 		"SELECT ?, ?",
+		"INSERT /*+ SET_VAR(sort_buffer_size = '1M') */ INTO v (n, b) VALUES (?, concat(? = 'A;', ''));",
 	}).Draw(t, "text")}
 	s.Args = []any{rapid.IntRange(1, 6).Draw(t, "number"), value.Draw(t, "value")}
 
@@ -99,7 +100,8 @@ func (s *sets) outcome(t require.TestingT, all []call) []string {
 		return nil
 	})
 	if err != nil {
-		seen = []string{"failed"}
+		f, _ := s.d.Fault(err)
+		seen = []string{fmt.Sprint("failed, and would be tried again: ", f.Class.Transient())}
 	}
 
 	var rows sql.NullString
@@ -361,4 +363,14 @@ func TestOnlyItsOwnHandlerClassifiesAnError(t *testing.T) {
 
 	step.Decisive = true
 	require.ErrorContains(t, s.d.Apply(t.Context(), step), "the first handler: Error 1062")
+}
+
+func TestASlowHandlerKeepsItsConnectionAlive(t *testing.T) {
+	s := newTable(t)
+	require.NoError(t, s.apply(t.Context(), func(ctx context.Context, tx *Tx) error {
+		tx.c.pipe.sentAt = time.Now().Add(-time.Second)
+		_, err := tx.ExecContext(ctx, "INSERT INTO t VALUES (1, 1)")
+		require.Zero(t, tx.c.pipe.piece.Len())
+		return err
+	}))
 }

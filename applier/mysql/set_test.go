@@ -155,7 +155,7 @@ func newSets(t *testing.T, url string) *sets {
 
 // apply does one step.
 func (s *sets) apply(ctx context.Context, work func(ctx context.Context, tx *Tx) error) error {
-	step := &driver.Step[*Tx]{Ref: s.r.Ref, Old: s.r.HighWaterMark, New: s.r.HighWaterMark + 1, Work: work}
+	step := &driver.Step[*Tx]{Ref: s.r.Ref, Old: s.r.HighWaterMark, New: s.r.HighWaterMark + 1, Transactions: 1, Work: work}
 	err := s.d.Apply(ctx, step)
 	if err == nil {
 		s.r.HighWaterMark++

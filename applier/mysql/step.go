@@ -36,7 +36,7 @@ func (d *database) Apply(ctx context.Context, step *driver.Step[*Tx]) error {
 		return err
 	}
 	defer c.release(ctx)
-	c.pipe = pipeline{on: c.link.multi && !step.Decisive, staged: step.Reached != nil}
+	c.pipe = pipeline{on: c.link.multi && !step.Decisive, staged: step.Reached != nil, sentAt: time.Now()}
 
 	if err := c.begin(ctx, "START TRANSACTION"); err != nil {
 		return err
@@ -89,8 +89,15 @@ func (d *database) perform(ctx context.Context, c *conn, step *driver.Step[*Tx])
 		return err
 	}
 	lease := step.Lease.Microseconds()
-	_, err = c.send(ctx, finish, lease, lease, step.Number)
-	return err
+	if _, err := c.send(ctx, finish, lease, lease, step.Number); err != nil {
+		return err
+	}
+
+	// An error of COMMIT must not look like one of a statement, unless the applier then tries smaller steps.
+	if step.Transactions == 0 {
+		return c.flush()
+	}
+	return nil
 }
 
 func reached(step *driver.Step[*Tx], at driver.Stage) {

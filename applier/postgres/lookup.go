@@ -104,10 +104,7 @@ func (s *session) beginBatch(ctx context.Context, atOnce bool) (*pgx.Batch, erro
 
 	clear(s.used)
 	s.snapshot = true
-	if s.conn.PgConn().TxStatus() != 'I' {
-		b.Queue(endRead)
-	}
-	b.Queue(beginRead)
+	b.Queue(s.nextRead())
 	if s.d.local != "" {
 		b.Queue(s.d.local)
 	}

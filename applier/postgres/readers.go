@@ -14,7 +14,7 @@ import (
 // If other snapshots are waiting when a snapshot ends, its connection goes directly
 // to the one that has waited longest. Its SQL transaction is still open, and ends in
 // the same message in which the next one begins. So this costs no round trip. If no
-// snapshot is waiting, the SQL transaction is ended in the background.
+// snapshot comes within passWait, the SQL transaction is ended in the background.
 type readers struct {
 	limit   *connlimit.Limit // set if the limit of the process allows fewer snapshots than the view does
 	queries *pgdial.Group
@@ -36,6 +36,9 @@ type reader struct {
 // because the pool closes old connections.
 const passesMax = 256
 
+// passWait is how long a connection waits for the next snapshot. A migration may wait for its locks meanwhile.
+const passWait = 5 * time.Millisecond
+
 func newReaders(client *pgdial.Client, most int, timeouts pgdial.Settings) *readers {
 	r := &readers{queries: client.Group(connlimit.Query, most, timeouts), passed: make(chan *reader)}
 	r.lookups = r.queries.WithClass(connlimit.Work)
@@ -54,6 +57,13 @@ func (r *readers) take(ctx context.Context, d *database) (*reader, error) {
 			return nil, markConnecting(err)
 		}
 		return &reader{session: d.session(c.Conn), lease: c, urgent: true}, nil
+	}
+
+	select {
+	case passed := <-r.passed: // rather than another connection
+		passed.passes++
+		return passed, nil
+	default:
 	}
 
 	var timeout <-chan time.Time
@@ -86,7 +96,8 @@ func (r *readers) give(ctx context.Context, used *reader) {
 		r.release(used)
 		return
 	}
-	if used.passable() && !r.queries.Contended() {
+	passable := used.passable() && !r.queries.Contended()
+	if passable {
 		select {
 		case r.passed <- used:
 			return
@@ -94,9 +105,22 @@ func (r *readers) give(ctx context.Context, used *reader) {
 		}
 	}
 	r.ending.Go(func() {
+		if passable && r.offer(used) {
+			return
+		}
 		used.rollback(ctx)
 		r.release(used)
 	})
+}
+
+// offer reports whether another snapshot has taken the connection.
+func (r *readers) offer(used *reader) bool {
+	select {
+	case r.passed <- used:
+		return true
+	case <-time.After(passWait):
+		return false
+	}
 }
 
 func (r *readers) release(used *reader) {
@@ -107,10 +131,10 @@ func (r *readers) release(used *reader) {
 }
 
 // passable reports whether the next snapshot can use the connection as it is. Behind
-// a pooler, statements must be closed first.
+// a pooler, statements must be closed first. CockroachDB can't chain transactions.
 func (r *reader) passable() bool {
 	c := r.session.conn
-	if r.urgent || r.d.pooled || r.passes >= passesMax || pgdial.Stale(c) {
+	if r.urgent || r.d.pooled || r.d.cockroachDB || r.passes >= passesMax || pgdial.Stale(c) {
 		return false
 	}
 	return r.failed == nil && r.pipe == nil && !c.IsClosed() && !c.PgConn().IsBusy() && c.PgConn().TxStatus() == 'T'

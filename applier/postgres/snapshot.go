@@ -31,7 +31,7 @@ FROM waltz_high_water_marks m WHERE ` + isRow
 	// The first query decides which state that is.
 	oneState  = "ISOLATION LEVEL REPEATABLE READ READ ONLY"
 	beginRead = "BEGIN " + oneState
-	endRead   = "ROLLBACK"
+	chainRead = "ROLLBACK AND CHAIN"
 )
 
 // Snapshot implements driver.Database. It begins the SQL transaction and reads the mark
@@ -118,10 +118,13 @@ func (s *session) beginReading(ctx context.Context) error {
 	if s.d.pooled {
 		return s.begin(ctx, oneState)
 	}
-	if s.conn.PgConn().TxStatus() != 'I' {
-		if err := s.send(ctx, sent{}, endRead, nil); err != nil {
-			return err
-		}
+	return s.send(ctx, sent{}, s.nextRead(), nil)
+}
+
+// nextRead returns the statement that begins a snapshot. Only another snapshot can have left an SQL transaction open.
+func (s *session) nextRead() string {
+	if s.conn.PgConn().TxStatus() == 'I' {
+		return beginRead
 	}
-	return s.send(ctx, sent{}, beginRead, nil)
+	return chainRead
 }

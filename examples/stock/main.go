@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/serve"
@@ -62,6 +63,7 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 	defer func() { err = errors.Join(err, client.Close()) }()
 
 	options := applier.Options{Name: "stock", Edition: 2, Migrate: applier.MigrateCheck, Logger: slog.Default()}
+	options.Linger = 10 * time.Millisecond
 	options.Heartbeat = &applier.Heartbeat{Dialect: schema.Dialect, OpenDB: func() (*sql.DB, error) { return openDB(db) }}
 	if scratch != "" {
 		result, err := verifyView(ctx, client, db, options, verify.Options{Scratch: scratch, Migrate: schema.Up, Record: true}, handlers()...)
@@ -78,7 +80,7 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 	}
 	defer func() { err = errors.Join(err, view.Close()) }()
 	metrics := newMetrics(view)
-	runner, err := txcontext.NewRunner(client, view, txcontext.Options{Hooks: metrics.hooks()})
+	runner, err := txcontext.NewRunner(client, view, txcontext.Options{LazySnapshot: true, Hooks: metrics.hooks()})
 	if err != nil {
 		return err
 	}

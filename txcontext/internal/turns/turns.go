@@ -88,8 +88,8 @@ func (ls *Lines) Join(ctx context.Context, locks []Lock) *Turn {
 	return &Turn{lines: ls, locks: locks, deadline: deadline, called: make(chan struct{}, 1)}
 }
 
-// Try takes all locks, and returns the last commit of the runs before it. If one is taken, it enters that
-// lock's line, and returns false. Then call [Turn.Wait], and try again.
+// Try takes all locks, and returns the last commit of the runs before it, or waltz.None. If a lock is taken, it
+// enters that lock's line, and returns false. Then call [Turn.Wait], and try again.
 func (t *Turn) Try() (last waltz.ID, taken bool) {
 	ls := t.lines
 	ls.mu.Lock()
@@ -100,7 +100,7 @@ func (t *Turn) Try() (last waltz.ID, taken bool) {
 			t.releaseLocked(t.locks[i+1:])
 			t.waitsAt = l
 			t.place = l.waiting.PushBack(t)
-			return waltz.None, false
+			return l.last, false
 		}
 	}
 

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 )
@@ -26,7 +27,7 @@ type Answer struct {
 }
 
 // Convert turns arguments into values of the driver, and copies those that the caller may change. It
-// returns false if the driver refuses one.
+// returns false if the driver refuses one, or can't write it into a text.
 func Convert(conn driver.NamedValueChecker, args []any) ([]driver.NamedValue, bool) {
 	values := make([]driver.NamedValue, len(args))
 	for i, arg := range args {
@@ -40,6 +41,13 @@ func Convert(conn driver.NamedValueChecker, args []any) ([]driver.NamedValue, bo
 			values[i].Value = bytes.Clone(v)
 		case json.RawMessage:
 			values[i].Value = json.RawMessage(bytes.Clone(v))
+		case time.Time:
+			if year := v.UTC().Year(); year < 1 || year > 9999 {
+				return nil, false
+			}
+		case nil, bool, int64, uint64, float64, string:
+		default:
+			return nil, false
 		}
 	}
 	return values, true

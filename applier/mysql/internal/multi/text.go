@@ -3,8 +3,8 @@
 // A connection that accepts such texts would also run "DELETE FROM t; COMMIT" as two statements. And a
 // quote that one text leaves open would turn the next statement's values into code. So a text is joined
 // only if the server, under every sql_mode, and the driver, which writes the values into it, agree on
-// where its quotes and comments end. Any other text goes alone. If it could be several statements, it is
-// prepared, because the server prepares only one.
+// where its quotes and comments end. Any other text goes alone. If it could be several statements, the
+// server must prepare it first, because it prepares only one.
 package multi
 
 import (
@@ -29,7 +29,7 @@ type Statement struct {
 
 // Parse reports whether a text can be joined with others.
 func Parse(text string) (Statement, bool) {
-	s := Statement{Text: strings.TrimRight(text, "; \t\r\n")} // the server ignores that end, too
+	s := Statement{Text: trimEnd(text)}
 	if strings.ContainsRune(s.Text, 0) {
 		return s, false
 	}
@@ -45,36 +45,45 @@ func Parse(text string) (Statement, bool) {
 	return s, true
 }
 
+// trimEnd removes what the server ignores, too.
+func trimEnd(text string) string { return strings.TrimRight(text, "; \t\r\n") }
+
 // unambiguous reports whether all servers and the driver read a token in the same way.
 func unambiguous(t sqllex.Token) bool {
 	switch {
-	case t.Unterminated, t.Kind == sqllex.Executable:
+	case t.Unterminated:
 		return false
-	case t.Kind == sqllex.Comment:
+	case t.IsComment():
 		return plainComment(t.Text)
 	case t.Kind == sqllex.Quoted:
 		return true
 	case t.Kind == sqllex.String: // under ANSI_QUOTES, a backslash in double quotes escapes nothing
-		return t.Text[0] == '\'' || !strings.Contains(t.Text, `\`)
+		return t.Text[0] == '\'' || !strings.Contains(t.Text[:len(t.Text)-1], `\"`)
 	}
 
 	// MariaDB's mode MSSQL quotes names with brackets, and MySQL quotes code with dollar signs.
-	return !strings.ContainsAny(t.Text, `;[$\`)
+	return !strings.ContainsAny(t.Text[:1], `;[$\`)
 }
 
-// plainComment is false for an optimizer hint, which has quotes of its own, and for comments whose
-// beginning or end the driver misses.
+// plainComment is false for a comment whose beginning or end the driver misses. The server reads the content of
+// optimizer hints and executable comments, so those must have no quote, comment, placeholder or separator.
 func plainComment(comment string) bool {
 	if rest, is := strings.CutPrefix(comment, "--"); is {
 		return rest == "" || strings.ContainsAny(rest[:1], " \t\r")
 	}
-	return !strings.HasPrefix(comment, "/*+") && !strings.HasPrefix(comment, "/*/")
+
+	for _, prefix := range []string{"/*+", "/*!", "/*M!"} {
+		if rest, is := strings.CutPrefix(comment, prefix); is {
+			return !strings.ContainsAny(strings.TrimSuffix(rest, "*/"), "'\"`[$\\#-/*?;")
+		}
+	}
+	return !strings.HasPrefix(comment, "/*/")
 }
 
 // MayBeSeveral reports whether the server could take a text for several statements, after the driver has
 // written the arguments into it.
 func MayBeSeveral(text string, args []driver.NamedValue) bool {
-	if !strings.Contains(text, ";") && !slices.ContainsFunc(args, hasSemicolon) {
+	if !strings.Contains(trimEnd(text), ";") && !slices.ContainsFunc(args, hasSemicolon) {
 		return false
 	}
 

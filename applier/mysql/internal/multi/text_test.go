@@ -9,9 +9,10 @@ import (
 
 func TestOnlyUnambiguousTextsAreJoined(t *testing.T) {
 	for text, placeholders := range map[string]int{
-		"-- name: Debit :exec\nUPDATE t SET n = n - ? WHERE id = ?;\n":    2,
-		"UPDATE t SET s = 'a;?\\'' WHERE `;?` = ? # it's ?":               1,
-		`UPDATE t SET s = "a;" /* ; ' ? */ WHERE j->>'$.a[0]' = ? -- end`: 1,
+		"-- name: Debit :exec\nUPDATE t SET n = n - ? WHERE id = ?;\n":         2,
+		"UPDATE t SET s = 'a;?\\'' WHERE `;?` = ? # it's ?":                    1,
+		`UPDATE t SET s = "a;" /* ; ' ? */ WHERE j->>'$.a[0]' = ? -- end`:      1,
+		`UPDATE /*+ NO_ICP(t) */ /*!50000 IGNORE */ t SET a$b = "\n\\", c = ?`: 1,
 	} {
 		s, single := Parse(text)
 		require.True(t, single, text)

@@ -53,7 +53,7 @@ func testReadyBlamesWhatHangs(t *testing.T) {
 	require.NoError(t, err)
 	v, err := db.Open(t.Context(), applier.FromClient(client), applier.Options{})
 	require.NoError(t, err)
-	s := &Service{Client: client, View: v, accounts: newAccountQueue(), logger: slog.New(slog.DiscardHandler)}
+	s := &Service{Client: client, View: v, logger: slog.New(slog.DiscardHandler)}
 	s.readiness.View = v
 	defer func() { require.NoError(t, s.Close()) }()
 

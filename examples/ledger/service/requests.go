@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"errors"
 
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/examples/ledger/view"
@@ -27,33 +26,16 @@ func (s *Service) Open(ctx context.Context, a ledger.Account, depositMinor int64
 	return res, s.noteTrouble(err)
 }
 
-// Transfer transfers money. It returns when the transfer is in the log. The next transfer from
-// the same account begins when the memory has this one.
-func (s *Service) Transfer(ctx context.Context, o ledger.Order, opts ...txcontext.Option) (res txcontext.Result, err error) {
+// Transfer transfers money. It returns when the transfer is in the log.
+func (s *Service) Transfer(ctx context.Context, o ledger.Order, opts ...txcontext.Option) (txcontext.Result, error) {
 	leave, err := s.circuit.enter()
 	if err != nil {
 		return txcontext.Result{ID: waltz.None}, err
 	}
 	defer leave()
-	next, err := s.accounts.enter(ctx, o.From)
-	if err != nil {
-		return txcontext.Result{ID: waltz.None}, &txcontext.ExpiredError{Partition: s.PartitionOf(o.From), Cause: err, Last: errBusy}
-	}
-	committed := false
-	defer func() {
-		if !committed { // or if something panicked
-			next()
-			return
-		}
-		s.accounts.leaveAfter(func(ctx context.Context) { _ = s.memory.WaitFor(ctx, res.Partition, res.ID) }, next)
-	}()
-	res, err = s.Transfers.Transfer(ctx, o, opts...)
-	committed = s.noteTrouble(err) == nil && !res.AlreadyDone
-	return res, err
+	res, err := s.Transfers.Transfer(ctx, o, opts...)
+	return res, s.noteTrouble(err)
 }
-
-// errBusy is the reason why a transfer did not get its turn.
-var errBusy = errors.New("other transfers from the same account took too long")
 
 // WaitFor waits until the view shows a transaction.
 func (s *Service) WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error {

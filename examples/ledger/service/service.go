@@ -2,9 +2,8 @@
 // carries out the requests.
 //
 // Start with [New] and [Service.While]. Package api calls the methods in requests.go. The
-// other files are for high load and for trouble. queue.go makes transfers from one account
-// wait for each other. circuit.go refuses writes while the log can't be reached. retry.go
-// tries again while the database has trouble.
+// other files are for high load and for trouble. circuit.go refuses writes while the log can't be
+// reached. retry.go tries again while the database has trouble.
 package service
 
 import (
@@ -14,6 +13,7 @@ import (
 	"io"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -26,6 +26,9 @@ import (
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
+
+// linger lets batches grow while nobody waits for the tables.
+const linger = 10 * time.Millisecond
 
 // Options of a Service. Log, Database and Logger are required.
 type Options struct {
@@ -44,7 +47,7 @@ type Options struct {
 type Service struct {
 	Client *waltz.Client
 	View   view.View
-	// Transfers decides on accounts in memory. It has no queue and no circuit breaker, unlike
+	// Transfers decides on accounts in memory. It has no circuit breaker, unlike
 	// [Service.Transfer]. Imports use it.
 	Transfers *ledger.Transfers[*memory.Reads[view.Snapshot]]
 	// Relay finishes transfers to other partitions.
@@ -57,14 +60,13 @@ type Service struct {
 	logger    *slog.Logger
 	trouble   trouble // of the database
 	circuit   circuit
-	accounts  *accountQueue
 	readiness serve.Readiness
 }
 
 // New connects to the log, creates or updates the tables, and opens the view. Nothing is
 // applied until [Service.While] is called.
 func New(ctx context.Context, o Options) (*Service, error) {
-	s := &Service{logger: o.Logger, accounts: newAccountQueue()}
+	s := &Service{logger: o.Logger}
 	if err := s.open(ctx, o); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -80,7 +82,8 @@ func (s *Service) open(ctx context.Context, o Options) (err error) {
 	if s.Client, err = Dial(ctx, o.LogOptions); err != nil {
 		return err
 	}
-	if s.View, err = o.Database.Open(ctx, applier.FromClient(s.Client), applier.Options{Edition: o.Edition, Ignore: o.Ignore, Logger: o.Logger, Policy: o.Policy, Heartbeat: o.Heartbeat}); err != nil {
+	applying := applier.Options{Edition: o.Edition, Ignore: o.Ignore, Logger: o.Logger, Policy: o.Policy, Heartbeat: o.Heartbeat, Linger: linger}
+	if s.View, err = o.Database.Open(ctx, applier.FromClient(s.Client), applying); err != nil {
 		return err
 	}
 	s.readiness.View = s.View
@@ -172,7 +175,6 @@ func Marks(ctx context.Context, log *waltz.Client) (marks []waltz.ID, err error)
 
 // Close closes everything that [New] has opened.
 func (s *Service) Close() error {
-	s.accounts.close()
 	var errs []error
 	for _, r := range s.runners {
 		errs = append(errs, r.Close())

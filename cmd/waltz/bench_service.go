@@ -36,7 +36,7 @@ func newBenchService() *command {
 	var flags benchServiceFlags
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "service",
-		Short: "Compare a service with well-written SQL",
+		Short: "Compare a service, or transaction contexts, with well-written SQL",
 		Long: `Make transfers between accounts, with a service and with a routine in PostgreSQL, MySQL
 or MariaDB that takes one round trip.
 
@@ -72,6 +72,16 @@ its own SQL, and service.Changes or service.Updates. With handle, it is called t
 service.Handle with a caller. With expiring, the keys of these calls also expire.
 With serial, the decision does not call Prefetch.
 
+Three more ways are not services. They don't have the state warm, and don't take --log:
+
+  contexts  a transaction context with one query and LazySnapshot, and a handler with
+            three statements. EXECUTIONS is how often a context runs for each commit
+  exec      like contexts; on PostgreSQL, with Exec and PipelineExec instead of Queue
+  locking   no log and no instances: an SQL transaction that decides after SELECT FOR
+            UPDATE, in two round trips on PostgreSQL, and five on MySQL and MariaDB
+
+Several ways, with commas, take turns in one run.
+
 With --log-in-db, the temporary log is in a scratch schema of the same database, and each
 instance runs a server. The flag says how the instances talk. Several values take turns:
 
@@ -88,6 +98,7 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
   waltz bench service --db postgres://app@localhost/app --cases hot --instances 2 --output json
   waltz bench service --db postgres://app@localhost:5432/app --log-in-db forward,relay --way handle --delay 1ms --states young:2,young:4 --costs
   waltz bench service --db postgres://app@localhost:5432/app --storages 3 --delay 1ms --states young:2,restarted:1,restarted:2,outgrown:2
+  waltz bench service --db mysql://app@localhost:3306/app --way contexts,locking --delay 1ms --states young:1,young:2
   waltz bench service --db mysql://app@localhost:3306/app --states deploy:2 --rate 500 --duration 15s`,
 		Args: cobra.NoArgs,
 	})
@@ -99,12 +110,12 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 	f.BoolVar(&flags.options.Costs, "costs", false, "also report the CPU time, WAL and stored bytes of each transfer in PostgreSQL")
 	f.StringVar(&flags.options.Dir, "dir", os.TempDir(), "folder for the temporary log")
 	f.StringSliceVar(&flags.options.Cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
-	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the service is written: tables, changes, updates, serial, handle or expiring")
+	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the program is written: tables, changes, updates, serial, handle, expiring, contexts, exec or locking, or several with commas")
 	f.IntVar(&flags.instances, "instances", 1, "number of instances of the service, all in this process")
 	f.DurationVar(&flags.options.Duration, "duration", 3*time.Second, "duration of one run, after a warm-up of a quarter of it (deploy: of all of it)")
 	f.IntVar(&flags.options.Rounds, "rounds", 3, "number of runs of each kind")
 	f.StringVar(&cmd.process.profile, "profile", "", "write a CPU profile of this process to this file")
-	f.StringVar(&flags.options.Profiles, "profiles", "", "write a CPU profile of each run of the service into this folder, as STATE-INSTANCES-CASE-ROUND.pprof; if --log-in-db has several values, the value comes first")
+	f.StringVar(&flags.options.Profiles, "profiles", "", "write a CPU profile of each run of the service into this folder, as STATE-INSTANCES-CASE-ROUND.pprof; if --log-in-db has several values, the value comes first, and so does one of several ways")
 	f.StringSliceVar(&flags.states, "states", []string{string(transferbench.Young)}, "the states to measure, each as STATE or STATE:INSTANCES (at most 4)")
 	f.IntVar(&flags.options.Keys, "keys", 3_000_000, "number of old keys and transfers in aged tables")
 	f.IntVar(&flags.options.Storages, "storages", 0, "run the temporary log as a server and this many storage nodes")
@@ -134,6 +145,9 @@ type serviceCase struct {
 	LogInDB  transferbench.Link  `json:"log_in_db,omitempty"`
 	Costs    transferbench.Costs `json:"costs,omitzero"`
 	SQLCosts transferbench.Costs `json:"sql_costs,omitzero"`
+
+	Way        transferbench.Way `json:"way"`
+	Executions float64           `json:"executions_per_commit,omitempty"`
 }
 
 // benchInstancesMax keeps the connections of all instances within what PostgreSQL allows by default.
@@ -147,8 +161,6 @@ func (flags *benchServiceFlags) check(cmd *invocation) error {
 	switch {
 	case len(o.Cases) == 0 || slices.ContainsFunc(o.Cases, func(name string) bool { return transferbench.Cases[name].Callers == 0 }):
 		return usagef("--cases %q: want one or more of spread, crowded, hot, large, single and remote", strings.Join(o.Cases, ","))
-	case !transferbench.Way(flags.way).Valid():
-		return usagef("--way %q: want tables, changes, updates, serial, handle or expiring", flags.way)
 	case flags.instances < 1 || flags.instances > benchInstancesMax:
 		return usagef("--instances %d: want 1 to %d", flags.instances, benchInstancesMax)
 	case o.Duration <= 0:
@@ -177,6 +189,25 @@ func (flags *benchServiceFlags) check(cmd *invocation) error {
 		return usagef("a process writes one profile at a time: remove --profile or --profiles")
 	}
 	return nil
+}
+
+// parseWays returns the ways to measure in the states.
+func (flags *benchServiceFlags) parseWays(cmd *invocation, states map[transferbench.State][]int) ([]transferbench.Way, error) {
+	var ways []transferbench.Way
+	for name := range strings.SplitSeq(flags.way, ",") {
+		way := transferbench.Way(name)
+		switch {
+		case !way.Valid():
+			return nil, usagef("--way %q: want tables, changes, updates, serial, handle or expiring for a service, or contexts, exec or locking", name)
+		case !way.IsService() && states[transferbench.Warm] != nil:
+			return nil, usagef("--way %s keeps no keys in memory, so it has no state warm: use --states restarted", way)
+		case !way.IsService() && cmd.log != "":
+			return nil, usagef("--way %s can't use an existing log: remove --log", way)
+		case !slices.Contains(ways, way):
+			ways = append(ways, way)
+		}
+	}
+	return ways, nil
 }
 
 // parseStates returns the numbers of instances for each state.
@@ -209,10 +240,12 @@ func (flags *benchServiceFlags) run(ctx context.Context, cmd *invocation, _ []st
 	o := flags.options
 	o.Schemes = []waltz.Scheme{zk.NewScheme(zk.Options{}), embedded.Scheme, pglog.Scheme}
 	o.Logger = cmd.logger
-	o.Ways = []transferbench.Way{transferbench.Way(flags.way)}
 	lines := log.New(cmd.stderr, "", 0)
 	o.Progress = func(line string) { lines.Print(line) }
 	if o.States, err = flags.parseStates(); err != nil {
+		return err
+	}
+	if o.Ways, err = flags.parseWays(cmd, o.States); err != nil {
 		return err
 	}
 	if o.Waltz, err = os.Executable(); err != nil {
@@ -258,20 +291,26 @@ func (flags *benchServiceFlags) print(cmd *invocation, result transferbench.Resu
 			SQLP50: bench.Millis(r.SQL.P50), SQLP99: bench.Millis(r.SQL.P99),
 			Start: bench.Millis(r.Service.Start), Heap: r.Service.Heap, DeployP99: bench.Millis(r.Service.DeployP99),
 			LogInDB: r.Link, Costs: r.Service.Costs, SQLCosts: r.SQL.Costs,
+			Way: r.Way, Executions: r.Service.Executions,
 		})
 	}
 	if cmd.wantsJSON() {
 		return printObject(cmd, map[string]any{"way": flags.way, "instances": flags.instances, "round_trip_ms": bench.Millis(result.RoundTrip), "cases": rows})
 	}
 	w := newTable(cmd.stdout)
-	fmt.Fprintln(w, "CASE\tTX_PER_SEC\tSQL_TX_PER_SEC\tRATIO\tMEAN_MS\tP99_MS\tSQL_P99_MS\tSTATE\tP50_MS\tSQL_P50_MS\tSTART_MS\tHEAP_MIB\tDEPLOY_P99_MS\tLOG_IN_DB")
+	fmt.Fprintln(w, "CASE\tTX_PER_SEC\tSQL_TX_PER_SEC\tRATIO\tMEAN_MS\tP99_MS\tSQL_P99_MS\tSTATE\tP50_MS\tSQL_P50_MS\tSTART_MS\tHEAP_MIB\tDEPLOY_P99_MS\tLOG_IN_DB\tWAY\tEXECUTIONS")
 	for _, r := range rows {
 		deploy := "-"
 		if r.State == transferbench.Deploy {
 			deploy = fmt.Sprintf("%.1f", r.DeployP99)
 		}
+		executions := "-"
+		if r.Executions > 0 {
+			executions = fmt.Sprintf("%.2f", r.Executions)
+		}
 		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%.2f\t%.1f\t%.1f\t%.1f\t", r.Case, r.PerSec, r.SQLPerSec, r.Ratio, r.Mean, r.P99, r.SQLP99)
-		fmt.Fprintf(w, "%s:%d\t%.1f\t%.1f\t%.0f\t%.1f\t%s\t%s\n", r.State, r.Instances, r.P50, r.SQLP50, r.Start, float64(r.Heap)/(1<<20), deploy, cmp.Or(r.LogInDB, "-"))
+		fmt.Fprintf(w, "%s:%d\t%.1f\t%.1f\t%.0f\t%.1f\t%s\t%s\t", r.State, r.Instances, r.P50, r.SQLP50, r.Start, float64(r.Heap)/(1<<20), deploy, cmp.Or(r.LogInDB, "-"))
+		fmt.Fprintf(w, "%s\t%s\n", r.Way, executions)
 	}
 	if flags.options.Costs {
 		printServiceCosts(w, rows)
@@ -280,7 +319,7 @@ func (flags *benchServiceFlags) print(cmd *invocation, result transferbench.Resu
 }
 
 func printServiceCosts(w io.Writer, rows []serviceCase) {
-	fmt.Fprintln(w, "\nCASE\tSTATE\tLOG_IN_DB\tDB_CPU_US\tWAL_BYTES\tSTORED_BYTES\tPROCESS_CPU_US\tSQL_DB_CPU_US\tSQL_WAL_BYTES\tSQL_STORED_BYTES\tSQL_PROCESS_CPU_US")
+	fmt.Fprintln(w, "\nCASE\tSTATE\tLOG_IN_DB\tDB_CPU_US\tWAL_BYTES\tSTORED_BYTES\tPROCESS_CPU_US\tSQL_DB_CPU_US\tSQL_WAL_BYTES\tSQL_STORED_BYTES\tSQL_PROCESS_CPU_US\tWAY")
 	for _, r := range rows {
 		fmt.Fprintf(w, "%s\t%s:%d\t%s", r.Case, r.State, r.Instances, cmp.Or(r.LogInDB, "-"))
 		for _, c := range []transferbench.Costs{r.Costs, r.SQLCosts} {
@@ -290,6 +329,6 @@ func printServiceCosts(w io.Writer, rows []serviceCase) {
 			}
 			fmt.Fprintf(w, "\t%s\t%.0f\t%.0f\t%.0f", cpu, c.WAL, c.Stored, c.ProcessCPU)
 		}
-		fmt.Fprintln(w)
+		fmt.Fprintf(w, "\t%s\n", r.Way)
 	}
 }

@@ -27,6 +27,7 @@ type LogOptions struct {
 	MustExist  bool   // don't create a new log
 	Logger     *slog.Logger
 	Hooks      waltz.Hooks
+	Schemes    []waltz.Scheme // replace the usual address schemes, for example to dial through a proxy
 }
 
 // Dial connects to a log. A log in a folder or in PostgreSQL runs inside this process.
@@ -39,6 +40,9 @@ func Dial(ctx context.Context, o LogOptions) (*waltz.Client, error) {
 	defer cancel()
 	inDatabase := pglog.Options{Existing: o.MustExist, Guest: o.MustExist, Logger: o.Logger}
 	schemes := []waltz.Scheme{embedded.NewScheme(node), pglog.NewScheme(inDatabase), zk.Scheme, zk.TLSScheme(o.Log)}
+	if o.Schemes != nil {
+		schemes = o.Schemes
+	}
 	client, err := waltz.Dial(ctx, withPartitions(o.Log, o.Partitions), waltz.Options{Schemes: schemes, Logger: o.Logger, Hooks: o.Hooks})
 	if errors.Is(err, waltz.ErrAddress) {
 		return nil, fmt.Errorf("--log: %w", err)

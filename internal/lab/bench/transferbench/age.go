@@ -17,7 +17,7 @@ func (t *site) age(ctx context.Context) error {
 	key := fmt.Sprintf(`concat(lpad(`+t.dialect.hex+`, 15, '0'), '0')`, fmt.Sprint("i * ", 1<<60/int64(t.Keys)))
 	id := key
 	tables := "accounts, transfers"
-	if t.way != SQL {
+	if t.way.hasLog() {
 		if err := t.fillKeys(ctx, key); err != nil {
 			return err
 		}

@@ -51,6 +51,23 @@ func TestAllImplementationsAreExact(t *testing.T) {
 	})
 }
 
+func TestContextsAndLockingAreExact(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, s *session) {
+		s.Cases = []string{"crowded"}
+		s.States = map[State][]int{Restarted: {2}}
+		s.Ways = []Way{Contexts, Exec, Locking}
+
+		r, err := Run(t.Context(), s.Options)
+
+		require.NoError(t, err)
+		require.Len(t, r.Rows, len(s.Ways))
+		for _, row := range r.Rows {
+			require.Positive(t, row.Service.PerSec, row.Way)
+			require.Equal(t, row.Way != Locking, row.Service.Executions >= 1, row.Way)
+		}
+	})
+}
+
 func TestLogInTheDatabase(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()

@@ -8,15 +8,26 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/txcontext"
 )
 
-// program is one way to write the bank as a service.
+// program is one way to write the bank with a log.
 type program struct {
 	tables []string
 	events []service.Event
 	decide func(d *service.Decision, t transfer) error
 	// open opens the accounts from one to before another. It is nil if the tables have them.
 	open func(d *service.Decision, from, to int64) error
+
+	// connect opens an instance of a program that is not a service. Such a program has no events, decide or open.
+	connect func(ctx context.Context, database string, o service.Options, hooks txcontext.Hooks) (application, error)
+	// openAll opens the accounts of such a program. It is nil if the tables have them.
+	openAll func(ctx context.Context, b *fleet, accounts int) error
+}
+
+// ownTables returns the tables of a program with its own SQL. A transfer has its ID in the log.
+func ownTables() []string {
+	return []string{accountsTable, `CREATE TABLE IF NOT EXISTS transfers (id bigint` + transferColumns}
 }
 
 var errOverdrawn = errors.New("the account would be overdrawn")
@@ -84,9 +95,9 @@ func withUpdates(d dialect, name string) program {
 
 // withSQL is the bank with its own SQL.
 func withSQL(d dialect, name string, changes func(*service.Entity[int64, int64]) []service.Change[transfer]) program {
-	read := d.bind(`SELECT balance FROM accounts WHERE id = $1`)
-	add := d.bind(`UPDATE accounts SET balance = balance + $1 WHERE id = $2`)
-	insert := d.bind(`INSERT INTO transfers VALUES ($1, $2, $3, $4)`)
+	read := d.bind(readBalance)
+	add := d.bind(creditAccount)
+	insert := d.bind(insertTransfer)
 	book := func(ctx context.Context, tx service.Tx, t transfer) error {
 		return cmp.Or(
 			tx.Exec(ctx, add, -t.Amount, t.Payer),
@@ -99,7 +110,7 @@ func withSQL(d dialect, name string, changes func(*service.Entity[int64, int64])
 		return balance, err
 	}).Together()
 	return program{
-		tables: []string{accountsTable, `CREATE TABLE IF NOT EXISTS transfers (id bigint` + transferColumns},
+		tables: ownTables(),
 		events: []service.Event{service.On(name+" paid", book, changes(balances)...)},
 		decide: func(d *service.Decision, t transfer) error {
 			switch balance, err := balances.Read(d, t.Payer); {

@@ -21,6 +21,11 @@ const connections = 16
 const (
 	accountsTable   = `CREATE TABLE IF NOT EXISTS accounts (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0))`
 	transferColumns = ` PRIMARY KEY, payer bigint NOT NULL, payee bigint NOT NULL, amount bigint NOT NULL)`
+
+	readBalance    = `SELECT balance FROM accounts WHERE id = $1`
+	debitAccount   = `UPDATE accounts SET balance = balance - $1 WHERE id = $2`
+	creditAccount  = `UPDATE accounts SET balance = balance + $1 WHERE id = $2`
+	insertTransfer = `INSERT INTO transfers VALUES ($1, $2, $3, $4)`
 )
 
 // payBody is the body of a routine that makes a transfer in one round trip. It changes the higher account
@@ -41,8 +46,8 @@ const payBody = `
 type dialect struct {
 	at       func(address string) service.Database
 	bind     func(query string) string // converts placeholders such as $1
-	schema   []string                  // of the implementation SQL
-	withPool func(ctx context.Context, address string, do func(bank) error) error
+	schema   []string                  // of the implementations SQL and Locking
+	withPool func(ctx context.Context, address string, way Way, do func(bank) error) error
 
 	series           string // the numbers i from one to another, at most filledAtOnce
 	hex, bytes       string // convert a number, and a string
@@ -87,17 +92,17 @@ func dialectOf(address string) (dialect, error) {
 	return dialect{}, errors.New("the comparison needs PostgreSQL, MySQL or MariaDB: want postgres://user:password@host:port/database or mysql://user:password@host:port/database")
 }
 
-// sqlBank calls the routine. It has no log.
-type sqlBank func(ctx context.Context, args ...any) error
+// sqlBank makes a transfer in the database. It has no log.
+type sqlBank func(ctx context.Context, key string, t transfer) error
 
 func (call sqlBank) pay(ctx context.Context, key string, t transfer) error {
-	return call(ctx, key, t.Payer, t.Payee, t.Amount)
+	return call(ctx, key, t)
 }
 
 // CatchUp implements bank.
 func (sqlBank) CatchUp(context.Context) error { return nil }
 
-func withPostgresPool(ctx context.Context, address string, do func(bank) error) error {
+func withPostgresPool(ctx context.Context, address string, way Way, do func(bank) error) error {
 	connString, err := bench.ConnString(ctx, address)
 	if err != nil {
 		return err
@@ -112,18 +117,26 @@ func withPostgresPool(ctx context.Context, address string, do func(bank) error) 
 		return err
 	}
 	defer pool.Close()
-	return do(sqlBank(func(ctx context.Context, args ...any) error {
-		_, err := pool.Exec(ctx, `SELECT pay($1, $2, $3, $4)`, args...)
+
+	if way == Locking {
+		return do(lockingOnPostgres(pool))
+	}
+	return do(sqlBank(func(ctx context.Context, key string, t transfer) error {
+		_, err := pool.Exec(ctx, `SELECT pay($1, $2, $3, $4)`, key, t.Payer, t.Payee, t.Amount)
 		return err
 	}))
 }
 
-func withMySQLPool(_ context.Context, address string, do func(bank) error) error {
+func withMySQLPool(_ context.Context, address string, way Way, do func(bank) error) error {
 	return sqldb.With(address, func(db *sql.DB) error {
 		db.SetMaxOpenConns(connections)
 		db.SetMaxIdleConns(connections)
-		return do(sqlBank(func(ctx context.Context, args ...any) error {
-			_, err := db.ExecContext(ctx, `CALL pay(?, ?, ?, ?)`, args...)
+
+		if way == Locking {
+			return do(lockingOnMySQL(db))
+		}
+		return do(sqlBank(func(ctx context.Context, key string, t transfer) error {
+			_, err := db.ExecContext(ctx, `CALL pay(?, ?, ?, ?)`, key, t.Payer, t.Payee, t.Amount)
 			return err
 		}))
 	})

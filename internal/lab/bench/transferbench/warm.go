@@ -68,7 +68,7 @@ func (b *fleet) awaitWarm(ctx context.Context) error {
 	for before := int64(-1); ; {
 		var lookups int64
 		for _, in := range b.instances {
-			for _, p := range in.Stats().Memory {
+			for _, p := range in.service.Stats().Memory {
 				lookups += p.KeyLookups
 			}
 		}

@@ -5,5 +5,5 @@
 //	applybench     appliers against hand-written SQL
 //	sinkbench      a sink against hand-written handlers
 //	viewsbench     materialized views against no views, a full refresh and pg_ivm
-//	transferbench  a service against plain SQL
+//	transferbench  a service, or transaction contexts, against plain SQL
 package bench

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -24,16 +25,18 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// benchSession has three rounds and a delay of 1 ms. WALTZ_BENCH_DB is the address of the database; by default,
+// benchSession has a delay of 1 ms. WALTZ_BENCH_DB is the address of the database; by default,
 // it starts PostgreSQL. The log is in PostgreSQL, with listen=auto, or else it is one node.
-// WALTZ_BENCH_DURATION is the time of one run; default 2s.
+// WALTZ_BENCH_DURATION is the time of one run; default 2s. WALTZ_BENCH_ROUNDS is the number of rounds; default 3.
 func benchSession(b *testing.B) *session {
-	o := Options{Database: os.Getenv("WALTZ_BENCH_DB"), Dir: b.TempDir(), Rounds: 3, Delay: time.Millisecond, Progress: func(string) {}}
+	o := Options{Database: os.Getenv("WALTZ_BENCH_DB"), Dir: b.TempDir(), Delay: time.Millisecond, Progress: func(string) {}}
 	if o.Database == "" {
 		o.Database = servers.PostgreSQL(b).NewDatabase(b)
 	}
 	var err error
 	o.Duration, err = time.ParseDuration(cmp.Or(os.Getenv("WALTZ_BENCH_DURATION"), "2s"))
+	require.NoError(b, err)
+	o.Rounds, err = strconv.Atoi(cmp.Or(os.Getenv("WALTZ_BENCH_ROUNDS"), "3"))
 	require.NoError(b, err)
 
 	if postgres.IsURL(o.Database) {

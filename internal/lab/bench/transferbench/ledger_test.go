@@ -26,7 +26,7 @@ const ledgerDeposit int64 = 10_000_000_000
 
 // BenchmarkLedger compares the ledger and the way Contexts with SQL. See benchSession for its settings.
 //
-//	go test ./internal/lab/bench/transferbench -run '^$' -bench Ledger -benchtime 1x -v
+//	go test ./internal/lab/bench/transferbench -run '^$' -bench Ledger -benchtime 1x
 func BenchmarkLedger(b *testing.B) {
 	s := benchSession(b)
 	s.Cases = []string{"spread", "crowded", "hot"}

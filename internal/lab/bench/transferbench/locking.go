@@ -49,7 +49,7 @@ func lockingOnMySQL(db *sql.DB) sqlBank {
 		}
 		defer func() { _ = tx.Rollback() }() // it does nothing after the commit
 
-		rows, err := tx.QueryContext(ctx, lock, t.Payer, t.Payee)
+		rows, err := tx.QueryContext(ctx, lock, t.Payer, t.Payee) //nolint:rowserrcheck // checkFunds checks it
 		if err != nil {
 			return err
 		}

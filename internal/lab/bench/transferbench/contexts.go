@@ -14,7 +14,7 @@ import (
 )
 
 // contextsLinger is the Linger of the appliers of Contexts and Exec.
-const contextsLinger = 0 * time.Millisecond
+const contextsLinger = 10 * time.Millisecond
 
 // contextBank is the bank as the low-level tutorial teaches it: a transaction context with one
 // query, and a handler with three statements.

@@ -5,7 +5,8 @@
 //
 // # Writing in a handler
 //
-// A handler writes with [Tx]. One statement for many rows is about ten times as fast
+// A handler writes with [Tx], whose ExecContext queues a statement and does not wait for the answer.
+// One statement for many rows is still about five times as fast
 // as one for each row. So a handler for whole batches should use [Insert], [Upsert],
 // [Update] and [Delete]. They write the rows of a [Set], with several statements if
 // one would be too large for the server.
@@ -67,9 +68,10 @@
 //	idle_timeout              in seconds: how long an SQL transaction may be idle
 //	                          before the server ends it and releases its locks;
 //	                          default: the duration of the lease, or 30 without leases
+//	multiStatements=false     like applier.Options.NoPipeline
 //
 // These parameters are allowed with one value only: clientFoundRows=true,
-// interpolateParams=true, multiStatements=false, parseTime=true, loc=UTC,
+// interpolateParams=true, parseTime=true, loc=UTC,
 // time_zone='+00:00', rejectReadOnly=true, autocommit=true, charset=utf8mb4,
 // maxAllowedPacket=0, transaction_isolation='READ-COMMITTED'. reconnect, connection_limit
 // and pool_timeout have no effect. All others are refused. ssl-mode and the names of files
@@ -93,8 +95,9 @@
 //
 // The driver writes arguments into the statement's text (interpolateParams). So a
 // statement takes one round trip instead of three, which is twice as fast. That is
-// why the package itself does not prepare statements. Each text is one statement
-// (multiStatements is off).
+// why the package itself does not prepare statements. A view joins statements into multi-statement
+// texts of up to 256 KiB, so a usual batch takes two round trips: one for the mark, and one for the rest. The
+// server stops a text at its first error. A text of a handler or reader is always one statement.
 //
 // # How a batch is written
 //

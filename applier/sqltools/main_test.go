@@ -59,7 +59,8 @@ func (w warehouse[Tx, S]) test(t *testing.T) {
 	require.NoError(t, err)
 
 	client := waltztest.New(t, 1).Client()
-	view, err := w.open(t.Context(), client, w.address, applier.Options{Name: "items"}, w.handlers...)
+	options := applier.Options{Name: "items", Edition: 2, PipelineExec: true}
+	view, err := w.open(t.Context(), client, w.address, options, w.handlers...)
 	require.NoError(t, err)
 	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
 	require.NoError(t, err)

@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
-	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/serve"
@@ -63,7 +62,6 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 	defer func() { err = errors.Join(err, client.Close()) }()
 
 	options := applier.Options{Name: "stock", Edition: 2, Migrate: applier.MigrateCheck, Logger: slog.Default()}
-	options.Linger = 10 * time.Millisecond
 	options.Heartbeat = &applier.Heartbeat{Dialect: schema.Dialect, OpenDB: func() (*sql.DB, error) { return openDB(db) }}
 	if scratch != "" {
 		result, err := verifyView(ctx, client, db, options, verify.Options{Scratch: scratch, Migrate: schema.Up, Record: true}, handlers()...)

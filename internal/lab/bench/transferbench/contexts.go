@@ -3,7 +3,6 @@ package transferbench
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/mysql"
@@ -12,9 +11,6 @@ import (
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
-
-// contextsLinger is the Linger of the appliers of Contexts and Exec.
-const contextsLinger = 10 * time.Millisecond
 
 // contextBank is the bank as the low-level tutorial teaches it: a transaction context with one
 // query, and a handler with three statements.
@@ -54,7 +50,7 @@ func (b *contextBank) connect(ctx context.Context, database string, o service.Op
 		return nil, err
 	}
 
-	options := applier.Options{Name: o.Name, Edition: 2, Linger: contextsLinger, PipelineExec: b.exec, Logger: o.Logger}
+	options := applier.Options{Name: o.Name, Edition: 2, PipelineExec: b.exec, Logger: o.Logger}
 	var app application
 	if postgres.IsURL(database) {
 		app, err = b.onPostgres(ctx, client, database, options, hooks)

@@ -20,10 +20,10 @@ const (
 	// beginRead also ends the snapshot of a connection that was passed on.
 	beginRead = "START TRANSACTION READ ONLY"
 
-	// readState is the first query of a snapshot. It also looks up the idempotency key.
-	readState = "SELECT high_water_mark, greatest(stamp, 0), open_letters, epoch,\n" +
-		"	coalesce((SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = ?), -1)\n" +
-		"FROM waltz_high_water_marks m WHERE " + tables.IsRow
+	// readState is the first query of a snapshot. It also looks up the idempotency key. The server plans it
+	// each time, and a join costs less than a subquery.
+	readState = "SELECT high_water_mark, stamp, open_letters, epoch, transaction_id FROM waltz_high_water_marks m\n" +
+		"LEFT JOIN waltz_keys k ON k.number = m.number AND business_key = ? WHERE " + tables.IsRow
 
 	beginWithState = beginRead + multi.Separator + readState
 )
@@ -71,10 +71,14 @@ func (st *start) receive(rows driver.Rows) error {
 			return fmt.Errorf("read the high-water mark: %w", err)
 		}
 	}
-	return st.accept(txcontext.State{Mark: waltz.ID(n[0]), Stamp: waltz.Stamp(n[1]), Open: int(n[2]), Epoch: n[3], Done: waltz.ID(n[4])})
+	return st.accept(txcontext.State{Mark: waltz.ID(n[0]), Stamp: waltz.Stamp(max(n[1], 0)), Open: int(n[2]), Epoch: n[3], Done: waltz.ID(n[4])})
 }
 
+// int64Of returns the number in a column, or waltz.None for NULL.
 func int64Of(value driver.Value) (int64, error) {
+	if value == nil {
+		return int64(waltz.None), nil
+	}
 	if text, is := value.([]byte); is {
 		return strconv.ParseInt(string(text), 10, 64)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -38,9 +39,11 @@ func inCrowd(t *testing.T, o txcontext.Options, test func(t *testing.T, c *crowd
 
 // write runs a context that takes some accounts for write.
 func (c *crowd) write(ctx context.Context, accounts ...uint64) error {
-	_, err := c.Run(ctx, txcontext.Work[snapshot]{Execute: func(_ context.Context, _ snapshot, b *txcontext.Builder) error {
+	_, err := c.Run(ctx, txcontext.Work[snapshot]{Execute: func(ctx context.Context, _ snapshot, b *txcontext.Builder) error {
 		c.executions.Add(1)
-		time.Sleep(5 * time.Millisecond)
+		if err := retry.Sleep(ctx, 5*time.Millisecond); err != nil {
+			return err
+		}
 		for _, id := range accounts {
 			b.Write(account.ID(id))
 		}

@@ -92,6 +92,8 @@ func (h *historyPrinter) verdict(problem error) (text string) {
 
 func changesOf(s *service.Step[map[string]string]) (text string) {
 	switch {
+	case s.Void:
+		return "void"
 	case s.DeadLetter:
 		return "not applied: a dead letter"
 	case s.Pending:

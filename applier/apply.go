@@ -79,6 +79,9 @@ func (w *worker[Tx, S]) alone(ctx context.Context, b *batch[Tx], p part, err err
 // lastChance tries to apply a single item. If that fails, the policy decides.
 func (w *worker[Tx, S]) lastChance(ctx context.Context, b *batch[Tx], p part) error {
 	it := &b.items[p.from]
+	if w.ignoresNow(ctx, b, it) {
+		return errAgain
+	}
 	if w.awaits(it) {
 		return w.awaitOther(ctx, b, it)
 	}

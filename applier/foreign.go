@@ -151,21 +151,27 @@ func (p *position[Tx, S]) waits(since time.Time) bool {
 // timeOf returns the commit time of a transaction, or zero if it can't be read. The partition's own feed
 // reports the trouble then.
 func (p *partition[Tx, S]) timeOf(ctx context.Context, id waltz.ID) time.Time {
+	c, _ := p.peek(ctx, id)
+	return c.Time
+}
+
+// peek returns the first transaction from an ID on that the log delivers, or the zero value if there is none.
+func (p *partition[Tx, S]) peek(ctx context.Context, id waltz.ID) (waltz.Committed, error) {
 	feed, err := p.a.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.ref.Partition, From: id, BufferBytes: peekBytes})
 	if err != nil {
-		return time.Time{}
+		return waltz.Committed{}, err
 	}
 	defer func() { _ = feed.Close() }() // it was only read
 	for {
 		in, err := feed.Next(ctx, 1)
 		if err != nil {
-			return time.Time{}
+			return waltz.Committed{}, err
 		}
 		if len(in.Transactions) > 0 {
-			return in.Transactions[0].Time
+			return in.Transactions[0], nil
 		}
 		if in.Omitted > 0 && in.HighWaterMark >= in.Committed { // the feed of a verification leaves out discards
-			return time.Time{}
+			return waltz.Committed{}, nil
 		}
 	}
 }

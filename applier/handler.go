@@ -166,6 +166,15 @@ func (h Handler[Tx]) Watching(names map[waltz.Header]string) Handler[Tx] {
 	return h
 }
 
+// applies reports whether the handler may change the tables for a kind.
+func (h *Handler[Tx]) applies(header waltz.Header) bool {
+	if h.effects != nil {
+		_, counts := h.effects[header]
+		return counts
+	}
+	return h.headers == nil || slices.Contains(h.headers, header)
+}
+
 // String returns the handler's kind and headers, for errors.
 func (h Handler[Tx]) String() string {
 	if len(h.headers) == 1 {

@@ -40,11 +40,20 @@ func (w *worker[Tx, S]) awaits(it *item) bool {
 	return undecoded && (errors.Is(reason, ErrOutdated) || w.a.o.Policy == PolicyStop)
 }
 
+// ignoresNow reports whether an item has no handler, but may be skipped because of its kind's name.
+func (w *worker[Tx, S]) ignoresNow(ctx context.Context, b *batch[Tx], it *item) bool {
+	h := it.c.Header
+	if len(b.handlersOf(h)) > 0 || w.reading.facts.Has(h, viewstate.Handled) {
+		return false
+	}
+	return w.a.learnKind(ctx, h)
+}
+
 // errAwaited ends a wait. The rest of the batch is applied from the mark on.
 var errAwaited = errors.New("another instance has applied the transaction")
 
 // awaitOther waits until another instance has applied an item, which must follow the mark. If an operator
-// discards the item, the rules change, and that ends the worker.
+// discards the item or declares it void, or if its kind gets an ignored name, the worker ends.
 func (w *worker[Tx, S]) awaitOther(ctx context.Context, b *batch[Tx], it *item) error {
 	reason := &OutdatedError{View: w.a.o.Name, Partition: it.c.Partition, ID: it.c.ID, Header: it.c.Header, Kind: b.kindOf(it.c.Header), Err: it.err}
 	w.awaited.Store(reason)
@@ -67,6 +76,9 @@ func (w *worker[Tx, S]) awaitOther(ctx context.Context, b *batch[Tx], it *item) 
 
 		// In a rolling deploy, a newer instance takes a few milliseconds, and nobody needs to know.
 		if time.Since(began) >= w.a.o.LettersEvery {
+			if w.ignoresNow(ctx, b, it) || w.becameVoid(ctx, &it.c) {
+				return errAgain
+			}
 			if err := w.reportWait(ctx, *reason); err != nil {
 				return err
 			}
@@ -88,7 +100,7 @@ func (w *worker[Tx, S]) yieldLease(ctx context.Context) error {
 	})
 }
 
-// reportWait shows a wait in the partition's state and in the database. It ends the worker if the wait is needless.
+// reportWait shows a wait in the partition's state and in the database.
 func (w *worker[Tx, S]) reportWait(ctx context.Context, reason OutdatedError) error {
 	if err := w.checkSeen(ctx); err != nil {
 		return err
@@ -96,10 +108,6 @@ func (w *worker[Tx, S]) reportWait(ctx context.Context, reason OutdatedError) er
 
 	if w.snapshotStatus().State != StateWaiting {
 		reason.word = concern.KindName(ctx, w.a.log, reason.Header)
-		if reason.Kind == "" && concern.IsOwnName(reason.word) { // the records of old captures lack their marker
-			w.a.ownKinds.Store(reason.Header, true)
-			return errAgain
-		}
 		reason.handled = w.reading.facts.Has(reason.Header, viewstate.Handled)
 		w.awaited.Store(&reason)
 		w.setState(StateWaiting, Fault{Class: ClassConfiguration, Code: CodeOutdated, Text: reason.Error()}, &reason)

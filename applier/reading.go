@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -22,15 +23,17 @@ type reading struct {
 	letters   bool // the transactions are dead letters, which need a handler
 	remembers bool // skipped and applied kinds are stored
 	ignores   map[waltz.Header]bool
-	ownKinds  *sync.Map // headers whose names have shown that they are Waltz's own
+	byName    *sync.Map // headers whose names have an ignored prefix, or show that they are Waltz's own
 	facts     viewstate.KindFacts
 	discards  map[waltz.ID]waltz.Committed // that operators have ordered above the mark
+	voids     void.Set                     // has all records from the mark up to voidsUpTo
+	voidsUpTo waltz.ID
 }
 
 func (a *Applier[Tx, S]) newReading(facts viewstate.KindFacts) reading {
 	return reading{
 		strict: a.o.Edition >= edition.Second, unknown: a.o.UnknownHeaders, remembers: a.kinds.Remembers(),
-		ignores: a.kinds.Release.Ignores, ownKinds: &a.ownKinds, facts: facts,
+		ignores: a.kinds.Release.Ignores, byName: &a.ignoredByName, facts: facts,
 	}
 }
 
@@ -41,6 +44,9 @@ func (r *reading) discarded(c *waltz.Committed) bool {
 	return is && one.Header == c.Header && (c.Skipped || bytes.Equal(one.Data, c.Data))
 }
 
+// leavesOut reports whether a transaction is discarded or void.
+func (r *reading) leavesOut(c *waltz.Committed) bool { return r.discarded(c) || r.voids.Has(c) }
+
 // maySkip reports whether the mark may pass a transaction for which this release has no handler.
 func (r *reading) maySkip(c *waltz.Committed) bool {
 	switch {
@@ -48,23 +54,31 @@ func (r *reading) maySkip(c *waltz.Committed) bool {
 		return false
 	case r.strict && r.facts.Has(c.Header, viewstate.Handled):
 		return false
-	case r.ignores[c.Header]:
+	case r.ignoresKind(c.Header):
 		return true
 	case !r.strict:
 		return r.unknown == SkipUnknown
 	}
+	return r.unknown == SkipUnknown && (!concern.TakesLocks(c) || concern.SharesNothing(c))
+}
 
-	if _, own := r.ownKinds.Load(c.Header); own || concern.IsOwnHeader(c.Header) {
+// ignoresKind reports whether a kind without a handler may be skipped, whatever locks its transactions take.
+func (r *reading) ignoresKind(h waltz.Header) bool {
+	if r.ignores[h] || r.strict && concern.IsOwnHeader(h) {
 		return true
 	}
-	return r.unknown == SkipUnknown && (!concern.TakesLocks(c) || concern.SharesNothing(c))
+	if r.byName == nil {
+		return false
+	}
+	_, named := r.byName.Load(h)
+	return named && !r.facts.Has(h, viewstate.Handled)
 }
 
 // equal reports whether other rules give the same results above a mark.
 func (r *reading) equal(other *reading, mark waltz.ID) bool {
 	for _, discards := range []map[waltz.ID]waltz.Committed{r.discards, other.discards} {
 		for id, c := range discards {
-			if id > mark && r.discarded(&c) != other.discarded(&c) {
+			if id > mark && r.leavesOut(&c) != other.leavesOut(&c) {
 				return false
 			}
 		}
@@ -86,6 +100,7 @@ func (w *worker[Tx, S]) loadReading(ctx context.Context) error {
 			return err
 		}
 		now = w.a.newReading(facts)
+		now.voids = w.reading.voids
 		now.discards, err = w.discardsAhead(ctx)
 		return err
 	})
@@ -149,6 +164,10 @@ func (w *worker[Tx, S]) forgetLostDiscards(ctx context.Context, b *batch[Tx]) er
 // a newer instance may apply the transaction, so drop whatever you have cached of the tables. Package
 // applier/memory does so. With edition 2, c must have its data.
 func (a *Applier[Tx, S]) Understands(c *waltz.Committed) bool {
+	if c.Header == void.Header { // the tables may lack a transaction that a cache has counted
+		return false
+	}
+
 	r := a.newReading(a.kinds.Latest())
 	handled := false
 	for i := range a.handlers {

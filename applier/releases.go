@@ -36,6 +36,7 @@ func (a *Applier[Tx, S]) newRegister() (*kinds.Register, error) {
 		}
 	}
 	for _, kind := range a.o.Ignore {
+		r.IgnoredPrefixes.Add(kind) // a kind may also have exactly this name
 		header := concern.HeaderOf(kind)
 		if _, handled := r.Handles[header]; handled {
 			return nil, fmt.Errorf("Options.Ignore has %q, but that kind has a handler: remove one of them", kind)

@@ -56,6 +56,9 @@ func (s *service) receive(stream grpc.ServerStream, a *answers) error {
 	}
 }
 
+// voidHeader is that of the records which take back other teams' transactions, so they also need the role admin.
+var voidHeader = txn.HeaderOf(txn.VoidKind)
+
 // submit splits a group by partition and keeps the order within each. It waits while the
 // inbox of a partition is full, and so the client waits, too.
 func (s *service) submit(ctx context.Context, g *wire.AppendGroup, a *answers) error {
@@ -65,10 +68,16 @@ func (s *service) submit(ctx context.Context, g *wire.AppendGroup, a *answers) e
 	call := guard.CallOf(ctx)
 	for rest := g.Attempts; len(rest) > 0; {
 		n := 1
-		for n < len(rest) && rest[n].Partition == rest[0].Partition {
+		voids := rest[0].Header == voidHeader
+		for n < len(rest) && rest[n].Partition == rest[0].Partition && (rest[n].Header == voidHeader) == voids {
 			n++
 		}
-		if err := call.Check(rest[0].Partition); err != nil {
+
+		err := call.Check(rest[0].Partition)
+		if err == nil && voids {
+			err = call.CheckAdmin()
+		}
+		if err != nil {
 			deny(rest[:n], err, a)
 		} else if err := s.submitTo(ctx, rest[0].Partition, partition.Group{From: a, Attempts: rest[:n:n], Owner: g}); err != nil {
 			return err

@@ -102,13 +102,13 @@ func (p *buildPlanner) run(ctx context.Context) (err error) {
 // noteSkippedKinds names the kinds that may end reads for a decision. Only a search of the whole log could tell
 // which of them take locks.
 func (p *buildPlanner) noteSkippedKinds(ctx context.Context) {
-	covered := p.next.coverage().Kinds
-	if covered == nil {
+	covered := p.next.coverage()
+	if covered.Kinds == nil {
 		return
 	}
 	var names []string
 	for header, name := range declaredKinds(ctx, p.log) {
-		if !slices.Contains(covered, header) && !strings.HasPrefix(name, "waltz.") {
+		if !slices.Contains(covered.Kinds, header) && !covered.Prefixes.Match(name) && !strings.HasPrefix(name, "waltz.") {
 			names = append(names, strconv.Quote(name))
 		}
 	}

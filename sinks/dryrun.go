@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -54,7 +55,11 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 	if !set.Has(p) {
 		return nil, &applier.MisdirectedError{Partition: p, Set: set}
 	}
-	changes, err := current.changes(client.Read(ctx, p, from, to))
+	voids, err := void.From(ctx, client, p, from)
+	if err != nil {
+		return nil, err
+	}
+	changes, err := current.changes(client.Read(ctx, p, from, to), voids)
 	if err != nil {
 		return nil, err
 	}
@@ -86,14 +91,15 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 }
 
 // changes returns the changes of transactions.
-func (s *spec) changes(all iter.Seq2[waltz.Committed, error]) ([]rules.Change, error) {
+func (s *spec) changes(all iter.Seq2[waltz.Committed, error], voids void.Set) ([]rules.Change, error) {
 	e := s.rules.Evaluator()
 	var changes []rules.Change
 	for c, err := range all {
 		if err != nil {
 			return nil, err
 		}
-		if len(s.rules.Headers) > 0 && !slices.Contains(s.rules.Headers, int32(c.Header)) {
+		otherKind := len(s.rules.Headers) > 0 && !slices.Contains(s.rules.Headers, int32(c.Header))
+		if otherKind || voids.Hides(&c) {
 			continue
 		}
 		own, err := e.Changes(asTransaction(c))

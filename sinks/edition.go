@@ -98,6 +98,7 @@ func (s *spec) coverage() *Coverage {
 	known := slices.Concat(ruled, compiled.Ignored)
 	unknown := func(header int32) bool { return !slices.Contains(known, header) }
 	c.Kinds = xslices.Integers[waltz.Header](known)
+	c.Prefixes = compiled.IgnoredPrefixes
 	c.ReadsOthers = compiled.Headers == nil || slices.ContainsFunc(compiled.Headers, unknown)
 	return c
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/sinks/internal/share"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -18,7 +19,7 @@ type SharedLog interface {
 // Share returns a log for sinks that run in one process. They share one subscription for each
 // partition, as long as none of them is far behind.
 func Share(client *waltz.Client, all ...*Sink) SharedLog {
-	headers := []waltz.Header{}
+	headers := []waltz.Header{void.Header}
 	for _, s := range all {
 		wanted := s.source.sharedHeaders()
 		if wanted == nil {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -72,6 +74,11 @@ func (v *comparison) chosen(view *rules.View, cells []rules.Value) bool {
 
 // readLog reads the log up to the marks.
 func (v *comparison) readLog(ctx context.Context) error {
+	voids, err := void.All(ctx, v.client, v.set)
+	if err != nil {
+		return err
+	}
+
 	e := v.sink.rules.Evaluator()
 	for p, end := range v.marks {
 		start := waltz.ID(v.start[p])
@@ -88,7 +95,7 @@ func (v *comparison) readLog(ctx context.Context) error {
 				break
 			}
 			mark = b.HighWaterMark
-			err = v.add(e, b.Transactions, end)
+			err = v.add(e, slices.DeleteFunc(b.Transactions, func(c waltz.Committed) bool { return voids.Hides(&c) }), end)
 			v.options.Progress(fmt.Sprintf("partition %d: %d of %d transactions read", p, min(mark, end)-start, end-start))
 		}
 		if err = errors.Join(err, feed.Close()); err != nil {

@@ -25,7 +25,8 @@ type Letters interface {
 	Ask(ctx context.Context, r Ref, first, last waltz.ID, by string) (int, error)
 
 	// Discard marks an open letter as discarded, and raises the row's epoch in the same
-	// way. It returns false if there is no such letter.
+	// way. It also ends the alarm of a void transaction that the tables have applied (see [Voider]).
+	// It returns false if there is no such letter.
 	Discard(ctx context.Context, r Ref, id waltz.ID, reason, by string) (bool, error)
 
 	// Close closes all connections. It is called once, after all other calls.
@@ -46,7 +47,7 @@ type Crosser interface {
 // Discarder is a [Letters] that can discard a transaction before the view has reached it. The letter then
 // lies above the mark, and the applier skips its transaction.
 type Discarder interface {
-	// Discards returns the discarded letters of all versions of a view, with their data.
+	// Discards returns the discarded letters of all versions of a view, with their data, except those of a [Voider].
 	Discards(ctx context.Context, name string) ([]Letter, error)
 	// DiscardAhead stores a letter as discarded, and raises the epoch of its partition, if the view has begun.
 	// It changes nothing if the letter is there already. If the mark has passed the transaction without
@@ -55,6 +56,14 @@ type Discarder interface {
 	// ForgetDiscard deletes the discarded letter of a transaction that the log has lost. It keeps a letter
 	// that has the same ID, but another header or other data.
 	ForgetDiscard(ctx context.Context, r Ref, lost waltz.Committed) error
+}
+
+// Voider is a [Letters] that stores which transactions are void.
+type Voider interface {
+	// Void leaves a discarded letter for a void transaction, and raises the epoch, unless there is such a letter
+	// already. An open letter becomes discarded. If the mark has passed the transaction without a letter, and
+	// handled is true, then the tables have applied it: the letter says so, and Void returns true.
+	Void(ctx context.Context, r Ref, l Letter, handled bool) (applied bool, _ error)
 }
 
 // LetterQuery selects letters of a partition.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -29,8 +30,8 @@ func (v *View[S]) findJudge() error {
 // which come only with the data.
 func (v *View[S]) subscription(p waltz.Partition, after waltz.ID, stamp waltz.Stamp) waltz.SubscribeOptions {
 	o := waltz.SubscribeOptions{Partition: p, From: after + 1, Stamp: stamp, OmitNone: v.judge != nil}
-	if !v.strict {
-		o.Headers = v.o.Headers
+	if !v.strict && v.o.Headers != nil {
+		o.Headers = append([]waltz.Header{void.Header}, v.o.Headers...)
 	}
 	return o
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/history"
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -132,7 +133,8 @@ func (p *partition[S]) advance(b waltz.Batch) {
 	for i := range b.Transactions {
 		c := &b.Transactions[i]
 		t, err := p.read(c)
-		unreadable = unreadable || err != nil
+		voids := c.Header == void.Header // the tables may lack a transaction that the values have counted
+		unreadable = unreadable || err != nil || voids
 		if len(t.changes) > 0 || t.key != "" {
 			news = append(news, t)
 		}

@@ -29,6 +29,8 @@ type Step[R any] struct {
 	// DeadLetter and Pending say that the table has not applied the event, so After equals Before.
 	DeadLetter bool `json:"dead_letter"` // also if it was discarded, or waits behind a dead letter
 	Pending    bool `json:"pending"`     // the table has not reached it yet
+	// Void says that an operator has declared the event void. DeadLetter is true, too, once the table has met that record.
+	Void bool `json:"void,omitempty"`
 	// Doubt says why the table may have held another row. Such a history ends with [ErrInexact].
 	Doubt string `json:"doubt,omitempty"`
 }
@@ -120,7 +122,7 @@ func readHistory[R any](ctx context.Context, q history.Query, wanted HistoryQuer
 		c := &s.Committed
 		step := Step[R]{
 			Position: positionOf(c), Kind: narrator.Kind(c.Header), Event: s.Event, Changed: []string{},
-			ByHand: c.Took(model.ByHandLock()), DeadLetter: s.DeadLetter, Pending: s.Pending, Doubt: s.Doubt,
+			ByHand: c.Took(model.ByHandLock()), DeadLetter: s.DeadLetter, Void: s.Void, Pending: s.Pending, Doubt: s.Doubt,
 		}
 		if s.Before != s.After {
 			step.Changed = q.Row.Of.Table.Rows.Changed(step.Changed, s.Before, s.After)

@@ -262,14 +262,14 @@ var errCauseDiscarded = errors.New("the cause is a dead letter that was discarde
 
 // applied reads a cause. It fails if that is a dead letter: a transfer that has taken no money must not give any.
 func (r *reactions) applied(ctx context.Context, c *waltz.Committed) (*model.Transaction, error) {
-	d, err := r.by.decoder.Decode(*c)
-	if _, stopped := errors.AsType[*model.Stop](err); stopped { // that is no failure of the task
-		<-ctx.Done()
+	// The check comes first, because a cause that this release does not understand may be void or discarded.
+	if err := r.checkApplied(ctx, c); err != nil {
 		return nil, err
 	}
 
-	// The check comes before the decoder's error, because a cause that can't be decoded may have been discarded.
-	if err := r.checkApplied(ctx, c); err != nil {
+	d, err := r.by.decoder.Decode(*c)
+	if _, stopped := errors.AsType[*model.Stop](err); stopped { // that is no failure of the task
+		<-ctx.Done()
 		return nil, err
 	}
 	if err != nil {

@@ -14,8 +14,10 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -23,6 +25,7 @@ import (
 type target struct {
 	ends    map[waltz.Partition]waltz.ID
 	letters map[viewstate.Letter]bool // without their states
+	voids   void.Set                  // as of the verification's start
 	facts   viewstate.KindFacts
 	excused map[waltz.Header]map[waltz.Partition]waltz.ID
 }
@@ -51,6 +54,13 @@ func (v *verification) readTarget(ctx context.Context, live sqltable.Handle) (*t
 		t.ends[m.Partition] = m.HighWaterMark
 	}
 
+	if v.voids == nil {
+		if v.voids, err = void.All(ctx, v.log, slices.Sorted(maps.Keys(t.ends))); err != nil {
+			return nil, err
+		}
+	}
+	t.voids = v.voids
+
 	err = state.EachLetter(ctx, v.id(), func(l viewstate.Letter) {
 		if l.ID <= t.ends[l.Partition] {
 			t.letters[viewstate.Letter{Partition: l.Partition, ID: l.ID}] = true
@@ -67,10 +77,10 @@ func (v *verification) readTarget(ctx context.Context, live sqltable.Handle) (*t
 	return t, err
 }
 
-// lacks reports whether the live view is known to lack a transaction.
+// lacks reports whether the live view is known to lack a transaction, or must lack it.
 func (t *target) lacks(c waltz.Committed) bool {
 	last, excused := t.excused[c.Header][c.Partition]
-	return excused && c.ID <= last || t.letters[viewstate.Letter{Partition: c.Partition, ID: c.ID}]
+	return excused && c.ID <= last || t.letters[viewstate.Letter{Partition: c.Partition, ID: c.ID}] || t.voids.Has(&c)
 }
 
 // continues reports whether a replay up to an earlier target is a part of the one up to t.
@@ -209,6 +219,17 @@ func (r *replay) watch(ctx context.Context) error {
 
 // LogID implements [applier.Log]. The scratch tables lack keys and discards, so they must not fit the real log.
 func (r *replay) LogID() string { return "scratch-of-a-verification" }
+
+// VoidFree implements [applier.VoidFree].
+func (r *replay) VoidFree() {}
+
+// Kinds passes on the names of kinds, which the prefixes of Options.Ignore need.
+func (r *replay) Kinds(ctx context.Context) (map[waltz.Header]string, error) {
+	if log, can := r.Log.(concern.Named); can {
+		return log.Kinds(ctx)
+	}
+	return nil, nil
+}
 
 // HighWaterMark implements [applier.Log].
 func (r *replay) HighWaterMark(_ context.Context, p waltz.Partition) (waltz.ID, error) {

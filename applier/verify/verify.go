@@ -6,7 +6,7 @@
 // live database, unless [Options.Record] is set, and instances may keep writing it. The last transactions are applied, and the rows are read, within
 // one snapshot of the live database. Rows that don't fit into memory are sorted in temporary files.
 //
-// The replay leaves out what the view lacks on purpose or openly: discarded transactions, open dead letters,
+// The replay leaves out what the view lacks on purpose or openly: void and discarded transactions, open dead letters,
 // and what came before a handler that is declared with FromNowOn.
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
@@ -27,6 +27,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/verdicts"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -109,6 +110,7 @@ type verification struct {
 	view          applier.Options
 	o             Options
 	live, scratch *sql.DB
+	voids         void.Set // nil until the log was searched
 
 	versionTables   []verdicts.Migrations // those of goose that the program's migrations have created
 	lacksMigrations bool                  // the live database has a later one, as after a rollback; only a recording finds that out

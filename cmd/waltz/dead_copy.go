@@ -21,8 +21,8 @@ func newDeadCopy() *command {
 		Long: `Copy the discards of a view to the schema or database in which it is being rebuilt. Run
 this after the migrations and before the first start there, and again before you switch.
 
-If one service has applied a transaction that another has discarded, rebuild the first
-one, and copy the discards of the other to it with --to-view.
+This is only for transactions that this view alone does without. For all others, use
+waltz log void --discards-of, after which no rebuild needs this command.
 
 The exit code is 1 if the new view has applied a discarded transaction already.`,
 		Example: `  waltz dead copy --view stock --db postgres://app@localhost/stock --to-db postgres://app@localhost/stock_new`,

@@ -27,8 +27,11 @@ func newDeadDiscard() *command {
 		Short: "Discard a dead letter permanently, and record why",
 		Long: `Discard a dead letter: the view will never have the effects of this transaction.
 The dead letter stays in the table as a record, with the reason. It no longer makes the
-view incomplete, and the transactions that were held behind it are applied. Other sites
-and services keep the transaction, and waltz status reports that difference.
+view incomplete, and the transactions that were held behind it are applied.
+
+A discard means that this view can do without the transaction. All other views, services and
+sinks keep it, and so does a rebuild in another database. If the transaction must count for
+nobody, as in a view on which decisions are made, use waltz log void instead.
 
 With --log, the command also discards the transaction before which a view has stopped or
 waits. That is recorded in the same way. Then start a stopped view again.`,
@@ -62,7 +65,7 @@ func (flags *deadDiscardFlags) run(ctx context.Context, cmd *invocation, _ []str
 		if !found {
 			return servicedb.NoLetter(ctx, db, r, id)
 		}
-		warnOfOtherCopies(cmd, db.Service(r.Ref))
+		warnOfOtherReaders(cmd, db, r, id)
 		return printObject(cmd, discardResult{id, true, reason})
 	})
 }
@@ -88,12 +91,16 @@ func discardNext(ctx context.Context, cmd *invocation, db *servicedb.Letters, r 
 	if !viewstate.IsAwaited(r.Code) {
 		warnf(cmd, "the view has stopped: start its process again")
 	}
-	warnOfOtherCopies(cmd, db.Service(r.Ref))
+	warnOfOtherReaders(cmd, db, r, id)
 	return printObject(cmd, discardResult{id, true, reason})
 }
 
-// warnOfOtherCopies says that a discard reaches only one copy of a service's tables. v may be nil.
-func warnOfOtherCopies(cmd *invocation, v *servicedb.Version) {
+// warnOfOtherReaders says that a discard reaches only one view.
+func warnOfOtherReaders(cmd *invocation, db *servicedb.Letters, r driver.Row, id waltz.ID) {
+	warnf(cmd, "unless the transaction is void, all other views, services and sinks keep it, and so does a rebuild in another database; "+
+		"if it must count for nobody: waltz log void --partition %d --id %d --reason WHY", r.Partition, id)
+
+	v := db.Service(r.Ref)
 	if v == nil || !v.HasPeers {
 		return
 	}

@@ -12,7 +12,7 @@ func newLog() *command {
 		Short:   "Append to a log and look into it",
 		Example: "  waltz log hwm --log file:///var/tmp/waltz",
 	}, newLogAppend(), newLogImport(), newLogExport(), newLogRead(), newLogTail(), newLogKinds(), newLogHWM(), newLogAt(), newLogCapture(),
-		newLogSeal(), newLogUnseal(), newLogPromote())
+		newLogVoid(), newLogSeal(), newLogUnseal(), newLogPromote())
 }
 
 type hwmResult struct {

@@ -43,6 +43,7 @@ func printHistory(ctx context.Context, cmd *invocation, row string, first, last 
 			return err
 		}
 		for _, p := range partitions {
+			out.findVoids(ctx, cmd, c, p, first)
 			if err := readEach(ctx, cmd, c, p, first, last, take); err != nil {
 				return err
 			}

@@ -11,22 +11,37 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+type logKindsFlags struct{ declare []string }
+
 func newLogKinds() *command {
-	cmd := newCommand(runLogKinds, &cobra.Command{
+	var flags logKindsFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "kinds",
 		Short: "Print the names of the kinds of transactions",
 		Long: `Print the names of the kinds that writers have declared, with their headers. Those that
 begin with "waltz." are Waltz's own. A header that was written only as a number has no
-name, and is not listed.`,
-		Example: "  waltz log kinds --log waltz://127.0.0.1:7171",
-		Args:    cobra.NoArgs,
+name, and is not listed.
+
+--declare first adds names that a writer has not declared. A prefix in a view's list of
+ignored kinds matches only declared names. A log keeps up to 1,000 names, forever.`,
+		Example: `  waltz log kinds --log waltz://127.0.0.1:7171
+  waltz log kinds --log waltz://127.0.0.1:7171 --declare support.opened`,
+		Args: cobra.NoArgs,
 	})
 	logFlags(cmd)
+	cmd.Flags().StringArrayVar(&flags.declare, "declare", nil, "name of a kind to declare; may be repeated")
 	return cmd
 }
 
-func runLogKinds(ctx context.Context, cmd *invocation, _ []string) error {
-	return onLog(ctx, cmd, func(c *waltz.Client) error { return listKinds(ctx, cmd, c) })
+func (flags *logKindsFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		limited, cancel := cmd.withTimeout(ctx)
+		defer cancel()
+		if err := c.DeclareKinds(limited, flags.declare...); err != nil {
+			return err
+		}
+		return listKinds(ctx, cmd, c)
+	})
 }
 
 type kindsResult struct {

@@ -25,7 +25,8 @@ func newLogRead() *command {
 		Use:   "read",
 		Short: "Print committed transactions of one partition, or the history of a row",
 		Long: `Print committed transactions of one partition. If the name of a kind was declared, the
-table shows it instead of the header, and JSON has it as "kind".
+table shows it instead of the header, and JSON has it as "kind". A transaction that was
+declared void has the word VOID before its data, and "void": true in JSON.
 
 --row prints the history of one row: the transactions that have taken its lock to change
 it. The command searches all partitions, unless you name one. Write TABLE:KEY, or the
@@ -100,6 +101,7 @@ func printRange(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.P
 	if err != nil {
 		return err
 	}
+	out.findVoids(ctx, cmd, c, p, first)
 	if err := readEach(ctx, cmd, c, p, first, last, filter.only(out.print)); err != nil {
 		return err
 	}

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -12,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -58,8 +61,9 @@ type recordPrinter struct {
 	lines   bool
 	count   int
 	kinds   *kindNames
-	width   int  // of the column with headers and names
-	history bool // each transaction has its partition, and the table has more of the data
+	width   int      // of the column with headers and names
+	voids   void.Set // of the partition that is printed
+	history bool     // each transaction has its partition, and the table has more of the data
 }
 
 // The column with headers is as wide as the longest name, within these limits.
@@ -85,6 +89,19 @@ func newRecordPrinter(cmd *invocation, p waltz.Partition, kinds *kindNames) (_ *
 	return r, err
 }
 
+// findVoids lets the printer mark the void transactions of a partition, from an ID on. A record may lie anywhere after
+// its transaction, so this searches the rest of the partition. If that takes longer than --timeout, it only warns.
+func (r *recordPrinter) findVoids(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.Partition, first waltz.ID) {
+	limited, cancel := cmd.withTimeout(ctx)
+	defer cancel()
+
+	var err error
+	r.voids, err = void.From(limited, c, p, first)
+	if err != nil && r.voids != nil && ctx.Err() == nil { // without a set, the log is unreachable, which the read reports
+		warnf(cmd, "some void transactions may not be marked; a longer --timeout may help: %v", err)
+	}
+}
+
 func (r *recordPrinter) partitionCell(partition any) string {
 	if !r.history {
 		return ""
@@ -95,8 +112,13 @@ func (r *recordPrinter) partitionCell(partition any) string {
 func (r *recordPrinter) print(c waltz.Committed) error {
 	r.count++
 	kind := r.kinds.of(&c)
+	isVoid := r.voids.Has(&c)
 	if r.lines {
-		_, err := r.out.Write(rowfile.Export(nil, &c, kind))
+		line := rowfile.Export(nil, &c, kind)
+		if isVoid {
+			line = append(bytes.TrimSuffix(line, []byte("}\n")), `,"void":true}`+"\n"...)
+		}
+		_, err := r.out.Write(line)
 		return err
 	}
 	if !r.json {
@@ -104,6 +126,9 @@ func (r *recordPrinter) print(c waltz.Committed) error {
 		data := preview(c)
 		if r.history {
 			data = previewUpTo(c, historyPreviewMax)
+		}
+		if isVoid {
+			data = "VOID " + data
 		}
 		_, err := fmt.Fprintf(r.out, "%s%12d  %*s  %-27s  %s\n", r.partitionCell(int(c.Partition)), c.ID, r.width, header, c.Time.Format("2006-01-02T15:04:05.000000Z"), data)
 		return err
@@ -120,7 +145,8 @@ func (r *recordPrinter) print(c waltz.Committed) error {
 		Partition *waltz.Partition `json:"partition,omitempty"`
 		recordJSON
 		Kind string `json:"kind,omitempty"`
-	}{partition, toJSON(c), kind})
+		Void bool   `json:"void,omitempty"`
+	}{partition, toJSON(c), kind, isVoid})
 	if err != nil {
 		return err
 	}

@@ -7,35 +7,38 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+// oldHandlers are for the kinds that only earlier releases have written. A rebuild meets those again.
+var oldHandlers []Handler
+
 // handlers returns handlers that apply transactions one by one.
 func handlers() []Handler {
-	return []Handler{
+	return append([]Handler{
 		applier.On(received, applyReceived),
 		applier.On(ordered, applyOrdered),
-		applier.On(receivedByNumber, applyReceived),
-		applier.On(orderedByNumber, applyOrdered),
-	}
+	}, oldHandlers...)
 }
 
 // batchHandlers returns handlers that apply many orders with one call.
 func batchHandlers() []Handler {
-	return []Handler{
+	return append([]Handler{
 		applier.On(received, applyReceived),
 		applier.OnBatch(ordered, applyOrders),
-		applier.On(receivedByNumber, applyReceived),
-		applier.OnBatch(orderedByNumber, applyOrders),
-	}
+	}, oldHandlers...)
 }
 
 // quarantineHandlers returns handlers that also name the items that a transaction
 // changes. The policy QuarantineKey needs the names.
 func quarantineHandlers() []Handler {
-	delivered := func(r waltz.Record[Delivery]) []string { return []string{strconv.FormatInt(r.Value.Item, 10)} }
-	sold := func(r waltz.Record[Order]) []string { return []string{strconv.FormatInt(r.Value.Item, 10)} }
-	return []Handler{
-		applier.Keyed(applier.On(received, applyReceived), delivered),
-		applier.Keyed(applier.OnBatch(ordered, applyOrders), sold),
-		applier.Keyed(applier.On(receivedByNumber, applyReceived), delivered),
-		applier.Keyed(applier.OnBatch(orderedByNumber, applyOrders), sold),
-	}
+	return append([]Handler{
+		applier.Keyed(applier.On(received, applyReceived), deliveredItem),
+		applier.Keyed(applier.OnBatch(ordered, applyOrders), soldItem),
+	}, oldHandlers...)
+}
+
+func deliveredItem(r waltz.Record[Delivery]) []string {
+	return []string{strconv.FormatInt(r.Value.Item, 10)}
+}
+
+func soldItem(r waltz.Record[Order]) []string {
+	return []string{strconv.FormatInt(r.Value.Item, 10)}
 }

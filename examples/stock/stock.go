@@ -29,12 +29,6 @@ var (
 	ordered  = waltz.NewKind[Order]("stock.ordered")
 )
 
-// Earlier releases wrote the same data with numbers as headers. Their transactions are still in the log.
-var (
-	receivedByNumber = waltz.Kind[Delivery]{Header: 1, Name: "stock.received"}
-	orderedByNumber  = waltz.Kind[Order]{Header: 2, Name: "stock.ordered"}
-)
-
 // itemLock guards the quantity of one item.
 const itemLock waltz.LockName = "item"
 

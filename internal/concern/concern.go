@@ -30,9 +30,10 @@ func TakesLocks(c *waltz.Committed) bool {
 // SharesNothing reports whether a service has marked a transaction as changing nothing that others read.
 func SharesNothing(c *waltz.Committed) bool { return c.Took(waltz.LockName(txn.CountLock).ID(0)) }
 
-// ownHeaders are those of the records that every service may append.
+// ownHeaders are those of the records that every service may append, and of void records.
 var ownHeaders = []waltz.Header{
 	txn.HeaderOf("waltz.fence"), txn.HeaderOf("waltz.horizon"), txn.HeaderOf("waltz.reaction"), txn.HeaderOf("waltz.route"),
+	txn.HeaderOf(txn.VoidKind),
 }
 
 // IsOwnHeader reports whether a header is that of Waltz's own records. The records of a capture have
@@ -45,16 +46,17 @@ func IsOwnName(kind string) bool { return strings.HasPrefix(kind, "waltz.") }
 // namesWait limits the wait for the names of kinds. A log works while its metadata is unreachable.
 const namesWait = time.Second
 
-// KindName returns the name that a log has for a kind, or else its header as a number. log may be a
-// *waltz.Client, or anything else with its method Kinds. Other values have no names.
+// Named is a log that knows the names of kinds, as a *waltz.Client does.
+type Named interface {
+	Kinds(context.Context) (map[waltz.Header]string, error)
+}
+
+// KindName returns the name that a log has for a kind, or else its header as a number. Only a [Named] has names.
 func KindName(ctx context.Context, log any, h waltz.Header) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namesWait) // the result may outlive the caller
 	defer cancel()
 
-	type named interface {
-		Kinds(context.Context) (map[waltz.Header]string, error)
-	}
-	if log, is := log.(named); is {
+	if log, is := log.(Named); is {
 		if names, err := log.Kinds(ctx); err == nil && names[h] != "" {
 			return names[h]
 		}

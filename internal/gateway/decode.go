@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/notation"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -286,6 +287,8 @@ func (b *body) check(tx *waltz.Transaction, given fields) error {
 	switch {
 	case given.several(1<<fieldKind | 1<<fieldHeader):
 		return problem.Invalid("give either kind or header")
+	case tx.Header == void.Header: // the log would check the gateway's roles, and not the caller's
+		return problem.Invalid("only waltz log void appends the kind %s", void.Kind)
 	case given.several(1<<fieldData | 1<<fieldDataText | 1<<fieldDataBase64):
 		return problem.Invalid("give only one of data, data_text and data_base64")
 	case b.limits.DataBytesMax > 0 && int64(len(tx.Data)) > b.limits.DataBytesMax:

@@ -70,7 +70,7 @@ func (r Recorder) record(ctx context.Context, search *Search, saved map[txn.Part
 		if found != nil || unapplied(m) == 0 && !r.Coverage.ReadsOthers { // then the mark alone tells the gateway enough
 			continue
 		}
-		c := viewstate.Checkpoint{LogID: m.LogID, HighWaterMark: m.HighWaterMark, Stamp: m.Stamp, Kinds: r.Coverage.Kinds}
+		c := viewstate.Checkpoint{LogID: m.LogID, HighWaterMark: m.HighWaterMark, Stamp: m.Stamp, Kinds: search.passedKinds()}
 		if err := r.State.Checkpoints(r.View.Name).Save(ctx, m.Partition, c, !r.External); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/viewfit"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -49,7 +51,7 @@ type Search struct {
 	Checkpoint func(context.Context, txn.Partition) (*viewstate.Checkpoint, error)
 
 	partitions map[txn.Partition]*partition
-	internal   []txn.Header // kinds whose names show that they are Waltz's own
+	names      map[txn.Header]string // of the kinds that were covered because of their names
 }
 
 // partition is the state of the search in one partition.
@@ -89,7 +91,10 @@ func (s *Search) First(ctx context.Context, m *viewstate.StampedMark) (*Transact
 		return nil, nil
 	}
 	if p.found != nil && !s.covers(p.found.header) {
-		return p.found, nil
+		mayMatch := len(s.Coverage.Prefixes) > 0 // the name may have been declared since
+		if !mayMatch || !s.coversByName(ctx, p.found.header) {
+			return p.found, nil
+		}
 	}
 	p.found = nil
 	passedMore := unapplied(m) != 0 && (unapplied(m) != p.unapplied || m.Epoch != p.epoch)
@@ -140,7 +145,7 @@ func (s *Search) resume(ctx context.Context, p *partition, m *viewstate.StampedM
 
 // holds reports whether a checkpoint is true for this coverage and this log. It may be that of an earlier version.
 func (s *Search) holds(ctx context.Context, c *viewstate.Checkpoint, m *viewstate.StampedMark) bool {
-	if slices.ContainsFunc(c.Kinds, func(h txn.Header) bool { return !s.covers(h) }) {
+	if slices.ContainsFunc(c.Kinds, func(h txn.Header) bool { return !s.covers(h) && !s.coversByName(ctx, h) }) {
 		return false
 	}
 	then := *m
@@ -188,7 +193,7 @@ func (s *Search) advance(ctx context.Context, p *partition, m *viewstate.Stamped
 
 // passHole moves the search over a hole, as over all else that the log no longer has.
 func (s *Search) passHole(ctx context.Context, p *partition, m *viewstate.StampedMark) bool {
-	log, is := s.Log.(describedLog)
+	log, is := s.Log.(void.Described)
 	if !is {
 		return false
 	}
@@ -201,15 +206,9 @@ func (s *Search) passHole(ctx context.Context, p *partition, m *viewstate.Stampe
 	return found
 }
 
-// describedLog has further methods of the log that [applier.FromClient] returns.
-type describedLog interface {
-	Bounds(context.Context, txn.Partition) (waltz.Bounds, error)
-	Retention(context.Context) (waltz.Retention, error)
-}
-
 // subscribe opens a feed with data, because a feed without data has no locks.
 func (s *Search) subscribe(ctx context.Context, p *partition, m *viewstate.StampedMark) error {
-	if log, is := s.Log.(describedLog); is {
+	if log, is := s.Log.(void.Described); is {
 		bounds, err := log.Bounds(ctx, m.Partition)
 		if err != nil {
 			return err
@@ -231,15 +230,42 @@ func (s *Search) uncovered(ctx context.Context, c *waltz.Committed) *Transaction
 	if s.covers(c.Header) || !concern.TakesLocks(c) {
 		return nil
 	}
-	name := concern.KindName(ctx, s.Log, c.Header)
-	if concern.IsOwnName(name) {
-		s.internal = append(s.internal, c.Header)
+	if s.coversByName(ctx, c.Header) {
 		return nil
 	}
-	return &Transaction{ID: c.ID, Kind: name, header: c.Header}
+	return &Transaction{ID: c.ID, Kind: concern.KindName(ctx, s.Log, c.Header), header: c.Header}
+}
+
+// coversByName asks the log for the name of a kind, and remembers it if that covers the kind.
+func (s *Search) coversByName(ctx context.Context, h txn.Header) bool {
+	name := concern.KindName(ctx, s.Log, h)
+	if !s.coversName(name) {
+		return false
+	}
+
+	if s.names == nil {
+		s.names = map[txn.Header]string{}
+	}
+	s.names[h] = name
+	return true
+}
+
+func (s *Search) coversName(name string) bool {
+	return concern.IsOwnName(name) || s.Coverage.Prefixes.Match(name)
+}
+
+// passedKinds returns the kinds whose transactions with locks the search may have passed, except Waltz's own.
+func (s *Search) passedKinds() []txn.Header {
+	all := slices.Clone(s.Coverage.Kinds)
+	for _, h := range slices.Sorted(maps.Keys(s.names)) {
+		if !concern.IsOwnName(s.names[h]) {
+			all = append(all, h)
+		}
+	}
+	return all
 }
 
 // covers reports whether a kind has a rule, is ignored, or is one of Waltz's own.
 func (s *Search) covers(h txn.Header) bool {
-	return slices.Contains(s.Coverage.Kinds, h) || concern.IsOwnHeader(h) || slices.Contains(s.internal, h)
+	return slices.Contains(s.Coverage.Kinds, h) || concern.IsOwnHeader(h) || s.coversName(s.names[h])
 }

@@ -15,6 +15,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -25,6 +26,9 @@ type Release struct {
 	FromNowOn map[waltz.Header]bool   // the handler may come after transactions of its kind were skipped
 	Ignores   map[waltz.Header]bool
 	Types     map[waltz.Header][]Type // of the handlers that decode JSON
+
+	// IgnoredPrefixes let the view skip the kinds that no release handles. Unlike Ignores, they drop no handler.
+	IgnoredPrefixes txn.Prefixes
 
 	HandlesAll bool // a handler gets the transactions of every kind
 	Strict     bool // it has edition 2

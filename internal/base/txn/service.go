@@ -12,6 +12,9 @@ const ServiceLock = "waltz.service"
 // then refuse all decisions on the entities which the kind changes.
 const BookkeepingLock = "waltz.bookkeeping"
 
+// VoidKind is the kind of the records with which operators declare transactions void.
+const VoidKind = "waltz.void"
+
 // ChangesLock names the locks with which a service says which tables and entities a transaction changes.
 const ChangesLock = "waltz.changes"
 

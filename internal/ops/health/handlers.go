@@ -57,8 +57,8 @@ func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
 	case r.Code == applier.CodeEscape:
 		f.Text += " A handler has sent SQL that is not allowed there, so the transaction is not at fault."
 	case v.kind == "view" && r.Code != "" && v.fit.Verdict == viewfit.Fits:
-		f.Text += " If the transaction itself is wrong, and must never change the tables, discard it first; other services that have applied it then need a rebuild:"
-		f.Command = in.discardCommand(v, r)
+		f.Text += " If the transaction itself is wrong, and must count for no reader, declare it void first; each view that has applied it then needs a rebuild:"
+		f.Command = in.voidCommand(r.Partition, r.HighWaterMark+1)
 		f.Runbook = runbook.DeadLetters
 	}
 	return f
@@ -175,10 +175,14 @@ func (in *inspector) addWait(ctx context.Context, v *View, r driver.Row, awaited
 
 	f := Finding{Level: Bad, About: fmt.Sprint("partition ", r.Partition), Runbook: runbook.DeadLetters}
 	f.Text = fmt.Sprintf("It waits before transaction %d, %s.", awaited.ID, viewstate.ExplainWait(awaited.What, kind, handled))
-	if handled && awaited.What == viewstate.AwaitsKind {
+	switch {
+	case awaited.What != viewstate.AwaitsKind:
+		f.Text += " Only if this transaction was a mistake, and must count for no reader, declare it void:"
+		f.Command = in.voidCommand(r.Partition, awaited.ID)
+	case handled:
 		f.Text += " Only if no release shall handle the kind any more, let the view forget that handler:"
 		f.Command = in.forgetCommand(v, facts, awaited.Header)
-	} else {
+	default: // it may be another team's, which a void would take from them
 		f.Text += " Only if this transaction must never change the tables, discard it:"
 		f.Command = in.discardCommand(v, r)
 	}

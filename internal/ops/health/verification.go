@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/verdicts"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
 // judgeVerdict adds what verifications have recorded.
@@ -55,8 +57,8 @@ func (in *inspector) addDifferences(v *View, checks []string) {
 		command = strings.TrimSpace("PROGRAM verify --record " + in.source.dbFlag() + " " + in.o.LogFlags)
 	default:
 		text += "Its decisions may be wrong. Repair the rows, and record a verification that passes. " +
-			"Or rebuild it in a new schema or database, which first needs its discards:"
-		command = "waltz dead copy " + v.flags + ` --to-db "${NEW_DB:?}"`
+			"Or rebuild it in a new schema or database. If it has discards, record them in the log first:"
+		command = fmt.Sprintf("waltz log void --discards-of %s %s %s", shell.Quote(v.Name), dbFlag(v.place, in.source.environ...), cmp.Or(in.o.LogFlags, `--log "$LOG"`))
 	}
 	v.addWith(runbook.ViewMisfit, Bad, text, command)
 }

@@ -213,7 +213,7 @@ func (in *inspector) forgetOutdatedStops(v *View) {
 
 // judgeEvidence looks for evidence that a view does its job.
 func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) error {
-	err := errors.Join(v.judgeDropped(ctx, db), in.judgeKinds(ctx, v, db), in.judgeProcesses(ctx, v, db), in.judgeVerdict(ctx, v, db))
+	err := errors.Join(v.judgeDropped(ctx, db), v.judgeVoids(ctx, db), in.judgeKinds(ctx, v, db), in.judgeProcesses(ctx, v, db), in.judgeVerdict(ctx, v, db))
 	in.judgeRows(v)
 	in.judgeLag(ctx, v)
 	return cmp.Or(err, v.judgeUpkeep(ctx, db), in.judgeServer(ctx, v, db), in.judgeReadable(ctx, v, db), v.judgeLocks(ctx, db), v.addTableRisks(ctx, db))
@@ -309,6 +309,7 @@ func (in *inspector) judgeErrors(ctx context.Context, v *View) {
 	if v.Dead > 1 {
 		v.add(Note, "When the cause of its dead letters is removed, retry them all:", "waltz dead retry "+v.flags)
 	}
+	in.offerVoid(v)
 }
 
 // addUnfit adds a reason why the view can't continue. flags are those that its replacement needs, after a space.

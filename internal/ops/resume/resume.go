@@ -10,23 +10,19 @@
 package resume
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
-	"strings"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/text/prompt"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -171,24 +167,8 @@ func (c *Command) await(ctx context.Context, ask func() (bool, error)) error {
 
 // confirmed asks the operator, if there is one at a terminal.
 func (c *Command) confirmed(ctx context.Context) bool {
-	if file, is := c.Stdin.(*os.File); c.JSON || !is || !term.IsTerminal(int(file.Fd())) {
-		return false
-	}
-	fmt.Fprint(c.Stderr, "This can't be undone. If this is production, and you have checked the open tasks, type yes: ")
-
-	// Nothing can interrupt a read of a terminal. After a signal, the end of the process ends it.
-	answer := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(c.Stdin).ReadString('\n') // an error is no confirmation
-		answer <- line
-	}()
-
-	select {
-	case line := <-answer:
-		return strings.TrimSpace(line) == "yes"
-	case <-ctx.Done():
-		return false
-	}
+	const question = "This can't be undone. If this is production, and you have checked the open tasks, type yes: "
+	return !c.JSON && prompt.Yes(ctx, c.Stdin, c.Stderr, question)
 }
 
 func (c *Command) printf(format string, args ...any) {

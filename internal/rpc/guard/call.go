@@ -65,6 +65,14 @@ func (c *Call) Check(p txn.Partition) error {
 	return c.check(c.rule.roles.In(p))
 }
 
+// CheckAdmin is like [Call.Check], for the role admin.
+func (c *Call) CheckAdmin() error {
+	if c == nil {
+		return nil
+	}
+	return c.check(policy.Need{Roles: policy.Admin})
+}
+
 func (c *Call) check(n policy.Need) error {
 	if c.guard.file == nil || c.inside {
 		return nil

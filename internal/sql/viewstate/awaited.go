@@ -2,6 +2,7 @@ package viewstate
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -65,6 +66,15 @@ func ExplainWait(what, kind string, handled bool) string {
 	if handled {
 		return fmt.Sprintf("because only another release handles the kind %q: deploy that release again, or read its log output if it has stopped", kind)
 	}
-	return fmt.Sprintf("because the running release does not know the kind %q: "+
+
+	text := fmt.Sprintf("because the running release does not know the kind %q: "+
 		"deploy a release that handles it, or one that has %[1]q in applier.Options.Ignore", kind)
+	if _, err := strconv.Atoi(kind); err == nil {
+		return text + "; the log has no name for this kind, so no prefix in Ignore can match it: " +
+			"if it has a name, declare that with waltz log kinds --declare NAME, which needs no deploy"
+	}
+	if team, _, has := strings.Cut(kind, "."); has {
+		return text + fmt.Sprintf(" (%q if these are all another team's kinds)", team+".*")
+	}
+	return text
 }

@@ -147,6 +147,7 @@ type Coverage struct {
 	Fingerprint string       // of the file's rules
 	Kinds       []txn.Header // have a rule, or are ignored; nil means all
 	ReadsOthers bool         // the marks may count transactions of other kinds as applied
+	Prefixes    txn.Prefixes // the kinds whose names begin so are ignored, too
 }
 
 // Publication is what a version of a sink shows to readers.

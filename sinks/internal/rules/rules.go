@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -151,6 +152,8 @@ type Sink struct {
 	DecimalChoices []string
 	// Ignored has the kinds of source.ignore.
 	Ignored []int32
+	// IgnoredPrefixes has its entries such as support.*.
+	IgnoredPrefixes txn.Prefixes
 
 	inputs  []*input
 	kinds   expr.Kinds

@@ -191,6 +191,7 @@ func (s *Sink) Ruled() []int32 {
 func (c *compiler) ignore(kinds []yamlfile.Text) {
 	ruled := c.sink.Ruled()
 	for _, kind := range kinds {
+		c.sink.IgnoredPrefixes.Add(kind.Value) // a kind may also have exactly this name
 		header, err := expr.Kinds{}.Add(kind.Value)
 		switch {
 		case err != nil:

@@ -9,11 +9,13 @@ package share
 
 import (
 	"context"
+	"errors"
 	"sort"
 	"sync"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -43,6 +45,22 @@ func (l *Log) Ancestors(ctx context.Context) ([]waltz.Ancestor, error) {
 		return log.Ancestors(ctx)
 	}
 	return nil, nil
+}
+
+// Bounds implements [void.Described].
+func (l *Log) Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error) {
+	if log, can := l.Log.(void.Described); can {
+		return log.Bounds(ctx, p)
+	}
+	return waltz.Bounds{}, errors.ErrUnsupported
+}
+
+// Retention implements [void.Described].
+func (l *Log) Retention(ctx context.Context) (waltz.Retention, error) {
+	if log, can := l.Log.(void.Described); can {
+		return log.Retention(ctx)
+	}
+	return waltz.Retention{}, errors.ErrUnsupported
 }
 
 // Close ends the shared subscriptions.

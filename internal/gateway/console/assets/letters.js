@@ -43,7 +43,7 @@ function details(l, foreign) {
   const about = [l.code && `Code ${l.code}`, l.key && `key ${l.key}`, counted(l.attempts, "attempt"), `${time(l.failed_at).slice(0, 19)} UTC`];
   return [
     h("p.hint", null, visible(about.filter(Boolean).join(" · ")), !foreign && [" · ", h("a", { href: transactionURL(l.partition, l.id) }, "Show it in the log")]),
-    l.state === "dead" && [h("p", null, "Remove the cause, and then retry it:"), command(l.retry), h("p", null, "Or give it up for good, with the reason in WHY:"), command(l.discard)],
+    l.state === "dead" && [h("p", null, "Remove the cause, and then retry it:"), command(l.retry), h("p", null, "Or let this view alone do without it for good, with the reason in WHY:"), command(l.discard)],
     l.state === "retry" && h("p", null, "A retry was asked for. Make sure that the view's process runs."),
     l.state !== "dead" && [h("p", null, "To print it:"), command(l.show)],
   ];

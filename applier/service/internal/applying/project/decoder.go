@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -187,7 +188,7 @@ func (d *Decoder) changedTable(c *waltz.Committed) *model.Table {
 // checkUnknownKind returns an error if a transaction of an unknown kind concerns the service.
 func (d *Decoder) checkUnknownKind(t *model.Transaction) error {
 	c := &t.Committed
-	if d.Program.Ignored[c.Header] {
+	if d.Program.Ignored[c.Header] || c.Header == void.Header {
 		return nil
 	}
 	const remedy = "start the version that has it; if it was renamed, declare it under its old name; or skip it on purpose, with Ignore"

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -185,9 +186,15 @@ func (d *deployment) refuseAtStop(ctx context.Context, h waltz.Header, name stri
 	return d.past.resume(ctx, s, h, func(c *waltz.Committed) (bool, error) {
 		_, err := d.Understand(*c)
 		reason, stops := errors.AsType[*model.Stop](err)
-		if stops {
-			d.preview.Found.Refuse(findings.Kind, name, fmt.Errorf("kind %q, %w", name, reason))
+		if !stops {
+			return false, context.Cause(ctx)
 		}
-		return stops, context.Cause(ctx)
+
+		voids, err := void.From(ctx, d.past.log, c.Partition, c.ID)
+		if err != nil || voids.Has(c) {
+			return false, err
+		}
+		d.preview.Found.Refuse(findings.Kind, name, fmt.Errorf("kind %q, %w", name, reason))
+		return true, nil
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -96,6 +97,11 @@ func (q *Query) scan(ctx context.Context, row *replay.Row, p waltz.Partition, vi
 		return fmt.Errorf("the tables have transaction %d:%d, and the log has not: run waltz status for the remedy", p, row.Mark(p))
 	}
 
+	voids, err := void.From(ctx, q.Log, p, 0)
+	if err != nil {
+		return fmt.Errorf("a history needs all of partition %d: %w", p, err)
+	}
+
 	row.Reset()
 	fences := &fence.History{Service: q.Service}
 	progress := replay.Progress{Logger: q.Logger.With("partition", p), Doing: "searching the log for the row", Total: int64(end) + 1}
@@ -111,6 +117,7 @@ func (q *Query) scan(ctx context.Context, row *replay.Row, p waltz.Partition, vi
 
 		fences = fences.With(&c)
 		if step := row.Apply(&c, fences.At(c.ID)); step != nil {
+			step.Void = voids.Has(&c)
 			if err := visit(step); err != nil {
 				return err
 			}

@@ -46,6 +46,7 @@ func checksFor(now occasion) []check {
 		{name: "log and database", when: inPlan, stored: checkSite, decisive: true},
 		{name: "other versions", when: inPlan, stored: checkOtherVersions},
 		{name: "discards", when: inPlan | atOpen, stored: checkDiscards},
+		{name: "void transactions", when: inPlan, stored: findVoids},
 		{name: "one read of the log", when: inPlan, stored: shareScan},
 		{name: "declarations", when: inPlan | atOpen, stored: checkDeclarations},
 		{name: "succession", when: inPlan | atOpen, stored: checkSuccession},

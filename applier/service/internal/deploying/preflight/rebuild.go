@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/plural"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -136,6 +137,15 @@ func (f *inspection) explain(o *replay.Obstacle) error {
 		return f.decoder.Named(reason)
 	}
 	return fmt.Errorf("transaction %s would become a dead letter, and new tables are not ready until it is applied or discarded: %w", o.At, o.Reason)
+}
+
+// findVoids makes the replays skip void transactions, as new tables do.
+func findVoids(ctx context.Context, f *inspection) (err error) {
+	f.scan.Voids, err = void.All(ctx, f.Log, f.partitions())
+	if errors.Is(err, waltz.ErrTrimmed) { // each replay reports that
+		return nil
+	}
+	return err
 }
 
 // checkDiscards keeps a new version from applying what an operator has discarded. A discard is not in the log.

@@ -19,6 +19,9 @@ import (
 func Replay(ctx context.Context, c *Candidate) (result *replay.Result, record *registry.Record, _ error) {
 	err := withReplayable(ctx, c, func(f *inspection) error {
 		record = f.own.Record
+		if err := findVoids(ctx, f); err != nil {
+			return err
+		}
 		r, err := replay.Start(ctx, f.replayOf(f.own))
 		if err == nil {
 			result, err = r.Finish(ctx)

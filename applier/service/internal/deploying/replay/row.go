@@ -32,6 +32,7 @@ type Step struct {
 	Event         any // nil if it can't be decoded
 	Before, After rowtype.Row
 	DeadLetter    bool
+	Void          bool   // the caller sets it
 	Pending       bool   // the tables have not reached it
 	Doubt         string // why the table may have had another row, from some step on
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -20,6 +21,7 @@ type Log interface {
 type Scan struct {
 	Memory
 	Log    Log
+	Voids  void.Set      // no reader may apply these
 	Recent *model.Recent // of the decoder, so that each transaction is parsed once
 
 	readers []*Reader

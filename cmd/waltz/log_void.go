@@ -1,0 +1,188 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/ops/viewedit"
+	"github.com/waltz-log/waltz/internal/text/prompt"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/internal/void"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+const voidAdvice = `If another service has applied the transaction, it is better to fix the column or handler
+that refuses it, or to commit an event that compensates it, because later transactions
+may depend on it. Those stay, and each view or sink that has applied it needs a rebuild.
+
+Upgrade all readers first. Waltz 0.8.0 and earlier still apply a void transaction. They
+pass the record, but may stop at it with StopUnknown, or if a handler or rule takes all kinds.
+
+The transaction keeps its idempotency key, so book it again with a new one. Effects that
+have run are not undone. Its open tasks may still run in a service that has applied it: end
+them there with waltz reaction discard --open, and its --partition and --id.`
+
+type logVoidFlags struct {
+	id     int64
+	reason string
+	view   string
+	yes    bool
+}
+
+func newLogVoid() *command {
+	var flags logVoidFlags
+	cmd := newCommand(flags.run, &cobra.Command{
+		Use:   "void",
+		Short: "Declare, for all readers, that a transaction never happened",
+		Long: `Append a record that declares a transaction void. Every view, service and sink that has not
+applied the transaction skips it, also in a rebuild. One that has stopped before it continues
+after a restart. This can't be undone, so the command shows the transaction, and asks. Where
+the log has roles, it needs read, append and admin.
+
+` + voidAdvice + `
+
+With --discards-of, the command declares void what waltz dead discard has discarded in one
+view, with the reasons that were given then.`,
+		Example: `  waltz log void --log waltz://127.0.0.1:7171 --partition 0 --id 4711 --reason "booked again by hand"
+  waltz log void --log waltz://127.0.0.1:7171 --discards-of stock --db postgres://app@localhost/stock`,
+		Args: cobra.NoArgs,
+	})
+	logFlags(cmd)
+	partitionFlag(cmd)
+
+	f := cmd.Flags()
+	f.Int64Var(&flags.id, "id", -1, "ID of the transaction")
+	f.StringVar(&flags.reason, "reason", "", "why the transaction is void; the log keeps this forever, so name no person")
+	f.StringVar(&flags.view, "discards-of", "", "name of a view whose discarded transactions become void, instead of --id")
+	f.StringVar(&cmd.db, "db", "", "database of that view: sqlite://file, postgres://user:pw@host/db or mysql://user:pw@host:port/db")
+	f.BoolVar(&flags.yes, "yes", false, "don't ask; needed without a terminal")
+	fromVariables(cmd, "db")
+	return cmd
+}
+
+type voidResult struct {
+	Transactions []voidJSON `json:"transactions"`
+}
+
+type voidJSON struct {
+	Partition waltz.Partition `json:"partition"`
+	recordJSON
+	Kind   string    `json:"kind"`
+	Reason string    `json:"reason"`
+	Record *waltz.ID `json:"record"` // null: it is not void
+}
+
+func (flags *logVoidFlags) check(cmd *invocation) error {
+	switch ofView := flags.view != ""; {
+	case ofView && (cmd.given("id") || cmd.given("reason") || cmd.given("partition")):
+		return usagef("--discards-of takes the transactions and reasons from the view: leave out --partition, --id and --reason")
+	case ofView && cmd.db == "":
+		return usagef("--discards-of needs --db, or WALTZ_DB")
+	case !ofView && (!cmd.given("id") || strings.TrimSpace(flags.reason) == ""):
+		return usagef("waltz log void needs --id and --reason, or --discards-of")
+	}
+	return checkID(cmd, flags.id)
+}
+
+func (flags *logVoidFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if err := flags.check(cmd); err != nil {
+		return err
+	}
+
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		all, err := flags.plan(ctx, cmd, c)
+		if err != nil {
+			return err
+		}
+
+		failure := flags.declare(ctx, cmd, c, all)
+		out := voidResult{Transactions: []voidJSON{}}
+		for _, v := range all {
+			one := voidJSON{Partition: v.Partition, recordJSON: toJSON(v.Committed), Kind: v.Kind, Reason: v.Reason}
+			if v.Record != waltz.None {
+				one.Record = &v.Record
+			}
+			out.Transactions = append(out.Transactions, one)
+		}
+		return errors.Join(failure, printResult(cmd, out, out.print))
+	})
+}
+
+func (flags *logVoidFlags) plan(ctx context.Context, cmd *invocation, c *waltz.Client) ([]viewedit.Voiding, error) {
+	if flags.view == "" {
+		if c.Partitions() > 1 && !cmd.given("partition") {
+			return nil, usagef("the log has %d partitions, and each has its own IDs: add --partition", c.Partitions())
+		}
+		p, err := partition(cmd)
+		if err != nil {
+			return nil, err
+		}
+		_, stop := statusLine(ctx, cmd.stderr, "looking whether it is void already")
+		defer stop()
+		return viewedit.PlanVoid(ctx, c, p, waltz.ID(flags.id), strings.ToValidUTF8(flags.reason, "\uFFFD"))
+	}
+
+	if err := connectDB(ctx, cmd.stderr, cmd.db); err != nil {
+		return nil, err
+	}
+	all, leftOut, err := viewedit.PlanVoidDiscards(ctx, c, viewedit.Place{View: flags.view, Address: cmd.db})
+	for _, text := range leftOut {
+		warnf(cmd, "%s", text)
+	}
+	return all, blameSchema(ctx, cmd.db, err)
+}
+
+// declare shows the transactions that are not void yet, asks, and appends their records.
+func (flags *logVoidFlags) declare(ctx context.Context, cmd *invocation, c *waltz.Client, all []viewedit.Voiding) error {
+	open := func(v viewedit.Voiding) bool { return v.Record == waltz.None }
+	if !slices.ContainsFunc(all, open) {
+		return nil
+	}
+
+	fmt.Fprintf(cmd.stderr, "%s\n\n", voidAdvice)
+	for _, v := range all {
+		if open(v) {
+			fmt.Fprintf(cmd.stderr, "transaction %d:%d, of the kind %q, committed at %s, with the key %q:\n  %s\n",
+				v.Partition, v.ID, v.Kind, v.Time.Format(time.RFC3339), v.Key, previewUpTo(v.Committed, historyPreviewMax))
+		}
+	}
+	confirmed := flags.yes || !cmd.wantsJSON() && prompt.Yes(ctx, cmd.stdin, cmd.stderr, "This can't be undone. If it never happened, for any reader, type yes: ")
+	if !confirmed {
+		return errors.New("nothing was declared void: confirm at a terminal, or add --yes")
+	}
+
+	for i := range all {
+		if !open(all[i]) {
+			continue
+		}
+		limited, cancel := cmd.withTimeout(ctx)
+		err := withKind(limited, cmd, c, void.Kind, func() error { return all[i].Append(limited, c, whoami()) })
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	warnf(cmd, "start each view again that has stopped before it; waltz status then names those that need a rebuild: see %s", runbook.DeadLetters.URL())
+	return nil
+}
+
+func (out voidResult) print(to io.Writer) error {
+	var text strings.Builder
+	for _, v := range out.Transactions {
+		if v.Record != nil {
+			fmt.Fprintf(&text, "transaction %d:%d is void, as transaction %d:%d records\n", v.Partition, v.TransactionID, v.Partition, *v.Record)
+		}
+	}
+	if len(out.Transactions) == 0 {
+		text.WriteString("the view has no discard that needs a record\n")
+	}
+	_, err := io.WriteString(to, text.String())
+	return err
+}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/serve"
-	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/rpc/secure/securetest"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -114,4 +115,27 @@ func TestRolesAreGivenAndTakenWhileTheLogRuns(t *testing.T) {
 	id, err = app.Resolve(ctx, unknown)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, id)
+}
+
+func TestAVoidRecordAlsoNeedsTheRoleAdmin(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	ca, file := securetest.New(t, "Waltz"), filepath.Join(t.TempDir(), "policy.yaml")
+	const roles = "certificates:\n  app: {append: all}\n  admin: {admin: true}\n  operator: {append: all, admin: true}\n"
+	require.NoError(t, os.WriteFile(file, []byte(roles), 0o600))
+	w, err := embedded.Open(ctx, embedded.Options{Dir: t.TempDir(), Listen: "127.0.0.1:0", TLS: ca.Issue(t, "log"), Policy: file})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, w.Close(ctx)) }()
+	appendAs := func(name string) error {
+		c, err := waltz.Dial(ctx, "waltz://"+w.Addr().String(), waltz.Options{TLS: ca.Issue(t, name)})
+		require.NoError(t, err)
+		defer c.Close()
+		_, err = c.Append(ctx, 0, waltz.Transaction{Header: void.Header})
+		return err
+	}
+
+	require.ErrorContains(t, appendAs("app"), "lacks the role admin")
+	require.ErrorContains(t, appendAs("admin"), "lacks the role append")
+	require.NoError(t, appendAs("operator"))
 }

@@ -110,6 +110,7 @@ func TestRefusesMistakes(t *testing.T) {
 		`{"write":[{"name":"a","text":1}]}`:          "text: want a string",
 		`{"write":[{"name":"a","number":1e3}]}`:      "whole number",
 		`{"kind":"12"}`:                              "looks like a number",
+		`{"kind":"waltz.void"}`:                      "only waltz log void",
 		`{"kind":12}`:                                "field header",
 		`{"kind":"a","header":1}`:                    "either kind or header",
 		`{"header":2147483648}`:                      "to 2147483647",

@@ -103,3 +103,52 @@ func continueFromCheckpoint(t *testing.T, _, db string) {
 	require.NoError(t, sink.DropAll(t.Context()))
 	require.Error(t, sqldb.Exec(t.Context(), db, "DELETE FROM "+table))
 }
+
+func TestAPrefixInASinksIgnoreCoversDeclaredKinds(t *testing.T) {
+	onFirst(t, func(t *testing.T, _, db string) {
+		log := waltztest.New(t, 1)
+		client := log.Client()
+		file := func(ignore string) *sinks.Sink {
+			const form = "edition: 2\nsink: sales\nsource: { kinds: { 76: { Item: text } }, ignore: [%s] }\nviews: [{ table: totals, kind: 76, key: { item: d.Item }, count: n }]"
+			sink, err := sinks.Parse("sales.yaml", fmt.Appendf(nil, form, ignore), sinks.Options{DB: db})
+			require.NoError(t, err)
+			return sink
+		}
+		run := func(until waltz.ID) (stop func()) {
+			view, err := file("support.*").Open(t.Context(), client, applier.Options{Logger: slog.New(slog.DiscardHandler)})
+			require.NoError(t, err)
+			stop = parallel.Start(t.Context(), func(ctx context.Context) {
+				defer view.Close()
+				_ = view.Run(ctx)
+			})
+			require.NoError(t, view.WaitFor(t.Context(), 0, until))
+			return stop
+		}
+		reader := func(ignore string) func() error {
+			r, err := viewread.Open(viewread.OfSink(file(ignore)), viewread.Options{Log: applier.FromClient(client), Timeout: time.Minute})
+			require.NoError(t, err)
+			t.Cleanup(func() { require.NoError(t, r.Close()) })
+			return func() error {
+				_, err := r.Read(t.Context(), viewread.Query{View: "totals", Decision: true})
+				return err
+			}
+		}
+		opened := waltz.NewKind[int]("support.opened")
+		log.Append(0, waltz.Transaction{Header: opened.Header, Locks: []waltz.Lock{waltz.LockName("ticket").ID(1).Append()}})
+		id := log.Append(0, waltz.Transaction{Header: 76, Data: []byte(`{"Item":"tea"}`)})
+		run(id)()
+		decide := reader("support.*")
+		require.ErrorContains(t, decide(), "transaction 0:0 ", "its name is not declared")
+
+		require.NoError(t, client.DeclareKinds(t.Context(), opened.Name))
+
+		require.NoError(t, decide())
+		defer run(id)()
+		require.Eventually(t, func() bool {
+			query := `SELECT 1 FROM ` + viewstate.CheckpointsTable("sales")
+			return sqldb.With(db, func(pool *sql.DB) error { return pool.QueryRowContext(t.Context(), query).Scan(new(int)) }) == nil
+		}, time.Minute, 5*time.Millisecond)
+		require.NoError(t, reader("support.*")())
+		require.ErrorContains(t, reader("billing.*")(), "transaction 0:0 ", "the checkpoint has relied on the prefix")
+	})
+}

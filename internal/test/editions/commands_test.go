@@ -124,7 +124,7 @@ func TestForgettingAHandlerEndsTheWaitForIt(t *testing.T) {
 	require.Contains(t, s.fails(`waltz view forget books --kind typo --db "$DB"`), `remembers no kind "typo"`)
 }
 
-func TestTheStatusPrintsTheDiscardForAStoppedView(t *testing.T) {
+func TestTheStatusPrintsTheVoidForAStoppedView(t *testing.T) {
 	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newServedSite(t, newDatabase(t, system))
 		s.put(paid, 1)
@@ -132,7 +132,7 @@ func TestTheStatusPrintsTheDiscardForAStoppedView(t *testing.T) {
 		last := s.put(paid, 3)
 		s.start(applier.Options{}, on(paid)).stopsAt(wrong)
 
-		s.succeeds(s.status().Turns(runbook.DeadLetters, "stopped before transaction 1").Command)
+		s.succeeds(s.status().Turns(runbook.DeadLetters, "stopped before transaction 1").Command + " --yes")
 
 		in := s.start(applier.Options{}, on(paid)).reaches(last)
 		require.Equal(t, []int{1, 3}, s.amounts())
@@ -143,14 +143,16 @@ func TestTheStatusPrintsTheDiscardForAStoppedView(t *testing.T) {
 	})
 }
 
-func TestTheStatusPrintsTheDiscardForAWaitingView(t *testing.T) {
+func TestTheStatusPrintsTheDiscardOrTheVoidForAWaitingView(t *testing.T) {
 	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newServedSite(t, newDatabase(t, system))
 		in := s.start(second(), on(paid))
+		s.put(refunded, 1, account)
 		s.putJSON(paid, `{"amount":1,"note":"x"}`)
 		last := s.put(paid, 2)
 
-		s.succeeds(s.status().Turns(runbook.DeadLetters, `waits before transaction 0.*field "note" of the kind "paid"`).Command)
+		s.succeeds(s.status().Turns(runbook.DeadLetters, `waits before transaction 0.*does not know the kind.*discard it`).Command)
+		s.succeeds(s.status().Turns(runbook.DeadLetters, `waits before transaction 1.*field "note" of the kind "paid".*declare it void`).Command + " --yes")
 
 		in.reaches(last)
 		require.Equal(t, []int{2}, s.amounts())

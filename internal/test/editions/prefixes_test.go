@@ -1,0 +1,146 @@
+package editions
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+var (
+	ticketOpened = waltz.NewKind[entry]("support.opened")
+	ticketClosed = waltz.NewKind[entry]("support.closed")
+)
+
+func (s *site) declare(kinds ...waltz.Kind[entry]) {
+	for _, k := range kinds {
+		require.NoError(s.t, s.client.DeclareKinds(s.t.Context(), k.Name))
+	}
+}
+
+func TestAPrefixCoversEachNewKindOfATeam(t *testing.T) {
+	t.Parallel()
+	for name, o := range map[string]applier.Options{
+		"edition 2":                  {Edition: 2},
+		"edition 2 with StopUnknown": {Edition: 2, UnknownHeaders: applier.StopUnknown},
+		"edition 1 with StopUnknown": {UnknownHeaders: applier.StopUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, newSQLite(t))
+			o.Ignore = []string{"support.*"}
+			in := s.start(o, on(paid))
+
+			for _, kind := range []waltz.Kind[entry]{ticketOpened, ticketClosed} {
+				s.declare(kind)
+				s.put(kind, 1, account)
+				in.reaches(s.put(paid, 2, account))
+			}
+
+			require.Equal(t, []int{2, 2}, s.amounts())
+			require.Empty(t, in.output.String())
+			require.NoError(t, s.verify(o))
+		})
+	}
+}
+
+func TestAPrefixHidesNoOtherKind(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, newSQLite(t))
+	supporter := waltz.NewKind[entry]("supporter.paid")
+	s.declare(ticketOpened, ticketClosed, supporter)
+	old := s.start(second("support.*"), on(paid), on(ticketOpened)).reaches(s.put(ticketOpened, 1, account))
+	s.start(second("support.*"), on(paid), on(ticketOpened), on(ticketClosed)).stop()
+
+	handledByNewer := s.put(ticketClosed, 2, account)
+	require.Contains(t, old.waitsBefore(handledByNewer), "only another release handles")
+	old.stop()
+
+	newer := s.start(second("support.*"), on(paid), on(ticketOpened), on(ticketClosed))
+	require.Contains(t, newer.waitsBefore(s.put(supporter, 3, account)), `"supporter.*"`)
+	require.Equal(t, []int{1, 2}, s.amounts())
+}
+
+func TestAViewWaitsUntilTheNameOfAKindIsDeclared(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	s := newServedSite(t, newSQLite(t))
+	in := s.start(second("support.*"), on(paid))
+	unnamed := s.put(ticketOpened, 1, account)
+
+	s.status().Turns(runbook.DeadLetters, "no prefix in Ignore can match it.*waltz log kinds --declare NAME")
+	s.succeeds(`waltz log kinds --log "$LOG" --declare support.opened`)
+
+	in.reaches(unnamed)
+	s.status().TurnsGreen()
+}
+
+// meteredLog counts the data that its feeds deliver.
+type meteredLog struct {
+	applier.Log
+	client    *waltz.Client
+	oldServer bool
+	bytes     atomic.Int64
+}
+
+func (l *meteredLog) Kinds(ctx context.Context) (map[waltz.Header]string, error) {
+	return l.client.Kinds(ctx)
+}
+
+func (l *meteredLog) Subscribe(ctx context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
+	o.OmitNone = o.OmitNone && !l.oldServer
+	feed, err := l.Log.Subscribe(ctx, o)
+	return meteredFeed{feed, l}, err
+}
+
+type meteredFeed struct {
+	driver.Feed
+	log *meteredLog
+}
+
+func (f meteredFeed) Next(ctx context.Context, most int) (waltz.Batch, error) {
+	b, err := f.Feed.Next(ctx, most)
+	for _, c := range b.Transactions {
+		f.log.bytes.Add(int64(len(c.Data)))
+	}
+	return b, err
+}
+
+func TestAViewGetsNoDataOfIgnoredKindsButJudgesAllOthers(t *testing.T) {
+	t.Parallel()
+	for name, oldServer := range map[string]bool{"this server": false, "a server without OmitNone": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, newSQLite(t))
+			s.declare(ticketOpened)
+			large := strings.Repeat("x", 100_000)
+			s.putJSON(ticketOpened, large, account)
+			s.putJSON(refunded, large, account)
+			s.put(paid, 1)
+			s.append(waltz.Transaction{Header: 7})
+			s.put(paid, 2)
+			locked := s.append(waltz.Transaction{Header: 8, Locks: []waltz.Lock{account}})
+
+			log := &meteredLog{Log: applier.FromClient(s.client), client: s.client, oldServer: oldServer}
+			o := second("support.*", "refunded")
+			o.Name = "books"
+			o.LettersEvery = 10 * time.Millisecond
+			v, err := sqlite.OpenLog(t.Context(), log, s.db, o, on(paid).sqlite)
+			require.NoError(t, err)
+			in := (&instance{view: v, t: t, output: &output{}}).run()
+			defer in.stop()
+
+			in.waitsBefore(locked)
+			require.Equal(t, []int{1, 2}, s.amounts())
+			require.Equal(t, oldServer, log.bytes.Load() > int64(len(large)))
+		})
+	}
+}

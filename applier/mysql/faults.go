@@ -132,6 +132,7 @@ var driverErrors = []struct {
 }{
 	{mysql.ErrPktTooLarge, applier.ClassData, "packet"}, // a smaller batch may fit
 	{errRowTooLarge, applier.ClassData, "packet"},
+	{errNoNumber, applier.ClassData, "not a number"},
 	{mysql.ErrInvalidConn, applier.ClassBackOff, connectionCode},
 	{driver.ErrBadConn, applier.ClassBackOff, connectionCode},
 	{sql.ErrConnDone, applier.ClassBackOff, connectionCode},
@@ -170,9 +171,20 @@ func (s server) numbered(e *mysql.MySQLError) applier.Fault {
 		n.class = applier.ClassData
 	}
 	return applier.Fault{
-		Class: n.class, Code: fmt.Sprintf("%d %s", e.Number, n.name), Text: n.text.of(e.Message),
+		Class: n.class, Code: fmt.Sprintf("%d %s", e.Number, n.name), Text: strings.TrimSpace(n.text.of(e.Message) + characterSetRemedy(e)),
 		TooMuch: tooMuch[e.Number], Locked: e.Number == lockTimeout, ReadOnly: readOnly[e.Number],
 	}
+}
+
+// characterSetRemedy returns what to add to the text of an error if a column's character set lacks a character of a
+// string. For other errors it returns "".
+func characterSetRemedy(e *mysql.MySQLError) string {
+	stored := e.Number == 1366 && strings.HasPrefix(e.Message, "Incorrect string value")
+	compared := (e.Number == 1267 || e.Number == 3988) && strings.Contains(e.Message, "utf8mb3")
+	if !stored && !compared {
+		return ""
+	}
+	return " (a string must be valid UTF-8, and its column needs the character set utf8mb4: use ALTER TABLE … CONVERT TO CHARACTER SET utf8mb4 COLLATE …)"
 }
 
 // stateClass guesses the class from the SQLSTATE, for error numbers that are in no

@@ -95,6 +95,18 @@ func (l *link) late(ctx context.Context) context.Context {
 	return ctx
 }
 
+// CheckNamedValue implements driver.NamedValueChecker. The driver would write NaN and infinity into the text, where
+// the server takes them for the names of columns.
+func (l *link) CheckNamedValue(v *driver.NamedValue) error {
+	if err := l.driverConn.CheckNamedValue(v); err != nil {
+		return err
+	}
+	if f, is := v.Value.(float64); is && !finite(f) {
+		return errNoNumber
+	}
+	return nil
+}
+
 // BeginTx implements driver.ConnBeginTx.
 func (l *link) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
 	return l.driverConn.BeginTx(l.late(ctx), o)

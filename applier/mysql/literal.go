@@ -126,8 +126,10 @@ func appendValuer(b []byte, v driver.Valuer) ([]byte, error) {
 
 var errNoNumber = errors.New("infinity and NaN can't be stored in a column")
 
+func finite(v float64) bool { return !math.IsInf(v, 0) && !math.IsNaN(v) }
+
 func appendFloat(b []byte, v float64, bits int) ([]byte, error) {
-	if math.IsInf(v, 0) || math.IsNaN(v) {
+	if !finite(v) {
 		return b, errNoNumber
 	}
 	return strconv.AppendFloat(b, v, 'e', -1, bits), nil // without an exponent, the server would read a decimal

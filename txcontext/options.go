@@ -41,7 +41,8 @@ type Options struct {
 	// because what it has read elsewhere before that query may be older than the snapshot.
 	//
 	// Execute is then also called for a key that is done, or on an incomplete view. Its first query fails,
-	// and Run ignores what it returns. An Execute that makes no query is called twice.
+	// and Run ignores what it returns. So it must return that error, and not panic. An Execute that makes no query
+	// is called twice.
 	LazySnapshot bool
 	// Hooks are called when something happens, for metrics.
 	Hooks Hooks

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/deciding"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext/internal/turns"
 	"github.com/waltz-log/waltz/waltz"
@@ -197,6 +198,7 @@ func (w *run[S]) unlessLost(ctx context.Context, id waltz.ID, wait func(context.
 // execute calls Execute on a new snapshot. The transaction gets the snapshot's
 // high-water mark (I5).
 func (w *run[S]) execute(ctx context.Context) error {
+	ctx = deciding.Mark(ctx)
 	if w.lazy != nil {
 		if counts, err := w.executeLazily(ctx); counts {
 			return err

@@ -63,7 +63,8 @@ type Database[Tx, S any] interface {
 	// describes the row in this state. If key is not "", at.Done is the transaction that
 	// had this key. The handle can't be used after read has returned. Snapshot returns
 	// read's error unchanged, or else [txcontext.ErrSchemaChanged] if the state is too old
-	// for a table that read has used.
+	// for a table that read has used. In a transaction context, it may also return the error
+	// of a query that read has ignored.
 	Snapshot(ctx context.Context, r Ref, key string, read func(ctx context.Context, s S, at txcontext.State) error) error
 
 	// Acquire takes or extends the lease of a row for owner. It does so if no other

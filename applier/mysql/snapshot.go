@@ -6,6 +6,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
+	"github.com/waltz-log/waltz/applier/internal/guard"
 	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/applier/mysql/internal/multi"
@@ -52,9 +53,18 @@ func (d *database) LazySnapshot(ctx context.Context, r driver.Ref, key string, a
 		if failed := s.h.End(nil); hasNumber(failed, []uint16{definitionChanged}) { // read may have taken it for a missing row
 			return fmt.Errorf("%w: %w", txcontext.ErrSchemaChanged, failed)
 		}
-		return err
+		return s.end(ctx, err)
 	})
 }
+
+// end ends the handle, and returns the error of the snapshot. returned is the error of its reader.
+func (s *Snapshot) end(ctx context.Context, returned error) error {
+	_ = s.h.End(nil) // a reader may continue after some errors
+	return s.h.SnapshotError(ctx, returned, guard.Failures{Fault: s.server.fault, Write: refusedWrite})
+}
+
+// refusedWrite reports whether a statement has failed because its SQL transaction is read-only.
+func refusedWrite(err error) bool { return hasNumber(err, []uint16{1792}) }
 
 // definitionChanged is the error of a query whose snapshot is older than its table.
 const definitionChanged = 1412
@@ -67,7 +77,7 @@ func (d *database) OpenSnapshot(ctx context.Context, o lookup.Opening[*Snapshot]
 			if err := s.c.accept(ctx, o, checks, s); err != nil {
 				return s.h.Fail(err) // so the connection is not passed on
 			}
-			readErr = read(ctx, s)
+			readErr = s.end(ctx, read(ctx, s))
 			return nil
 		})
 	})
@@ -104,6 +114,6 @@ func (d *database) withReader(ctx context.Context, use func(*Snapshot) error) er
 	defer d.readers.give(r)
 
 	h := d.handle(r.conn, nil)
-	defer func() { r.failed = h.End(nil) != nil }() // if the reader continues after an error, that does no harm
+	defer func() { r.failed = h.End(nil) != nil }()
 	return use(&Snapshot{h: h, server: r.facts.server, c: r.conn, texts: &d.texts})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/guard"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/rowsecurity"
@@ -171,6 +172,8 @@ func stateFault(err error) (applier.Fault, bool) {
 		s = state{"", class}
 	}
 	switch {
+	case errors.Is(err, guard.ErrReadOnly): // it has the code of a standby, but never passes
+		return applier.Fault{Class: applier.ClassConfiguration, Code: p.Code, Text: guard.ErrReadOnly.Error()}, true
 	case stalePlan(p):
 		s = state{"stale_plan", applier.ClassRetry}
 	case !s.class.Transient() && pgdial.Transient(err):
@@ -184,9 +187,18 @@ func stateFault(err error) (applier.Fault, bool) {
 	}
 	return applier.Fault{
 		Class: s.class, Code: p.Code, Text: describe(s.name, p),
-		TooMuch: tooMuch[p.Code], Locked: p.Code == lockedCode, ReadOnly: p.Code == "25006",
+		TooMuch: tooMuch[p.Code], Locked: p.Code == lockedCode, ReadOnly: refusedWrite(p),
 	}, true
 }
+
+// refusedWrite reports whether a statement has failed because its SQL transaction is read-only.
+func refusedWrite(err error) bool {
+	p, is := errors.AsType[*pgconn.PgError](err)
+	return is && p.Code == "25006"
+}
+
+// unsent reports whether a statement has failed because its connection was busy or closed.
+func unsent(err error) bool { return errors.Is(err, errRowsOpen) || pgconn.SafeToRetry(err) }
 
 // valueFiles are the source files of PostgreSQL whose functions compute values, and refuse some with
 // the codes of wrong SQL.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
+	"github.com/waltz-log/waltz/applier/internal/guard"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -85,7 +86,7 @@ func (s *session) read(ctx context.Context, use func(*Snapshot) error) error {
 	defer h.end(nil) //nolint:errcheck // only for a panic
 
 	err := use(&Snapshot{h})
-	if failed := h.end(nil); failed != nil { // otherwise it does no harm if the reader has continued after an error
+	if failed := h.end(nil); failed != nil { // the reader may have continued after an error
 		if changed := s.blameMigration(ctx, cmp.Or(h.doubt, failed)); changed != nil {
 			return changed
 		}
@@ -93,7 +94,7 @@ func (s *session) read(ctx context.Context, use func(*Snapshot) error) error {
 	if h.doubt != nil && !errors.Is(err, h.doubt) {
 		return h.doubt
 	}
-	return err
+	return h.g.SnapshotError(ctx, err, guard.Failures{Fault: fault, Write: refusedWrite, Unsent: unsent})
 }
 
 // readMark begins an SQL transaction and reads the mark. If the connection comes from

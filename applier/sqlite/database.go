@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
+	"github.com/waltz-log/waltz/applier/internal/guard"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -95,7 +96,8 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		h := s.handle(ctx, nil)
 		defer func() { _ = h.End(inner) }() // also if read panics
 		inner = read(ctx, Snapshot{h, s}, txcontext.State{Mark: waltz.ID(row[0]), Open: int(row[1]), Epoch: row[2], Done: waltz.ID(row[3]), Digest: row[4], Stamp: waltz.Stamp(row[5])})
-		_ = h.End(inner) // if the reader goes on after an error, that does no harm
+		_ = h.End(inner) // a reader may continue after some errors
+		inner = h.SnapshotError(ctx, inner, guard.Failures{Fault: fault, Write: refusedWrite})
 		return errors.Join(rollBack(s), s.detach())
 	})
 	if inner != nil {

@@ -96,6 +96,21 @@ func fault(err error) (applier.Fault, bool) {
 	return f, true
 }
 
+// readOnlyCode is SQLITE_READONLY.
+const readOnlyCode = 8
+
+// refusedWrite reports whether a snapshot has tried to write or to lock rows. SQLite has no FOR UPDATE. Directly
+// after the name of a table, it takes FOR for an alias.
+func refusedWrite(err error) bool {
+	e, is := errors.AsType[*sqlite3.Error](err)
+	if !is {
+		return false
+	}
+
+	text := strings.ToLower(e.Error())
+	return e.Code() == readOnlyCode || strings.Contains(text, `near "for": syntax`) || strings.Contains(text, `near "update": syntax`)
+}
+
 // valueErrors are the beginnings of the messages with which functions refuse their arguments. They
 // have the same code as wrong SQL. The rest of such a message may have values.
 var valueErrors = []string{

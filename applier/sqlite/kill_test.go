@@ -33,3 +33,5 @@ func TestKilledAtEveryStage(t *testing.T) { kills.KilledAtEveryStage(t) }
 func TestKilledWithLetters(t *testing.T) { kills.KilledWithLetters(t) }
 
 func TestContextsOnTheRealLog(t *testing.T) { kills.ContextsOnTheRealLog(t) }
+
+func TestFailedQueriesOfContexts(t *testing.T) { kills.FailedQueries(t, nil) }

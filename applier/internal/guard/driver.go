@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql/driver"
 	"errors"
-	"fmt"
 	"io"
 )
 
@@ -77,7 +76,7 @@ func (g *Guard) note(err error) error {
 		return err
 	}
 	if end := g.over(); end != nil && !errors.Is(err, end) { // err is only a consequence of that
-		err = fmt.Errorf("%w: %w", end, err)
+		err = Ended(end, err)
 	}
 	return g.Fail(err)
 }
@@ -132,6 +131,7 @@ func (r *rows) Close() error {
 	}
 	r.closed = true
 	r.g.count(-1)
+	r.g.noteDeadline()
 	return r.g.note(r.driverRows.Close())
 }
 

@@ -58,6 +58,8 @@ type Guard struct {
 	err   error
 	ended bool
 	rows  int // number of open rows
+
+	unanswered error // of a call that was refused after err, or of rows that a deadline has cut short
 }
 
 // Open returns an error if the handle must not be used any more. Call it before each
@@ -69,7 +71,8 @@ func (g *Guard) Open() error {
 	case g.ended:
 		return &EscapeError{"a Tx or Snapshot was used after its function had returned"}
 	case g.err != nil:
-		return fmt.Errorf("this SQL transaction will be rolled back, because an earlier statement has failed: %w", g.err)
+		g.unanswered = fmt.Errorf("this SQL transaction will be rolled back, because an earlier statement has failed: %w", g.err)
+		return g.unanswered
 	}
 	return nil
 }
@@ -92,6 +95,7 @@ func (g *Guard) Forget(err error) bool {
 	first := g.err == err //nolint:errorlint // an error that wraps the first one comes from a later statement
 	if first {
 		g.err = nil
+		g.unanswered = nil
 	}
 	return first
 }
@@ -125,6 +129,15 @@ func (g *Guard) over() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.ctx.Err()
+}
+
+// noteDeadline is called when rows are closed. At a deadline, database/sql closes them without an error of the driver.
+func (g *Guard) noteDeadline() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := g.ctx.Err(); g.Watched && errors.Is(err, context.DeadlineExceeded) {
+		g.unanswered = err
+	}
 }
 
 // count adds change to the number of open rows, and returns the result.

@@ -72,7 +72,7 @@ func (w *run[S]) commit(ctx context.Context) error {
 	defer w.passTurn()
 	for {
 		attempts := w.res.Attempts
-		err := w.execute(ctx)
+		err := w.execute(deciding.Mark(ctx))
 		if errors.Is(err, ErrSchemaChanged) && w.migrations < migrationsMax {
 			w.migrations++
 			w.res.Attempts = attempts // no other transaction has won
@@ -198,7 +198,6 @@ func (w *run[S]) unlessLost(ctx context.Context, id waltz.ID, wait func(context.
 // execute calls Execute on a new snapshot. The transaction gets the snapshot's
 // high-water mark (I5).
 func (w *run[S]) execute(ctx context.Context) error {
-	ctx = deciding.Mark(ctx)
 	if w.lazy != nil {
 		if counts, err := w.executeLazily(ctx); counts {
 			return err

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/deciding"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext/internal/turns"
 	"github.com/waltz-log/waltz/waltz"
@@ -71,7 +72,7 @@ func (w *run[S]) commit(ctx context.Context) error {
 	defer w.passTurn()
 	for {
 		attempts := w.res.Attempts
-		err := w.execute(ctx)
+		err := w.execute(deciding.Mark(ctx))
 		if errors.Is(err, ErrSchemaChanged) && w.migrations < migrationsMax {
 			w.migrations++
 			w.res.Attempts = attempts // no other transaction has won

@@ -48,7 +48,7 @@ type Source struct {
 	Headers    []text                 `key:"headers" default:"those of kinds or of the schema file, or all" doc:"the events that are read, by their headers or the names of their kinds"`
 	Record     Record                 `key:"record" doc:"schema of the data, if it is JSON: its fields, or a file with them"`
 	Kinds      yamlfile.Pairs[Record] `key:"kinds" doc:"instead of record: the name or the header of each kind of event, with its own fields"`
-	Ignore     []text                 `key:"ignore" doc:"kinds without a rule whose locks protect none of the rows; any other such kind with locks makes a gateway refuse reads for a decision"`
+	Ignore     []text                 `key:"ignore" doc:"kinds without a rule whose locks protect none of the rows, or prefixes of their declared names, such as support.*; any other such kind with locks makes a gateway refuse reads for a decision"`
 	Protobuf   *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
 	Changes    *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy, and in which format"`
 	Partitions []text                 `key:"partitions" default:"all" doc:"the set of partitions that this database has, such as 0-3,8; another set needs a new version; --partition-set overrides it"`

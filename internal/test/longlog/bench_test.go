@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/delay"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/void"
 )
 
 var (
@@ -49,6 +50,18 @@ func (s site) bulkLoad(table, key string, indexes ...string) time.Duration {
 	return time.Since(began)
 }
 
+// searchVoids returns the time of the search with which a rebuild begins.
+func (s site) searchVoids() time.Duration {
+	log, err := s.dial(s.t.Context())
+	require.NoError(s.t, err)
+	defer log.Close()
+
+	began := time.Now()
+	_, err = void.From(s.t.Context(), log, 0, 0)
+	require.NoError(s.t, err)
+	return time.Since(began)
+}
+
 // BenchmarkHistory rebuilds a service and a sink, and then plans and verifies. Each rate includes the process's start.
 func BenchmarkHistory(b *testing.B) {
 	for _, system := range []string{"postgresql", "mariadb"} {
@@ -67,7 +80,14 @@ func BenchmarkHistory(b *testing.B) {
 			rows := s.bulkLoad("accounts", "id") + s.bulkLoad("transfers", "id", "payer")
 			keys := s.bulkLoad("waltz_keys", "number, business_key")
 			b.ReportMetric(float64(rows+keys)/float64(rebuild), "rebuild/bulk")
-			b.ReportMetric(float64(rows)/float64(measure(s, "sink")), "sink/bulk")
+			sink := measure(s, "sink")
+			b.ReportMetric(float64(rows)/float64(sink), "sink/bulk")
+
+			search := s.searchVoids()
+			b.ReportMetric(float64(*events)/search.Seconds(), "void-search-events/s")
+			b.ReportMetric(float64(search)/float64(rebuild), "void-search/rebuild")
+			b.ReportMetric(float64(search)/float64(sink), "void-search/sink")
+
 			measure(s, "verify")
 			measure(s.version(3), "plan")
 			b.ReportMetric(s.run("rebuild").took.Seconds(), "restart-s")

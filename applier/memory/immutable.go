@@ -32,6 +32,7 @@ func (e Entity[S, K, V]) Reload(ctx context.Context, r *Reads[S], key K) (V, err
 	r.p.values.drop(id)
 	r.p.mu.Unlock()
 	delete(r.asked, id)
+	delete(r.pinned.values, id)
 	return e.Get(ctx, r, key)
 }
 

@@ -184,9 +184,11 @@ func (v *View[S]) SnapshotUnused(ctx context.Context, p waltz.Partition, keys []
 				}
 			}()
 		case len(asked) > 0 || !v.batchesKeys():
-			if r.at, err = r.p.unused(ctx, keys, asked); err != nil {
+			at, err := r.p.unused(ctx, keys, asked)
+			if err != nil {
 				return err
 			}
+			r.advance(at)
 		}
 		return read(ctx, r, r.state(waltz.None))
 	})

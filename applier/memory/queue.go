@@ -3,6 +3,7 @@ package memory
 import (
 	"context"
 	"errors"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -22,6 +23,11 @@ type request struct {
 	open    int      // number of dead letters that change the entity; if there are any, value is not set
 	answer  answer   // for a key
 	err     error
+
+	// enough is the view's position when the loader first had to wait for the tables. Everybody has asked
+	// before that, so tables with this mark are not read again. Until then, it is the highest ID.
+	enough   waltz.ID
+	outdated bool // the value from the tables can't be brought up to date, so it is not set
 }
 
 // loads are the requests of a partition. While some are being read, others gather. So the more there is
@@ -71,7 +77,7 @@ func (p *partition[S]) request(e entity, why use) *request {
 		q.needed = q.needed || why == deciding
 		return q
 	}
-	q := &request{entity: e, needed: why == deciding, done: make(chan struct{})}
+	q := &request{entity: e, needed: why == deciding, enough: math.MaxInt64, done: make(chan struct{})}
 	if l.ended {
 		q.fail(ErrEnded)
 		return q

@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
@@ -20,11 +19,9 @@ type partitionRead struct {
 	read func(context.Context, source) error
 	// prefetch asks the memory for what read needs first. If it is nil, the tables are read instead of the memory.
 	prefetch func(source)
-	// patience, unless it is 0, limits the time for which read waits in the memory. Then the tables are read.
-	patience time.Duration
 
-	anySize bool     // only the memory can answer, so read must not return errNotInMemory
-	at      waltz.ID // the memory's position in the last call of read
+	onlyMemory bool     // only the memory can answer, so the read must not give up
+	at         waltz.ID // the memory's position in the last call of read
 }
 
 // errNotInMemory makes a read use the tables.
@@ -45,7 +42,8 @@ func (r *partitionRead) run(ctx context.Context) error {
 		return err
 	}
 	if r.usesMemory() {
-		if err := r.tryMemory(ctx, end); !errors.Is(err, errNotInMemory) {
+		err := r.fromMemory(ctx, end)
+		if !errors.Is(err, errNotInMemory) && !errors.Is(err, memory.ErrBusy) {
 			return err
 		}
 	}
@@ -60,7 +58,7 @@ func (r *partitionRead) runStale(ctx context.Context, reads *staleReads) error {
 
 	// After any error of the memory, the tables decide.
 	end, err := r.askLog(waiting)
-	if err == nil && r.usesMemory() && r.tryMemory(waiting, end) == nil {
+	if err == nil && r.usesMemory() && r.fromMemory(waiting, end) == nil {
 		d.noteServedStale(r.partition, r.at)
 		return nil
 	}
@@ -92,27 +90,17 @@ func (r *partitionRead) askLog(ctx context.Context) (waltz.ID, error) {
 	return r.by.logEnd(ctx, r.partition)
 }
 
-// tryMemory is like fromMemory, but returns errNotInMemory when its patience ends.
-func (r *partitionRead) tryMemory(ctx context.Context, end waltz.ID) error {
-	if r.patience == 0 {
-		return r.fromMemory(ctx, end)
-	}
-
-	limited, cancel := context.WithTimeout(ctx, r.patience)
-	defer cancel()
-	err := r.fromMemory(limited, end)
-	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		return errNotInMemory
-	}
-	return err
-}
-
 // fromMemory reads the memory when it has a transaction.
 func (r *partitionRead) fromMemory(ctx context.Context, id waltz.ID) error {
 	if err := r.by.memory.WaitFor(ctx, r.partition, id); err != nil {
 		return err
 	}
-	return r.by.memory.Look(ctx, r.partition, func(ctx context.Context, reads *memory.Reads[model.View]) error {
+
+	look := r.by.memory.Peek
+	if r.onlyMemory {
+		look = r.by.memory.Look
+	}
+	return look(ctx, r.partition, func(ctx context.Context, reads *memory.Reads[model.View]) error {
 		r.at = reads.At()
 		return r.read(ctx, memorySource{reads})
 	})
@@ -129,6 +117,6 @@ func (r *partitionRead) fromTables(ctx context.Context, id waltz.ID) error {
 		return err
 	}
 
-	r.anySize = true
+	r.onlyMemory = true
 	return r.fromMemory(ctx, incomplete.Mark)
 }

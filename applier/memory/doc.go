@@ -28,6 +28,17 @@
 // after h, the log refuses it (I5). So a view that is behind costs a repetition, and never a
 // wrong decision.
 //
+// # Busy entities
+//
+// If transactions with Changed arrive faster than the tables apply them, the value as of h is never known. So a
+// load waits only until the tables have what was committed before it. If the entity has changed again, the
+// context begins again at the tables' mark s, with values that are read for it alone from one snapshot. These are
+// all that its earlier executions have loaded or found changed. Other values still come from the memory, unless
+// they have changed after s. The transaction is appended with the position s, so the log judges it as any other.
+//
+// s is never below the position of the context's first execution, so a reader does not go back. Readers that
+// can read the tables themselves use [View.Peek], which gives up instead.
+//
 // # What can be wrong
 //
 // The log can't see a wrong value. A value is wrong if a transaction changes an entity and does not say

@@ -176,11 +176,11 @@ func TestASnapshotOfBusyEntitiesIsNotOlderThanItsReader(t *testing.T) {
 func TestADeadLetterBlocksABusyEntity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newChased(t, changeCounters)
-		read := c.readCounters(t)
 
 		err := c.view.Look(t.Context(), 0, func(ctx context.Context, r *memory.Reads[tables]) error {
-			defer c.setOpen(0)
-			return read(ctx, r)
+			_, err := counters.Get(ctx, r, 0)
+			c.setOpen(0) // the snapshot for the second execution has the letter
+			return err
 		})
 
 		require.ErrorAs(t, err, new(*txcontext.IncompleteError))

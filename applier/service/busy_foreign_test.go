@@ -130,7 +130,7 @@ func TestADecisionOnASnapshotOfABusyRowIsJudgedAtThatSnapshot(t *testing.T) {
 				return err
 			}
 			balances = append(balances, row.Balance)
-			return d.Put(balanceNoted{row.Balance})
+			return d.Put(balanceNoted(row))
 		}))
 
 		require.Less(t, balances[0], int32(creditsMax), "the decision has waited for the last credit")

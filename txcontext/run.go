@@ -8,7 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/deciding"
+	"github.com/waltz-log/waltz/internal/base/decisive"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext/internal/turns"
 	"github.com/waltz-log/waltz/waltz"
@@ -72,7 +72,7 @@ func (w *run[S]) commit(ctx context.Context) error {
 	defer w.passTurn()
 	for {
 		attempts := w.res.Attempts
-		err := w.execute(deciding.Mark(ctx))
+		err := w.execute(decisive.Mark(ctx))
 		if errors.Is(err, ErrSchemaChanged) && w.migrations < migrationsMax {
 			w.migrations++
 			w.res.Attempts = attempts // no other transaction has won

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/base/deciding"
+	"github.com/waltz-log/waltz/internal/base/decisive"
 	"github.com/waltz-log/waltz/txcontext"
 )
 
@@ -31,7 +31,7 @@ func (g *Guard) SnapshotError(ctx context.Context, returned error, f Failures) e
 	if failed != nil && !f.isAnswer(failed) {
 		unanswered = failed
 	}
-	if unanswered != nil && deciding.Marked(ctx) && isDecision(returned) {
+	if unanswered != nil && decisive.Marked(ctx) && isDecision(returned) {
 		returned = fmt.Errorf("the decision has ignored the error of a query: %w", unanswered)
 	}
 

@@ -126,3 +126,27 @@ func TestMemoryRefusesAWrapperThatHidesEditionTwo(t *testing.T) {
 	require.NoError(t, wrapped(applier.Options{}))
 	require.ErrorContains(t, wrapped(second()), "Understands")
 }
+
+func TestMemoryKeepsNoValueOfALoadThatHasIgnoredATimeout(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, newSQLite(t))
+	in := s.start(second(), on(paid)).reaches(s.put(paid, 1, account))
+	total := memory.NewEntity("total", func(ctx context.Context, s sqlite.Snapshot, _ []int) (map[int]int, error) {
+		late, cancel := context.WithDeadline(ctx, time.Time{})
+		defer cancel()
+		sum, _ := sumOf(late, s)
+		return map[int]int{0: sum}, nil
+	})
+	cache, err := memory.New(applier.FromClient(s.client), in.view.(*sqlite.View), memory.Options{
+		Changes: func(waltz.Committed) ([]memory.Change, error) { return nil, nil },
+	})
+	require.NoError(t, err)
+	defer parallel.Start(t.Context(), func(ctx context.Context) { assert.NoError(t, cache.Run(ctx)) })()
+
+	err = cache.Snapshot(patient(t), 0, "", func(ctx context.Context, r *memory.Reads[sqlite.Snapshot], _ txcontext.State) error {
+		_, err := total.Get(ctx, r, 0)
+		return err
+	})
+
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+}

@@ -1,6 +1,6 @@
-// Package deciding marks the contexts of snapshots on which a transaction is decided. The reader of such a
+// Package decisive marks the contexts of snapshots on which a transaction is decided. The reader of such a
 // snapshot must not continue without the answer to a query. Other readers may.
-package deciding
+package decisive
 
 import "context"
 

@@ -3,6 +3,7 @@ package applier
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/concern"
@@ -19,6 +20,20 @@ func (a *Applier[Tx, S]) learnKind(ctx context.Context, h waltz.Header) bool {
 	}
 	a.ignoredByName.Store(h, true)
 	return true
+}
+
+// learnKindRarely is learnKind for an instance that may have no feed, as one that stands by. After a name
+// without an ignored prefix, it doesn't ask for a second.
+func (a *Applier[Tx, S]) learnKindRarely(h waltz.Header) bool {
+	missed := a.nameMissed.Load()
+	if len(a.kinds.Release.IgnoredPrefixes) == 0 || missed != nil && time.Since(*missed) < time.Second {
+		return false
+	}
+	if a.learnKind(context.Background(), h) { // the lookup has a timeout of its own
+		return true
+	}
+	a.nameMissed.Store(new(time.Now()))
+	return false
 }
 
 // askedMax limits the kinds that a filteredFeed adds to its subscription, because some programs use headers as plain numbers.

@@ -151,13 +151,13 @@ func (p *position[Tx, S]) waits(since time.Time) bool {
 // timeOf returns the commit time of a transaction, or zero if it can't be read. The partition's own feed
 // reports the trouble then.
 func (p *partition[Tx, S]) timeOf(ctx context.Context, id waltz.ID) time.Time {
-	c, _ := p.peek(ctx, id)
+	c, _ := peek(ctx, p.a.log, p.ref.Partition, id)
 	return c.Time
 }
 
 // peek returns the first transaction from an ID on that the log delivers, or the zero value if there is none.
-func (p *partition[Tx, S]) peek(ctx context.Context, id waltz.ID) (waltz.Committed, error) {
-	feed, err := p.a.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.ref.Partition, From: id, BufferBytes: peekBytes})
+func peek(ctx context.Context, log Log, p waltz.Partition, id waltz.ID) (waltz.Committed, error) {
+	feed, err := log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: id, BufferBytes: peekBytes})
 	if err != nil {
 		return waltz.Committed{}, err
 	}

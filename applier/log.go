@@ -33,6 +33,9 @@ type clientLog struct{ *waltz.Client }
 // Unwrap returns the client.
 func (l clientLog) Unwrap() *waltz.Client { return l.Client }
 
+// VoidSource implements [VoidSource].
+func (l clientLog) VoidSource() Log { return l }
+
 func (l clientLog) Stamp(ctx context.Context, p waltz.Partition, id waltz.ID) (waltz.Stamp, error) {
 	for c, err := range l.Read(ctx, p, id, id) {
 		if !errors.Is(err, waltz.ErrCorrupt) { // a view can go on after a damaged transaction

@@ -101,6 +101,7 @@ func (w *worker[Tx, S]) loadReading(ctx context.Context) error {
 		}
 		now = w.a.newReading(facts)
 		now.voids = w.reading.voids
+		now.voidsUpTo = w.reading.voidsUpTo
 		now.discards, err = w.discardsAhead(ctx)
 		return err
 	})
@@ -182,5 +183,8 @@ func (a *Applier[Tx, S]) Understands(c *waltz.Committed) bool {
 		}
 		handled = true
 	}
-	return handled || !r.facts.Has(c.Header, viewstate.Handled) && r.maySkip(c)
+	if handled || r.facts.Has(c.Header, viewstate.Handled) {
+		return handled
+	}
+	return r.maySkip(c) || a.learnKindRarely(c.Header)
 }

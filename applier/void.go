@@ -1,9 +1,11 @@
 package applier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/driver"
@@ -13,16 +15,19 @@ import (
 )
 
 // A void record follows the transaction that it names. So a worker searches the log from its mark before it
-// subscribes, and skips what it finds. Before the mark passes a record, the transaction has a discarded letter. Its
-// code says whether the tables had applied the transaction. Everything that reads the log below the mark, such as
-// a reaction or the fill of an index, learns of the void from that letter.
+// subscribes, and skips what it finds. Before the mark passes a void transaction or a record, the transaction has a
+// discarded letter. Its code says whether the tables had applied the transaction, and whether the view has met the
+// record yet. Everything that reads the log below the mark, such as a reaction or the fill of an index, learns of the
+// void from that letter.
 
-// VoidFree is a [Log] that delivers no void transaction to its view. The applier then doesn't search it, and stores
-// nothing about void transactions.
-type VoidFree interface {
+// VoidSource is a [Log] that the applier may search for void transactions. The log of [FromClient] is one. If your
+// own type wraps that log, implement this interface. Otherwise a rebuild applies void transactions, and only reports
+// that afterwards.
+type VoidSource interface {
 	Log
-	// VoidFree does nothing.
-	VoidFree()
+	// VoidSource returns the log to search, which is usually the wrapped one, or nil. Its feeds must deliver
+	// everything up to its high-water mark, although nothing is applied meanwhile.
+	VoidSource() Log
 }
 
 // voidSearch has all void records of a partition between two marks. It outlasts a worker, so that the next one need
@@ -36,76 +41,106 @@ type voidSearch struct {
 // longSearch is the number of transactions above which a search is logged.
 const longSearch = 100_000
 
-// findVoids extends the search from the worker's mark to an end of the log.
-func (w *worker[Tx, S]) findVoids(ctx context.Context, end waltz.ID) error {
-	if _, free := w.a.log.(VoidFree); free {
+// beginWithVoids searches the log, and closes the letters of void transactions before a retry can apply one.
+func (w *worker[Tx, S]) beginWithVoids(ctx context.Context) error {
+	if err := w.findVoids(ctx); err != nil {
+		return err
+	}
+	w.reading.voids = maps.Clone(w.voids.found) // the feed's goroutine reads it while the search may continue
+	w.reading.voidsUpTo = w.voids.upTo.ID
+	if w.row.Open == 0 || len(w.voids.found) == 0 {
 		return nil
 	}
 
+	if err := w.loadReading(ctx); err != nil {
+		return err
+	}
+	for r := range w.voids.found.All() {
+		if r.ID > w.row.HighWaterMark {
+			continue
+		}
+		if _, err := w.settleRecord(ctx, r, viewstate.CodeVoidUntil(r.At)); err != nil {
+			return err
+		}
+	}
+	return w.reload(ctx)
+}
+
+// findVoids extends the search from the worker's mark to the end of the log.
+func (w *worker[Tx, S]) findVoids(ctx context.Context) error {
 	s := &w.voids
 	mark := w.row.HighWaterMark
 	usable := s.found != nil && s.from <= mark && mark < s.upTo.ID
+
+	log := w.a.voidSource()
 	if usable {
-		_, err := compareEnd(ctx, w.a.log, driver.Row{Ref: w.ref, HighWaterMark: s.upTo.ID, Stamp: s.upTo.Stamp})
+		_, err := compareEnd(ctx, cmp.Or(log, w.a.log), driver.Row{Ref: w.ref, HighWaterMark: s.upTo.ID, Stamp: s.upTo.Stamp})
 		usable = err == nil // the log may have lost a record with its tail
 	}
 	if !usable {
 		*s = voidSearch{found: void.Set{}, from: mark, upTo: void.Mark{ID: mark}}
 	}
+	if log == nil {
+		return nil
+	}
 
+	end, err := log.HighWaterMark(ctx, w.ref.Partition)
+	if err != nil {
+		return fmt.Errorf("view %s: %w", w.a.o.Name, err)
+	}
 	if n := end - s.upTo.ID; n > longSearch {
 		w.a.logger.Info("searching the log for void transactions before the first batch", "partition", w.ref.Partition, "transactions", int64(n))
 	}
-	s.upTo, _ = void.Search(ctx, w.a.log, s.found, w.ref.Partition, s.upTo, end) // the feed meets the same trouble, and reports it
+	s.upTo, _ = void.Search(ctx, log, s.found, w.ref.Partition, s.upTo, end) // the feed meets the same trouble, and reports it
 	return ctx.Err()
+}
+
+// voidSource returns nil if the log must not be searched. A program's own log may, for example, deliver each
+// transaction only once, or only after the last one was applied.
+func (a *Applier[Tx, S]) voidSource() Log {
+	if source, is := a.log.(VoidSource); is {
+		return source.VoidSource()
+	}
+	return nil
 }
 
 // becameVoid reports whether a transaction before which the worker waits is void by now. The feed may never reach
 // the record, because its queue is full.
 func (w *worker[Tx, S]) becameVoid(ctx context.Context, c *waltz.Committed) bool {
-	end, err := w.a.log.HighWaterMark(ctx, w.ref.Partition)
-	if err != nil {
-		return false
-	}
-	return w.findVoids(ctx, end) == nil && w.voids.found.Has(c)
+	return w.findVoids(ctx) == nil && w.voids.found.Has(c)
 }
 
-// settleVoids stores the letters of a batch's void transactions, and of those that its records name. It ends the
-// worker if the batch would apply a void transaction.
+// settleVoids makes sure that the void transactions of a batch, and those that its records name, have their letters
+// at the worker's epoch. It ends the worker if the batch would apply a void transaction.
 func (w *worker[Tx, S]) settleVoids(ctx context.Context, b *batch[Tx]) error {
-	_, free := w.a.log.(VoidFree)
-	settled := b.settled && b.settledEpoch == w.row.Epoch // otherwise a failover may have lost the letters
-	if free || settled || len(b.voided)+len(b.voidRecords) == 0 {
+	settled := b.settled && b.settledEpoch == w.row.Epoch
+	if settled || len(b.voided)+len(b.voidRecords) == 0 {
 		return nil
 	}
 
-	mark := w.row.HighWaterMark
-	unforeseen := func(r void.Record) bool { return r.ID > mark && r.At > w.reading.voidsUpTo }
+	unforeseen := func(r void.Record) bool { return r.ID > w.row.HighWaterMark && r.At > w.reading.voidsUpTo }
 	if slices.ContainsFunc(b.voidRecords, unforeseen) {
 		w.addToSearch(b)
 		return errAgain
 	}
 
-	for i := range b.voided {
-		if c := &b.voided[i]; c.ID > mark {
-			r, _ := w.reading.voids.Find(c)
-			if err := w.storeVoid(ctx, c, r); err != nil {
-				return err
-			}
+	// A failover may lose a letter right after its commit. So only a pass that finds all letters counts. If one
+	// of them is lost later, so is its epoch, and the next step fails.
+	for {
+		epoch := w.row.Epoch
+		stored, err := w.storeVoids(ctx, b)
+		if err != nil {
+			return err
 		}
-	}
-	for _, r := range b.voidRecords {
-		if err := w.settleRecord(ctx, r); err != nil { // also below the mark, which an earlier release of Waltz may have moved
+		if !stored {
+			b.settled = true
+			b.settledEpoch = epoch
+			return nil
+		}
+		if err := w.refresh(ctx); err != nil {
 			return err
 		}
 	}
-
-	if err := w.refresh(ctx); err != nil {
-		return err
-	}
-	b.settled = true
-	b.settledEpoch = w.row.Epoch
-	return nil
 }
 
 // addToSearch adds the records of a batch that reaches beyond the search.
@@ -119,58 +154,72 @@ func (w *worker[Tx, S]) addToSearch(b *batch[Tx]) {
 	}
 }
 
-// settleRecord makes sure that the transaction which a record names has a discarded letter.
-func (w *worker[Tx, S]) settleRecord(ctx context.Context, r void.Record) error {
-	var letters []Letter
-	err := w.retry(ctx, func() (err error) {
-		letters, err = w.a.db.List(ctx, w.ref, LetterQuery{From: r.ID, Limit: 1, Discarded: true})
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if len(letters) > 0 && letters[0].ID == r.ID && letters[0].State == LetterDiscarded {
-		return nil
+// storeVoids stores the letters that a batch needs, and reports whether one was missing.
+func (w *worker[Tx, S]) storeVoids(ctx context.Context, b *batch[Tx]) (stored bool, _ error) {
+	for i := range b.voided {
+		c := &b.voided[i]
+		r, _ := w.reading.voids.Find(c)
+		changed, err := w.storeVoid(ctx, c, r, viewstate.CodeVoidUntil(r.At))
+		if err != nil {
+			return false, err
+		}
+		stored = stored || changed
 	}
 
-	c, err := w.peek(ctx, r.ID)
-	if errors.Is(err, waltz.ErrTrimmed) || errors.Is(err, waltz.ErrCorrupt) { // nothing contradicts the record
-		c = waltz.Committed{Partition: w.ref.Partition, ID: r.ID, Header: r.Header, Skipped: true}
-	} else if err != nil {
-		return fmt.Errorf("view %s: read the void transaction %d of partition %d: %w", w.a.o.Name, r.ID, w.ref.Partition, err)
+	// The records below the mark count, too, because an earlier release of Waltz may have moved it.
+	for _, r := range b.voidRecords {
+		changed, err := w.settleRecord(ctx, r, viewstate.CodeVoid)
+		if err != nil {
+			return false, err
+		}
+		stored = stored || changed
+	}
+	return stored, nil
+}
+
+// settleRecord is storeVoid for the transaction that a record names.
+func (w *worker[Tx, S]) settleRecord(ctx context.Context, r void.Record, code string) (changed bool, _ error) {
+	c := waltz.Committed{Partition: w.ref.Partition, ID: r.ID, Header: r.Header, Skipped: true}
+	if log := w.a.voidSource(); log != nil {
+		found, err := peek(ctx, log, w.ref.Partition, r.ID)
+		if err == nil {
+			c = found
+		} else if !errors.Is(err, waltz.ErrTrimmed) && !errors.Is(err, waltz.ErrCorrupt) { // then nothing contradicts the record
+			return false, fmt.Errorf("view %s: read the void transaction %d of partition %d: %w", w.a.o.Name, r.ID, w.ref.Partition, err)
+		}
 	}
 
 	if !r.Names(&c) {
-		w.a.logger.Warn("a void record does not match the transaction with its ID, as after an import, and has no effect",
+		w.a.logger.Warn("a void record does not match the transaction with its ID, and has no effect",
 			"partition", w.ref.Partition, "record", r.At, "transaction_id", r.ID)
-		return nil
+		return false, nil
 	}
-	return w.storeVoid(ctx, &c, r)
+	return w.storeVoid(ctx, &c, r, code)
 }
 
-// storeVoid stores the letter of a void transaction.
-func (w *worker[Tx, S]) storeVoid(ctx context.Context, c *waltz.Committed, r void.Record) error {
+// storeVoid stores the letter of a void transaction, and reports whether that has changed anything.
+func (w *worker[Tx, S]) storeVoid(ctx context.Context, c *waltz.Committed, r void.Record, code string) (changed bool, _ error) {
 	db, can := w.a.db.(driver.Voider)
-	if !can {
-		if c.ID <= w.row.HighWaterMark && w.wouldApply(c) {
+	if !can { // nothing tells a skipped transaction from an applied one, except this worker's own search
+		if w.wouldApply(c) && !w.reading.voids.Has(c) {
 			w.logAppliedVoid(c)
 		}
-		return nil
+		return false, nil
 	}
 
 	l := Letter{
-		Committed: *c, Kind: r.Kind, Class: ClassData.String(), Code: viewstate.CodeVoid,
+		Committed: *c, Kind: r.Kind, Class: ClassData.String(), Code: code,
 		Text: fmt.Sprintf("transaction %d has declared it void", r.At), Instance: w.a.o.Instance, Reason: r.Reason, ChangedBy: r.By,
 	}
-	var applied bool
+	var stored string
 	err := w.retry(ctx, func() (err error) {
-		applied, err = db.Void(ctx, w.ref, l, w.wouldApply(c))
+		stored, err = db.Void(ctx, w.ref, l, w.wouldApply(c))
 		return err
 	})
-	if applied {
+	if stored == viewstate.CodeVoidApplied {
 		w.logAppliedVoid(c)
 	}
-	return err
+	return stored != "", err
 }
 
 func (w *worker[Tx, S]) logAppliedVoid(c *waltz.Committed) {

@@ -74,17 +74,17 @@ func (v *comparison) chosen(view *rules.View, cells []rules.Value) bool {
 
 // readLog reads the log up to the marks.
 func (v *comparison) readLog(ctx context.Context) error {
-	voids, err := void.All(ctx, v.client, v.set)
-	if err != nil {
-		return err
-	}
-
 	e := v.sink.rules.Evaluator()
 	for p, end := range v.marks {
 		start := waltz.ID(v.start[p])
 		if end <= start {
 			continue
 		}
+		voids, err := void.From(ctx, v.client, waltz.Partition(p), start+1)
+		if err != nil {
+			return err
+		}
+
 		feed, err := v.client.Subscribe(ctx, waltz.SubscribeOptions{Partition: waltz.Partition(p), From: start + 1, Headers: headersOf(v.sink.rules)})
 		if err != nil {
 			return err

@@ -25,8 +25,7 @@ type Letters interface {
 	Ask(ctx context.Context, r Ref, first, last waltz.ID, by string) (int, error)
 
 	// Discard marks an open letter as discarded, and raises the row's epoch in the same
-	// way. It also ends the alarm of a void transaction that the tables have applied (see [Voider]).
-	// It returns false if there is no such letter.
+	// way. It returns false if there is no such letter.
 	Discard(ctx context.Context, r Ref, id waltz.ID, reason, by string) (bool, error)
 
 	// Close closes all connections. It is called once, after all other calls.
@@ -62,8 +61,12 @@ type Discarder interface {
 type Voider interface {
 	// Void leaves a discarded letter for a void transaction, and raises the epoch, unless there is such a letter
 	// already. An open letter becomes discarded. If the mark has passed the transaction without a letter, and
-	// handled is true, then the tables have applied it: the letter says so, and Void returns true.
-	Void(ctx context.Context, r Ref, l Letter, handled bool) (applied bool, _ error)
+	// handled is true, then the tables have applied it, and the letter gets a code that says so. Void returns
+	// the code that it has stored, or "" if nothing has changed.
+	Void(ctx context.Context, r Ref, l Letter, handled bool) (code string, _ error)
+	// Repaired records that the tables no longer have a void transaction that they had applied. It returns
+	// false if there is no such transaction.
+	Repaired(ctx context.Context, r Ref, id waltz.ID, reason, by string) (bool, error)
 }
 
 // LetterQuery selects letters of a partition.

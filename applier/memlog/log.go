@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -26,8 +27,9 @@ type Log struct {
 	partitions [][]waltz.Committed
 	lies       map[waltz.Partition]waltz.ID // transactions that feeds leave out although they don't say so
 	stamp      waltz.Stamp                  // stamp of new transactions
-	held       bool                         // feeds deliver nothing
-	changed    chan struct{}                // closed and replaced when something changes
+	hasVoids   bool
+	held       bool          // feeds deliver nothing
+	changed    chan struct{} // closed and replaced when something changes
 }
 
 var _ applier.Log = (*Log)(nil)
@@ -48,6 +50,7 @@ func (l *Log) Append(p waltz.Partition, txs ...waltz.Transaction) waltz.ID {
 	defer l.mu.Unlock()
 	now := time.Now().UTC().Truncate(time.Microsecond)
 	for _, tx := range txs {
+		l.hasVoids = l.hasVoids || tx.Header == void.Header
 		l.partitions[p] = append(l.partitions[p], waltz.Committed{
 			Partition: p, ID: waltz.ID(len(l.partitions[p])), Stamp: l.stamp, Header: tx.Header, Time: now, Key: tx.Key, Data: tx.Data, DataLen: len(tx.Data),
 		})
@@ -74,6 +77,7 @@ func (l *Log) Restore(id string, cuts ...waltz.ID) *Log {
 	defer l.mu.Unlock()
 	r := New(id, len(l.partitions))
 	r.stamp = l.stamp + 1<<20
+	r.hasVoids = l.hasVoids
 	for p, cut := range cuts {
 		r.partitions[p] = slices.Clone(l.partitions[p][:cut+1])
 	}
@@ -118,6 +122,17 @@ func (l *Log) LeaveOut(p waltz.Partition, id waltz.ID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lies[p] = id
+}
+
+// VoidSource implements applier.VoidSource. It returns nil while the log has no void record, so
+// that a view can start while the feeds are held.
+func (l *Log) VoidSource() applier.Log {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.hasVoids {
+		return nil
+	}
+	return l
 }
 
 // LogID implements applier.Log.

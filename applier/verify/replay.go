@@ -220,9 +220,6 @@ func (r *replay) watch(ctx context.Context) error {
 // LogID implements [applier.Log]. The scratch tables lack keys and discards, so they must not fit the real log.
 func (r *replay) LogID() string { return "scratch-of-a-verification" }
 
-// VoidFree implements [applier.VoidFree].
-func (r *replay) VoidFree() {}
-
 // Kinds passes on the names of kinds, which the prefixes of Options.Ignore need.
 func (r *replay) Kinds(ctx context.Context) (map[waltz.Header]string, error) {
 	if log, can := r.Log.(concern.Named); can {

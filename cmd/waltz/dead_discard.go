@@ -17,7 +17,8 @@ import (
 
 type deadDiscardFlags struct {
 	deadFlags
-	reason string
+	reason   string
+	repaired bool
 }
 
 func newDeadDiscard() *command {
@@ -42,6 +43,7 @@ waits. That is recorded in the same way. Then start a stopped view again.`,
 	flags.addIDFlag(cmd)
 	optionalLogFlags(cmd)
 	cmd.Flags().StringVar(&flags.reason, "reason", "", "why the dead letter is discarded; this is kept with the dead letter")
+	cmd.Flags().BoolVar(&flags.repaired, "repaired", false, "the transaction is void, the view had applied it, and you have repaired its rows by hand: end that alarm")
 	need(cmd, "id", "reason")
 	return cmd
 }
@@ -55,6 +57,14 @@ type discardResult struct {
 func (flags *deadDiscardFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
 	reason := strings.ToValidUTF8(flags.reason, "\uFFFD")
 	return flags.onLetter(ctx, cmd, func(db *servicedb.Letters, r driver.Row, id waltz.ID) error {
+		if flags.repaired {
+			stored := r.Ref
+			stored.Version, _ = db.Stored(r.Ref)
+			if err := viewedit.Repaired(ctx, db.Address(r.Ref), stored, id, reason, whoami()); err != nil {
+				return err
+			}
+			return printObject(cmd, discardResult{id, true, reason})
+		}
 		if viewedit.StandsBefore(r, id) {
 			return discardNext(ctx, cmd, db, r, reason)
 		}

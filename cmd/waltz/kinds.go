@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -128,6 +129,24 @@ func (k *kindNames) of(tx *waltz.Committed) string {
 	name, err := k.names.Of(k.ctx, tx)
 	k.warn(err)
 	return name
+}
+
+// voids returns the void transactions of a partition, from an ID on. A record may lie anywhere after its transaction,
+// so this searches the rest of the partition, unless the log has never had one.
+func (k *kindNames) voids(c *waltz.Client, p waltz.Partition, first waltz.ID) void.Set {
+	if k.all[void.Header] == "" {
+		return nil
+	}
+
+	_, stop := statusLine(k.ctx, k.cmd.stderr, "searching for void transactions")
+	limited, cancel := k.cmd.withTimeout(k.ctx)
+	defer cancel()
+	found, err := void.From(limited, c, p, first)
+	stop()
+	if err != nil && k.ctx.Err() == nil {
+		warnf(k.cmd, "some void transactions may not be marked; a longer --timeout may help: %v", err)
+	}
+	return found
 }
 
 // warnOfUnknown warns of names that nobody has declared, because they may be mistyped.

@@ -28,7 +28,8 @@ func newLogExport() *command {
 		Long: `Write committed transactions as JSON Lines, one partition after the other. Each line has
 the partition, ID, kind, time, key and data of one. Data that is not one line of JSON is
 in base64. Locks are omitted. waltz log import reads the lines, and gives the
-transactions new IDs and times.
+transactions new IDs and times. A void transaction has "void":true. An import refuses it
+and its record, which names the old ID, so remove both lines first.
 
 Without FILE, the lines go to stdout. FILE must be new, and appears only when it is
 complete. If its name ends with .gz, it is compressed.`,
@@ -99,9 +100,10 @@ func (e *export) write(ctx context.Context, c *waltz.Client, to io.Writer) error
 	out, kinds := bufio.NewWriterSize(to, 64<<10), newKindNames(ctx, e.cmd, c)
 	kinds.warnOfUnknown(e.filter.names)
 	for p := first; p < end; p++ {
+		voids := kinds.voids(c, p, e.first)
 		err := readEach(ctx, e.cmd, c, p, e.first, e.last, e.filter.only(func(tx waltz.Committed) error {
 			e.rows.Add(1)
-			_, err := out.Write(rowfile.Export(out.AvailableBuffer(), &tx, kinds.of(&tx)))
+			_, err := out.Write(rowfile.Export(out.AvailableBuffer(), &tx, kinds.of(&tx), voids.Has(&tx)))
 			return err
 		}))
 		if err != nil {

@@ -43,7 +43,9 @@ func printHistory(ctx context.Context, cmd *invocation, row string, first, last 
 			return err
 		}
 		for _, p := range partitions {
-			out.findVoids(ctx, cmd, c, p, first)
+			stop()
+			out.voids = kinds.voids(c, p, first)
+			show, stop = statusLine(ctx, cmd.stderr, "searching")
 			if err := readEach(ctx, cmd, c, p, first, last, take); err != nil {
 				return err
 			}

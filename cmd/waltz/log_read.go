@@ -101,7 +101,7 @@ func printRange(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.P
 	if err != nil {
 		return err
 	}
-	out.findVoids(ctx, cmd, c, p, first)
+	out.voids = kinds.voids(c, p, first)
 	if err := readEach(ctx, cmd, c, p, first, last, filter.only(out.print)); err != nil {
 		return err
 	}

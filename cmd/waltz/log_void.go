@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/viewedit"
 	"github.com/waltz-log/waltz/internal/text/prompt"
 	"github.com/waltz-log/waltz/internal/text/runbook"
@@ -34,6 +36,7 @@ type logVoidFlags struct {
 	reason string
 	view   string
 	yes    bool
+	again  bool
 }
 
 func newLogVoid() *command {
@@ -49,7 +52,8 @@ the log has roles, it needs read, append and admin.
 ` + voidAdvice + `
 
 With --discards-of, the command declares void what waltz dead discard has discarded in one
-view, with the reasons that were given then.`,
+view, with the reasons that were given then. It leaves out the kinds that the view does not
+handle, because those may be another team's.`,
 		Example: `  waltz log void --log waltz://127.0.0.1:7171 --partition 0 --id 4711 --reason "booked again by hand"
   waltz log void --log waltz://127.0.0.1:7171 --discards-of stock --db postgres://app@localhost/stock`,
 		Args: cobra.NoArgs,
@@ -62,6 +66,7 @@ view, with the reasons that were given then.`,
 	f.StringVar(&flags.reason, "reason", "", "why the transaction is void; the log keeps this forever, so name no person")
 	f.StringVar(&flags.view, "discards-of", "", "name of a view whose discarded transactions become void, instead of --id")
 	f.StringVar(&cmd.db, "db", "", "database of that view: sqlite://file, postgres://user:pw@host/db or mysql://user:pw@host:port/db")
+	f.BoolVar(&flags.again, "again", false, "append a record even if the transaction is void already, for a view that has missed the first one")
 	f.BoolVar(&flags.yes, "yes", false, "don't ask; needed without a terminal")
 	fromVariables(cmd, "db")
 	return cmd
@@ -102,6 +107,12 @@ func (flags *logVoidFlags) run(ctx context.Context, cmd *invocation, _ []string)
 			return err
 		}
 
+		for i := range all {
+			if flags.again {
+				all[i].Record = waltz.None
+			}
+		}
+
 		failure := flags.declare(ctx, cmd, c, all)
 		out := voidResult{Transactions: []voidJSON{}}
 		for _, v := range all {
@@ -129,14 +140,17 @@ func (flags *logVoidFlags) plan(ctx context.Context, cmd *invocation, c *waltz.C
 		return viewedit.PlanVoid(ctx, c, p, waltz.ID(flags.id), strings.ToValidUTF8(flags.reason, "\uFFFD"))
 	}
 
-	if err := connectDB(ctx, cmd.stderr, cmd.db); err != nil {
-		return nil, err
-	}
-	all, leftOut, err := viewedit.PlanVoidDiscards(ctx, c, viewedit.Place{View: flags.view, Address: cmd.db})
-	for _, text := range leftOut {
-		warnf(cmd, "%s", text)
-	}
-	return all, blameSchema(ctx, cmd.db, err)
+	var all []viewedit.Voiding
+	selected := deadFlags{view: flags.view, partition: -1}
+	err := selected.onLetters(ctx, cmd, func(db *servicedb.Letters, rows []driver.Row) (err error) {
+		var leftOut []string
+		all, leftOut, err = viewedit.PlanVoidDiscards(ctx, c, db, rows)
+		for _, text := range leftOut {
+			warnf(cmd, "%s", text)
+		}
+		return err
+	})
+	return all, err
 }
 
 // declare shows the transactions that are not void yet, asks, and appends their records.
@@ -158,12 +172,18 @@ func (flags *logVoidFlags) declare(ctx context.Context, cmd *invocation, c *walt
 		return errors.New("nothing was declared void: confirm at a terminal, or add --yes")
 	}
 
+	naming, cancel := cmd.withTimeout(ctx)
+	defer cancel()
+	if err := c.DeclareKinds(naming, void.Kind); err != nil {
+		warnf(cmd, "waltz log read and export may not mark void transactions: %v", err)
+	}
+
 	for i := range all {
 		if !open(all[i]) {
 			continue
 		}
 		limited, cancel := cmd.withTimeout(ctx)
-		err := withKind(limited, cmd, c, void.Kind, func() error { return all[i].Append(limited, c, whoami()) })
+		err := all[i].Append(limited, c, whoami())
 		cancel()
 		if err != nil {
 			return err

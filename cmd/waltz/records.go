@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -89,19 +87,6 @@ func newRecordPrinter(cmd *invocation, p waltz.Partition, kinds *kindNames) (_ *
 	return r, err
 }
 
-// findVoids lets the printer mark the void transactions of a partition, from an ID on. A record may lie anywhere after
-// its transaction, so this searches the rest of the partition. If that takes longer than --timeout, it only warns.
-func (r *recordPrinter) findVoids(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.Partition, first waltz.ID) {
-	limited, cancel := cmd.withTimeout(ctx)
-	defer cancel()
-
-	var err error
-	r.voids, err = void.From(limited, c, p, first)
-	if err != nil && r.voids != nil && ctx.Err() == nil { // without a set, the log is unreachable, which the read reports
-		warnf(cmd, "some void transactions may not be marked; a longer --timeout may help: %v", err)
-	}
-}
-
 func (r *recordPrinter) partitionCell(partition any) string {
 	if !r.history {
 		return ""
@@ -114,11 +99,7 @@ func (r *recordPrinter) print(c waltz.Committed) error {
 	kind := r.kinds.of(&c)
 	isVoid := r.voids.Has(&c)
 	if r.lines {
-		line := rowfile.Export(nil, &c, kind)
-		if isVoid {
-			line = append(bytes.TrimSuffix(line, []byte("}\n")), `,"void":true}`+"\n"...)
-		}
-		_, err := r.out.Write(line)
+		_, err := r.out.Write(rowfile.Export(nil, &c, kind, isVoid))
 		return err
 	}
 	if !r.json {

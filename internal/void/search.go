@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
@@ -24,6 +25,11 @@ func (s Set) Add(p waltz.Partition, r Record) {
 	if !slices.Contains(s[at], r) {
 		s[at] = append(slices.Clip(s[at]), r) // a clone of the set may share the slice
 	}
+}
+
+// All returns the records, in any order.
+func (s Set) All() iter.Seq[Record] {
+	return slices.Values(slices.Concat(slices.Collect(maps.Values(s))...))
 }
 
 // Find returns the first record that makes a transaction void.

@@ -12,15 +12,12 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-var (
-	_ driver.Discarder = (*Tables)(nil)
-	_ driver.Voider    = (*Tables)(nil)
-)
+var _ driver.Discarder = (*Tables)(nil)
 
 // Discards implements [driver.Discarder].
 func (t *Tables) Discards(ctx context.Context, name string) ([]driver.Letter, error) {
-	const where = `WHERE name = ? AND state = 'discarded' AND error_code NOT IN (?, ?) ORDER BY {partition}, transaction_id, version`
-	return t.letters(ctx, t.DB, "data", where, name, viewstate.CodeVoid, viewstate.CodeVoidApplied)
+	const where = `WHERE name = ? AND state = 'discarded' AND error_code NOT LIKE ? ORDER BY {partition}, transaction_id, version`
+	return t.letters(ctx, t.DB, "data", where, name, viewstate.CodeVoid+"%")
 }
 
 const (
@@ -37,45 +34,6 @@ VALUES (?, ?, ?, ?, 'discarded', ?, ?, ?, '', ?, ?, ?, ?, ?, ?, {now}, 0, ?, ?)`
 
 // DiscardAhead implements [driver.Discarder].
 func (t *Tables) DiscardAhead(ctx context.Context, name string, version int, l driver.Letter) error {
-	return t.discard(ctx, name, version, l, func(*tx) error { return driver.ErrLost })
-}
-
-// Void implements [driver.Voider].
-func (t *Tables) Void(ctx context.Context, r driver.Ref, l driver.Letter, handled bool) (applied bool, err error) {
-	const closeLetter = `UPDATE waltz_dead_letters SET state = 'discarded', error_code = ?, reason = ?, changed_by = ?` + ofPartition + ` AND transaction_id = ?`
-
-	err = t.discard(ctx, r.Name, r.Version, l, func(x *tx) error {
-		stored, err := t.letters(ctx, x, "NULL", ofPartition+` AND transaction_id = ?`, r.Name, r.Version, int(r.Partition), int64(l.ID))
-		if err != nil {
-			return err
-		}
-
-		applied = len(stored) == 0 && handled
-		if len(stored) == 0 {
-			// No applier compares the data below the mark. Without it, an earlier release can't copy the letter into a rebuild.
-			passed := l
-			passed.Data = nil
-			if applied {
-				passed.Code = viewstate.CodeVoidApplied
-			}
-			return t.insertDiscard(x, r.Name, r.Version, passed)
-		}
-		if stored[0].State == driver.LetterDiscarded || stored[0].Code == driver.CodeHole {
-			return errUnchanged
-		}
-
-		if _, err := x.exec(`UPDATE waltz_high_water_marks SET open_letters = open_letters - 1 WHERE `+isRow, WithRow(r)...); err != nil {
-			return err
-		}
-		_, err = x.exec(closeLetter, l.Code, Fit(l.Reason, TextMax), Fit(l.ChangedBy, 100), r.Name, r.Version, int(r.Partition), int64(l.ID))
-		return err
-	})
-	return applied && err == nil, err
-}
-
-// discard stores a discarded letter above the mark. If the mark has passed the transaction without that letter, it
-// calls passed instead, while the mark is locked.
-func (t *Tables) discard(ctx context.Context, name string, version int, l driver.Letter, passed func(*tx) error) error {
 	partition := int(l.Partition)
 	return t.transaction(ctx, func(x *tx) error {
 		if _, err := x.exec(noteDiscard, int64(l.ID-1), name, version, partition); err != nil {
@@ -97,7 +55,7 @@ func (t *Tables) discard(ctx context.Context, name string, version int, l driver
 			return err
 		}
 		if mark >= l.ID {
-			return passed(x)
+			return driver.ErrLost
 		}
 
 		// After a lost tail, a discard of another transaction may have this ID.

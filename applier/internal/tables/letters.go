@@ -7,7 +7,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -66,12 +65,6 @@ func (t *Tables) Ask(ctx context.Context, r driver.Ref, first, last waltz.ID, by
 func (t *Tables) Discard(ctx context.Context, r driver.Ref, id waltz.ID, reason, by string) (bool, error) {
 	n, err := t.change(ctx, r, 1, `UPDATE waltz_dead_letters SET state = 'discarded', reason = ?, changed_by = ?`+ofPartition+` AND transaction_id = ? AND state <> 'discarded'`+notHole,
 		Fit(reason, TextMax), Fit(by, 100), r.Name, r.Version, int(r.Partition), int64(id))
-	if n > 0 || err != nil {
-		return n > 0, err
-	}
-
-	n, err = t.change(ctx, r, 0, `UPDATE waltz_dead_letters SET error_code = ?, reason = ?, changed_by = ?`+ofPartition+` AND transaction_id = ? AND error_code = ?`,
-		viewstate.CodeVoid, Fit(reason, TextMax), Fit(by, 100), r.Name, r.Version, int(r.Partition), int64(id), viewstate.CodeVoidApplied)
 	return n > 0, err
 }
 

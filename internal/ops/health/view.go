@@ -213,7 +213,7 @@ func (in *inspector) forgetOutdatedStops(v *View) {
 
 // judgeEvidence looks for evidence that a view does its job.
 func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) error {
-	err := errors.Join(v.judgeDropped(ctx, db), v.judgeVoids(ctx, db), in.judgeKinds(ctx, v, db), in.judgeProcesses(ctx, v, db), in.judgeVerdict(ctx, v, db))
+	err := errors.Join(v.judgeDropped(ctx, db), in.judgeVoids(ctx, v, db), in.judgeKinds(ctx, v, db), in.judgeProcesses(ctx, v, db), in.judgeVerdict(ctx, v, db))
 	in.judgeRows(v)
 	in.judgeLag(ctx, v)
 	return cmp.Or(err, v.judgeUpkeep(ctx, db), in.judgeServer(ctx, v, db), in.judgeReadable(ctx, v, db), v.judgeLocks(ctx, db), v.addTableRisks(ctx, db))

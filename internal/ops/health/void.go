@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -27,29 +28,51 @@ func (in *inspector) offerVoid(v *View) {
 	v.add(Note, text, in.voidCommand(v.rows[i].Partition, v.rows[i].FirstOpen))
 }
 
-// judgeVoids adds the void transactions that a view has applied.
-func (v *View) judgeVoids(ctx context.Context, db viewdb.DB) error {
-	applied, err := db.State().AppliedVoids(ctx, v.stored())
-	if err != nil || len(applied) == 0 {
-		return err
+// judgeVoids adds the void transactions that a view has applied, and those that it lacks although the log has lost their records.
+func (in *inspector) judgeVoids(ctx context.Context, v *View, db viewdb.DB) error {
+	all, err := db.State().UnsettledVoids(ctx, v.stored())
+	var applied, lost []viewstate.UnsettledVoid
+	for _, u := range all {
+		end := endOf(in.ends, u.Partition)
+		if u.Applied {
+			applied = append(applied, u)
+		} else if u.Record <= u.Mark || end != nil && *end == u.Mark { // the view has come as far as the record should be
+			lost = append(lost, u)
+		}
 	}
 
-	text := fmt.Sprintf("It has applied the transaction %d:%d, which an operator has declared void since", applied[0].Partition, applied[0].ID)
-	if more := len(applied) - 1; more > 0 {
-		text += fmt.Sprintf(", and %d more", more)
+	if len(applied) > 0 {
+		v.addAppliedVoids(applied)
 	}
-	text += ". So its tables are wrong. "
+	if len(lost) > 0 {
+		const text = "It has skipped the transaction %s as void, but has not met that record, which the log may have lost in a failover or a restore. " +
+			"Then other views keep the transaction. Declare it void again, or else rebuild this view:"
+		v.addWith(runbook.DeadLetters, Bad, fmt.Sprintf(text, describeVoids(lost)), in.voidCommand(lost[0].Partition, lost[0].ID)+" --again")
+	}
+	return err
+}
 
+func describeVoids(all []viewstate.UnsettledVoid) string {
+	text := fmt.Sprintf("%d:%d", all[0].Partition, all[0].ID)
+	if len(all) > 1 {
+		text += fmt.Sprintf(" (and %d more)", len(all)-1)
+	}
+	return text
+}
+
+func (v *View) addAppliedVoids(all []viewstate.UnsettledVoid) {
+	text := fmt.Sprintf("It has applied the transaction %s, which an operator has declared void since. So its tables are wrong. ", describeVoids(all))
 	command := "waltz dead list --discarded " + v.flags
-	switch v.kind {
-	case "sink":
+	switch {
+	case v.kind == "sink" && v.repair != "":
 		text += "This builds new ones from the log:"
 		command = v.repair + " --force"
-	case "service":
+	case v.kind == "sink":
+		text += "Replace this version by one that was begun after that. This lists the void transactions:"
+	case v.kind == "service":
 		text += "Deploy a higher Version. This lists the void transactions:"
 	default:
 		text += "Stop its instances, and rebuild it in a new schema or database. This lists the void transactions:"
 	}
 	v.addWith(runbook.DeadLetters, Bad, text, command)
-	return nil
 }

@@ -129,6 +129,7 @@ func (out *Copied) copy(ctx context.Context, db letters, v viewstate.View, all [
 type letters interface {
 	driver.Letters
 	driver.Discarder
+	driver.Voider
 }
 
 func withLetters(ctx context.Context, address string, do func(letters) error) error {

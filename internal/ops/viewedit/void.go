@@ -2,6 +2,7 @@ package viewedit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,11 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/concern"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -35,29 +40,29 @@ func PlanVoid(ctx context.Context, log *waltz.Client, p waltz.Partition, id walt
 	return all, findRecords(ctx, log, all)
 }
 
-// PlanVoidDiscards is like [PlanVoid], for all transactions that were discarded in a view. It also describes each
-// discard that it leaves out.
-func PlanVoidDiscards(ctx context.Context, log *waltz.Client, of Place) (all []Voiding, leftOut []string, _ error) {
-	var discards []driver.Letter
-	err := withLetters(ctx, of.Address, func(db letters) error {
-		rows, err := db.Rows(ctx, of.View)
-		if err != nil {
-			return err
-		}
-		if len(rows) == 0 {
-			return fmt.Errorf("the database has no view %s; to see what there is: waltz dead list", of.View)
-		}
-
-		// A view that is ahead of a restored log still has the discards that its rebuild needs.
-		if _, err := applier.Fits(ctx, applier.FromClient(log), rows[0]); errors.Is(err, applier.ErrOtherLog) {
-			return err
-		}
-		discards, err = db.Discards(ctx, of.View)
-		return err
-	})
-	if err != nil {
+// PlanVoidDiscards is like [PlanVoid], for the transactions that were discarded in some rows of a view. It also describes
+// each discard that it leaves out.
+func PlanVoidDiscards(ctx context.Context, log *waltz.Client, db *servicedb.Letters, rows []driver.Row) (all []Voiding, leftOut []string, _ error) {
+	// A view that is ahead of a restored log still has the discards that its rebuild needs.
+	if _, err := applier.Fits(ctx, applier.FromClient(log), rows[0]); errors.Is(err, applier.ErrOtherLog) {
 		return nil, nil, err
 	}
+
+	var discards []driver.Letter
+	for _, r := range rows {
+		own, foreign, err := readDiscards(ctx, db, r)
+		if err != nil {
+			return nil, nil, err
+		}
+		discards = append(discards, own...)
+		for _, l := range foreign {
+			const text = "the view has no handler for the discarded transaction %d:%d, which may be another team's: if it must count for nobody, name it with --id"
+			leftOut = append(leftOut, fmt.Sprintf(text, l.Partition, l.ID))
+		}
+	}
+	slices.SortStableFunc(discards, func(a, b driver.Letter) int {
+		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.ID, b.ID))
+	})
 
 	for _, l := range discards {
 		v, err := readVoiding(ctx, log, l.Partition, l.ID, l.Reason)
@@ -77,13 +82,50 @@ func PlanVoidDiscards(ctx context.Context, log *waltz.Client, of Place) (all []V
 	return all, leftOut, findRecords(ctx, log, all)
 }
 
+// readDiscards returns the discards of a row that are not void. The view has never had a handler for the foreign ones.
+func readDiscards(ctx context.Context, db *servicedb.Letters, r driver.Row) (own, foreign []driver.Letter, _ error) {
+	var all []driver.Letter
+	err := servicedb.EachLetter(ctx, db, r.Ref, driver.LetterQuery{Data: true, Discarded: true}, func(l driver.Letter) bool {
+		if l.State == driver.LetterDiscarded && !viewstate.IsVoid(l.Code) {
+			all = append(all, l)
+		}
+		return true
+	})
+	if err != nil || len(all) == 0 {
+		return nil, nil, err
+	}
+
+	var facts viewstate.KindFacts
+	version, _ := db.Stored(r.Ref)
+	err = viewdb.With(db.Address(r.Ref), func(place viewdb.DB) (err error) {
+		facts, err = place.State().OptionalKindFacts(ctx, viewstate.View{Name: r.Name, Version: version})
+		return err
+	})
+
+	for _, l := range all {
+		remembersKinds := len(facts.With(viewstate.Handled)) > 0
+		if l.Code == applier.CodeNoHandler || remembersKinds && !facts.EverHandled(l.Header) {
+			foreign = append(foreign, l)
+		} else {
+			own = append(own, l)
+		}
+	}
+	return own, foreign, err
+}
+
 func readVoiding(ctx context.Context, log *waltz.Client, p waltz.Partition, id waltz.ID, reason string) (Voiding, error) {
 	found, err := log.Fetch(ctx, p, []waltz.ID{id})
 	if err != nil {
 		return Voiding{}, err
 	}
 
-	v := Voiding{Committed: found[0], Kind: concern.KindName(ctx, log, found[0].Header), Reason: reason, Record: waltz.None}
+	names, err := log.Kinds(ctx) // only its name tells the record of a capture from an event
+	if err != nil {
+		return Voiding{}, err
+	}
+
+	c := found[0]
+	v := Voiding{Committed: c, Kind: cmp.Or(names[c.Header], fmt.Sprint(c.Header)), Reason: reason, Record: waltz.None}
 	if concern.IsOwnHeader(v.Header) || concern.IsOwnName(v.Kind) {
 		return v, fmt.Errorf("transaction %d:%d is %w", p, id, errOwnRecord)
 	}
@@ -118,4 +160,22 @@ func (v *Voiding) Append(ctx context.Context, log *waltz.Client, by string) erro
 	}
 	v.Record = id
 	return nil
+}
+
+// Repaired ends the alarm of a view that had applied a void transaction. r has the version that is stored at the address.
+func Repaired(ctx context.Context, address string, r driver.Ref, id waltz.ID, reason, by string) error {
+	return withLetters(ctx, address, func(db letters) error {
+		rows, err := db.Rows(ctx, r.Name)
+		if err != nil {
+			return err
+		}
+		stored := xslices.Find(rows, func(row driver.Row) bool { return row.Version == r.Version && row.Partition == r.Partition })
+
+		found, err := db.Repaired(ctx, stored.Ref, id, reason, by)
+		if err == nil && !found {
+			return fmt.Errorf("view %s has no alarm about a void transaction %d:%d: waltz dead list --discarded shows those with the code %s",
+				r.Name, r.Partition, id, viewstate.CodeVoidApplied)
+		}
+		return err
+	})
 }

@@ -6,23 +6,6 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
-// The error codes of the discarded letters of void transactions.
-const (
-	// CodeVoid means that the tables lack the transaction, as they should.
-	CodeVoid = "void"
-	// CodeVoidApplied means that the tables had applied the transaction before it became void. They are wrong.
-	CodeVoidApplied = "void_applied"
-)
-
-// AppliedVoids returns the letters of a view that have [CodeVoidApplied], in ascending order.
-func (s Store) AppliedVoids(ctx context.Context, v View) (all []Letter, _ error) {
-	const query = `SELECT {partition}, transaction_id FROM waltz_dead_letters
-		WHERE name = ? AND version = ? AND state = 'discarded' AND error_code = '` + CodeVoidApplied + `' ORDER BY 1, 2`
-	l := Letter{Discarded: true}
-	err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version}, []any{&l.Partition, &l.ID}, func() { all = append(all, l) })
-	return all, err
-}
-
 // Discarded reports whether a transaction is a letter that an operator has discarded.
 func (s Store) Discarded(ctx context.Context, v View, p txn.Partition, id txn.ID) (bool, error) {
 	const query = `SELECT state FROM waltz_dead_letters WHERE name = ? AND version = ? AND {partition} = ? AND transaction_id = ?`

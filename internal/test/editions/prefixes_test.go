@@ -84,12 +84,25 @@ func TestAViewWaitsUntilTheNameOfAKindIsDeclared(t *testing.T) {
 	s.status().TurnsGreen()
 }
 
+func TestAnInstanceWithoutAFeedUnderstandsAPrefix(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, newSQLite(t))
+	s.declare(ticketOpened, refunded)
+	idle, err := s.open(second("support.*"), on(paid))
+	require.NoError(t, err)
+	v := idle.view.(*sqlite.View)
+
+	require.True(t, v.Understands(s.fetch(s.put(ticketOpened, 1, account))))
+	require.False(t, v.Understands(s.fetch(s.put(refunded, 1, account))))
+}
+
 // meteredLog counts the data that its feeds deliver.
 type meteredLog struct {
 	applier.Log
 	client    *waltz.Client
 	oldServer bool
 	bytes     atomic.Int64
+	feeds     atomic.Int64
 }
 
 func (l *meteredLog) Kinds(ctx context.Context) (map[waltz.Header]string, error) {
@@ -97,6 +110,7 @@ func (l *meteredLog) Kinds(ctx context.Context) (map[waltz.Header]string, error)
 }
 
 func (l *meteredLog) Subscribe(ctx context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
+	l.feeds.Add(1)
 	o.OmitNone = o.OmitNone && !l.oldServer
 	feed, err := l.Log.Subscribe(ctx, o)
 	return meteredFeed{feed, l}, err

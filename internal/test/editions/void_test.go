@@ -5,15 +5,19 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/memlog"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/applier/verify"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/text/runbook"
@@ -124,7 +128,9 @@ func TestAnAppliedVoidIsBadUntilARebuild(t *testing.T) {
 
 		// Without a rebuild, the operator repairs the rows, and says so.
 		s.exec(`DELETE FROM entries WHERE amount = 2`)
-		s.succeeds(discarding("books", wrong))
+		s.fails(discarding("books", wrong))
+		s.fails(discarding("books", last) + " --repaired")
+		s.succeeds(discarding("books", wrong) + " --repaired")
 		s.status().TurnsGreen()
 	})
 }
@@ -136,11 +142,7 @@ func TestARunningViewSkipsATransactionThatArrivesWithItsRecord(t *testing.T) {
 	pay := func(data string) waltz.ID {
 		return log.Append(0, waltz.Transaction{Header: paid.Header, Data: []byte(data)})
 	}
-	v, err := sqlite.OpenLog(t.Context(), log, s.db, applier.Options{Name: "books", Edition: 2}, on(paid).sqlite)
-	require.NoError(t, err)
-	in := (&instance{view: v, t: t, output: &output{}}).run()
-	defer in.stop()
-	in.reaches(pay(`{"amount":1}`))
+	in := s.startOn(log).reaches(pay(`{"amount":1}`))
 
 	log.Hold(true)
 	wrong := pay(`{"amount":2}`)
@@ -289,6 +291,10 @@ func TestDiscardsAreRecordedInTheLog(t *testing.T) {
 	wrong := s.putJSON(paid, `{"amount":-2}`, account)
 	s.start(second(), on(paid)).stopsAt(wrong)
 	require.Contains(t, s.succeeds(discarding("books", wrong)), "all other views, services and sinks keep it")
+	ofAnotherTeam := s.put(refunded, 1, account)
+	s.start(second(), on(paid))
+	s.succeeds(s.status().Turns(runbook.DeadLetters, "waits before transaction 1").Command)
+	require.Contains(t, s.fails(`waltz log void --log "$LOG" --db "$DB" --discards-of books`), fmt.Sprintf("0:%d, which may be another team's", ofAnotherTeam))
 	const record = `waltz log void --log "$LOG" --db "$DB" --yes --output json 2>/dev/null --discards-of `
 	s.fails(record + "misspelled")
 
@@ -301,12 +307,117 @@ func TestDiscardsAreRecordedInTheLog(t *testing.T) {
 	require.Equal(t, `[{a mistake {"amount":-2}}]`, fmt.Sprint(result.Transactions))
 	require.Equal(t, first, s.succeeds(record+"books"))
 	rebuilt := s.beside(newSQLite(t))
-	rebuilt.start(second(), on(paid)).reaches(s.put(paid, 3))
+	rebuilt.start(second("refunded"), on(paid)).reaches(s.put(paid, 3))
 	require.Equal(t, []int{3}, rebuilt.amounts())
 
 	require.Contains(t, s.succeeds(`waltz log read --log "$LOG" --to 0`), `VOID {"amount":-2}`)
 	require.Contains(t, s.succeeds(`waltz log read --log "$LOG" --row account:1 --output json`), `"void":true`)
 	require.Equal(t, 1, strings.Count(s.succeeds(`waltz log read --log "$LOG" --output jsonl`), `,"void":true}`))
-	require.Contains(t, s.fails(voiding(1)+" --yes"), "one of Waltz's own records")
+	require.Contains(t, s.fails(voiding(2)+" --yes"), "one of Waltz's own records")
+	exported := filepath.Join(t.TempDir(), "log.jsonl")
+	s.succeeds(`waltz log export --log "$LOG" ` + exported)
+	require.Contains(t, s.fails(`waltz log import --log "$LOG" `+exported), "would count again")
 	require.Contains(t, s.fails(voiding(99)+" --yes"), "99")
+}
+
+func TestAStartClosesAllVoidLettersBeforeItRetriesOne(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, newSQLite(t))
+	keyed := handler{sqlite: applier.Keyed(on(paid).sqlite, func(waltz.Record[entry]) []string { return []string{"account"} })}
+	o := second()
+	o.Policy = applier.PolicyQuarantineKey
+	o.BatchTransactionsMax = 1
+	dead := s.put(paid, -1)
+	held := s.put(paid, 2)
+	s.start(o, keyed).reaches(held).stop()
+	s.void(dead)
+	for range 3 {
+		s.put(paid, 3)
+	}
+
+	s.start(o, keyed).reaches(s.void(held))
+
+	require.Equal(t, []int{3, 3, 3}, s.amounts())
+	require.Equal(t, []string{"0 discarded void", "1 discarded void"}, s.letterCodes())
+}
+
+// forgetfulDB loses the first letter of a void transaction, as a failover would right after its commit.
+type forgetfulDB struct {
+	driver.Database[sqlite.Tx, sqlite.Snapshot]
+	driver.Voider
+	lost bool
+}
+
+func (db *forgetfulDB) Void(ctx context.Context, r driver.Ref, l driver.Letter, handled bool) (string, error) {
+	if !db.lost {
+		db.lost = true
+		return l.Code, nil
+	}
+	return db.Voider.Void(ctx, r, l, handled)
+}
+
+func TestAnAlarmThatAFailoverLosesIsStoredAgain(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, newSQLite(t))
+	wrong := s.put(paid, 2)
+	first := s.start(second(), on(paid)).reaches(wrong)
+	first.stop()
+	opened, err := s.open(second(), on(paid))
+	require.NoError(t, err)
+	db := opened.view.(*sqlite.View).Database()
+	v, err := applier.Open(t.Context(), applier.FromClient(s.client), &forgetfulDB{Database: db, Voider: db.(driver.Voider)},
+		applier.Options{Name: "books", Edition: 2}, on(paid).sqlite)
+	require.NoError(t, err)
+	defer parallel.Start(t.Context(), func(ctx context.Context) { assert.NoError(t, v.Run(ctx)) })()
+
+	require.NoError(t, v.WaitFor(patient(t), 0, s.void(wrong)))
+
+	require.Equal(t, []string{"0 discarded void_applied"}, s.letterCodes())
+}
+
+// ownLog is a program's own log. Its search finds what source has.
+type ownLog struct {
+	applier.Log
+	source applier.Log
+}
+
+func (l ownLog) VoidSource() applier.Log { return l.source }
+
+func (s *site) startOn(log applier.Log) *instance {
+	v, err := sqlite.OpenLog(s.t.Context(), log, s.db, applier.Options{Name: "books", Edition: 2}, on(paid).sqlite)
+	require.NoError(s.t, err)
+	in := (&instance{view: v, t: s.t, output: &output{}}).run()
+	s.t.Cleanup(in.stop)
+	return in
+}
+
+func TestAViewThatHasSkippedATransactionIsBadIfTheLogLosesItsRecord(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	s := newServedSite(t, newSQLite(t))
+	skipped := s.put(paid, 2)
+	beforeTheLoss := memlog.New("log", 1)
+	beforeTheLoss.Append(0, waltz.Transaction{Header: paid.Header, Data: s.fetch(skipped).Data}, void.Transaction(s.fetch(skipped), "paid", "a mistake", ""))
+	in := s.startOn(ownLog{applier.FromClient(s.client), beforeTheLoss}).reaches(skipped)
+	require.Empty(t, s.amounts())
+
+	s.status().Turns(runbook.DeadLetters, "skipped the transaction 0:0 as void, but has not met that record")
+	in.reaches(s.put(paid, 3)).stop()
+	s.succeeds(s.status().Turns(runbook.DeadLetters, "has not met that record").Command + " --yes")
+
+	s.start(second(), on(paid)).reaches(s.put(paid, 4))
+	s.status().TurnsGreen()
+}
+
+func TestAProgramsOwnLogIsNotSearchedButItsViewNoticesTheRecord(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, newSQLite(t))
+	wrong := s.put(paid, 2)
+	metered := &meteredLog{Log: applier.FromClient(s.client)}
+	in := s.startOn(metered).reaches(wrong)
+
+	in.reaches(s.void(wrong))
+
+	require.EqualValues(t, 1, metered.feeds.Load())
+	require.Equal(t, []string{"0 discarded void_applied"}, s.letterCodes())
 }

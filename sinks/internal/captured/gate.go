@@ -37,9 +37,6 @@ type stop struct {
 	answer   answer
 }
 
-// VoidFree implements applier.VoidFree. The records of a capture are Waltz's own, so they can't be void.
-func (g *gate) VoidFree() {}
-
 // Subscribe implements applier.Log.
 func (g *gate) Subscribe(ctx context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
 	inner, err := g.Log.Subscribe(ctx, o)

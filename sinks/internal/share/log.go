@@ -9,13 +9,11 @@ package share
 
 import (
 	"context"
-	"errors"
 	"sort"
 	"sync"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -47,21 +45,8 @@ func (l *Log) Ancestors(ctx context.Context) ([]waltz.Ancestor, error) {
 	return nil, nil
 }
 
-// Bounds implements [void.Described].
-func (l *Log) Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error) {
-	if log, can := l.Log.(void.Described); can {
-		return log.Bounds(ctx, p)
-	}
-	return waltz.Bounds{}, errors.ErrUnsupported
-}
-
-// Retention implements [void.Described].
-func (l *Log) Retention(ctx context.Context) (waltz.Retention, error) {
-	if log, can := l.Log.(void.Described); can {
-		return log.Retention(ctx)
-	}
-	return waltz.Retention{}, errors.ErrUnsupported
-}
+// VoidSource implements [applier.VoidSource]. A search shares nothing.
+func (l *Log) VoidSource() applier.Log { return l.Log }
 
 // Close ends the shared subscriptions.
 func (l *Log) Close() error {

@@ -27,7 +27,7 @@ var exportedRow = regexp.MustCompile(`^\{\s*"partition":\s*\d+,\s*"transaction_i
 //
 // The line has the exact bytes of key and data, and no control character. If these can't be had
 // otherwise, it has key_base64 or data_base64 in their place.
-func Export(b []byte, c *waltz.Committed, kind string) []byte {
+func Export(b []byte, c *waltz.Committed, kind string, isVoid bool) []byte {
 	b = strconv.AppendInt(append(b, `{"partition":`...), int64(c.Partition), 10)
 	b = strconv.AppendInt(append(b, `,"transaction_id":`...), int64(c.ID), 10)
 	b = strconv.AppendInt(append(b, `,"header":`...), int64(c.Header), 10)
@@ -45,6 +45,9 @@ func Export(b []byte, c *waltz.Committed, kind string) []byte {
 		b = append(append(b, `,"data":`...), data...)
 	} else {
 		b = appendBase64(append(b, `,"data_base64":`...), data)
+	}
+	if isVoid {
+		b = append(b, `,"void":true`...)
 	}
 	return append(b, "}\n"...)
 }
@@ -72,6 +75,7 @@ type exported struct {
 	KeyBase64  []byte          `json:"key_base64"`
 	Data       jsontext.Value  `json:"data"`
 	DataBase64 *[]byte         `json:"data_base64"`
+	Void       bool            `json:"void"`
 }
 
 // readExported replaces a row whose data is a line of Export by the transaction in that line.
@@ -81,6 +85,8 @@ func readExported(row *Row) error {
 		return errors.New("this is not a whole line of waltz log export: --format jsonl takes each line as it is")
 	}
 	switch {
+	case e.Void, e.Header == txn.HeaderOf(txn.VoidKind):
+		return errors.New(`a void transaction would count again under its new ID: remove the lines that end with "void":true, and those of the kind ` + txn.VoidKind)
 	case (e.Data == nil) == (e.DataBase64 == nil):
 		return errors.New(`want either "data" or "data_base64", as waltz log export writes them: --format jsonl takes each line as it is`)
 	case e.Kind != "" && e.Header != 0 && e.Header != txn.HeaderOf(e.Kind):

@@ -235,7 +235,7 @@ func TestWhatIsExportedIsReadBackExactly(t *testing.T) {
 		if kind != "" {
 			c.Header = waltz.NewKind[int](kind).Header
 		}
-		line := string(Export(nil, &c, kind))
+		line := string(Export(nil, &c, kind, false))
 		require.False(r, strings.ContainsFunc(line[:len(line)-1], unicode.IsControl))
 		got := read(t, line, Options{})
 		require.NoError(r, got.err)

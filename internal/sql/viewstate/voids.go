@@ -1,0 +1,53 @@
+package viewstate
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+)
+
+// The error codes of the discarded letters of void transactions.
+const (
+	// CodeVoid means that the tables lack the transaction, as they should. It also begins the other codes.
+	CodeVoid = "void"
+	// CodeVoidApplied means that the tables had applied the transaction before it became void. They are wrong.
+	CodeVoidApplied = "void_applied"
+	// VoidUntilPrefix begins the results of [CodeVoidUntil].
+	VoidUntilPrefix = "void until "
+)
+
+// CodeVoidUntil returns the code for a transaction that a view skips because of a record that it has yet to reach.
+// There the code becomes [CodeVoid]. If it does not, the log has lost the record, and the tables are wrong.
+func CodeVoidUntil(record txn.ID) string { return fmt.Sprint(VoidUntilPrefix, int64(record)) }
+
+// IsVoid reports whether the code of a discarded letter is that of a void transaction.
+func IsVoid(code string) bool { return strings.HasPrefix(code, CodeVoid) }
+
+// UnsettledVoid is a void transaction whose letter does not have [CodeVoid].
+type UnsettledVoid struct {
+	Partition txn.Partition
+	ID        txn.ID
+	Applied   bool   // it has [CodeVoidApplied]
+	Record    txn.ID // otherwise: that of [CodeVoidUntil]
+	Mark      txn.ID // of the partition, at the same moment
+}
+
+// UnsettledVoids returns such transactions of a view, in ascending order.
+func (s Store) UnsettledVoids(ctx context.Context, v View) (all []UnsettledVoid, _ error) {
+	const query = `SELECT l.{partition}, l.transaction_id, l.error_code, m.high_water_mark FROM waltz_dead_letters l
+		JOIN waltz_high_water_marks m ON m.name = l.name AND m.version = l.version AND m.{partition} = l.{partition}
+		WHERE l.name = ? AND l.version = ? AND l.state = 'discarded' AND l.error_code LIKE ? ORDER BY 1, 2`
+
+	var u UnsettledVoid
+	var code string
+	err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version, CodeVoid + "_%"}, []any{&u.Partition, &u.ID, &code, &u.Mark}, func() {
+		record, _ := strconv.ParseInt(strings.TrimPrefix(code, VoidUntilPrefix), 10, 64) // the other code has no number
+		u.Applied = code == CodeVoidApplied
+		u.Record = txn.ID(record)
+		all = append(all, u)
+	})
+	return all, err
+}

@@ -131,7 +131,7 @@ type Committed struct {
 	Key       string
 	Data      []byte
 	DataLen   int  // length of the data in the log, even if Data was left out
-	Skipped   bool // Data was left out, because the subscriber did not ask for it
+	Skipped   bool // Data was left out, because the subscriber did not ask for it; the locks were not
 	locks     record.Locks
 	request   RequestID
 }

@@ -26,8 +26,8 @@ func (v *View[S]) findJudge() error {
 	return nil
 }
 
-// subscription asks for what follows a transaction. A judge needs all headers, and with edition 2 the locks,
-// which come only with the data.
+// subscription asks for what follows a transaction. A judge needs all headers, and with edition 2 the data
+// of every kind that has a handler.
 func (v *View[S]) subscription(p waltz.Partition, after waltz.ID, stamp waltz.Stamp) waltz.SubscribeOptions {
 	o := waltz.SubscribeOptions{Partition: p, From: after + 1, Stamp: stamp, OmitNone: v.judge != nil}
 	if !v.strict && v.o.Headers != nil {

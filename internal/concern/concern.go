@@ -3,6 +3,7 @@
 package concern
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -51,17 +52,22 @@ type Named interface {
 	Kinds(context.Context) (map[waltz.Header]string, error)
 }
 
-// KindName returns the name that a log has for a kind, or else its header as a number. Only a [Named] has names.
-func KindName(ctx context.Context, log any, h waltz.Header) string {
+// KindNames returns the names that a log has for its kinds. It returns none unless log is a [Named] that answers in time.
+func KindNames(ctx context.Context, log any) map[waltz.Header]string {
+	named, is := log.(Named)
+	if !is {
+		return nil
+	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namesWait) // the result may outlive the caller
 	defer cancel()
+	names, _ := named.Kinds(ctx) // headers mean the same
+	return names
+}
 
-	if log, is := log.(Named); is {
-		if names, err := log.Kinds(ctx); err == nil && names[h] != "" {
-			return names[h]
-		}
-	}
-	return strconv.Itoa(int(h))
+// KindName returns the name of a kind in [KindNames], or else its header as a number.
+func KindName(ctx context.Context, log any, h waltz.Header) string {
+	return cmp.Or(KindNames(ctx, log)[h], strconv.Itoa(int(h)))
 }
 
 // HeaderOf is the reverse of [KindName]. The name of a kind never looks like a number.

@@ -206,7 +206,6 @@ func (s *Search) passHole(ctx context.Context, p *partition, m *viewstate.Stampe
 	return found
 }
 
-// subscribe opens a feed with data, because a feed without data has no locks.
 func (s *Search) subscribe(ctx context.Context, p *partition, m *viewstate.StampedMark) error {
 	if log, is := s.Log.(void.Described); is {
 		bounds, err := log.Bounds(ctx, m.Partition)

@@ -129,7 +129,7 @@ func (f meteredFeed) Next(ctx context.Context, most int) (waltz.Batch, error) {
 	return b, err
 }
 
-func TestAViewGetsNoDataOfIgnoredKindsButJudgesAllOthers(t *testing.T) {
+func TestAViewJudgesOtherKindsWithoutTheirData(t *testing.T) {
 	t.Parallel()
 	for name, oldServer := range map[string]bool{"this server": false, "a server without OmitNone": true} {
 		t.Run(name, func(t *testing.T) {
@@ -139,9 +139,9 @@ func TestAViewGetsNoDataOfIgnoredKindsButJudgesAllOthers(t *testing.T) {
 			s.putJSON(ticketOpened, large, account)
 			s.putJSON(refunded, large, account)
 			s.put(paid, 1)
-			s.append(waltz.Transaction{Header: 7})
+			s.append(waltz.Transaction{Header: 7, Key: "a key", Data: []byte(large)})
 			s.put(paid, 2)
-			locked := s.append(waltz.Transaction{Header: 8, Locks: []waltz.Lock{account}})
+			locked := s.append(waltz.Transaction{Header: 8, Data: []byte(large), Locks: []waltz.Lock{account}})
 
 			log := &meteredLog{Log: applier.FromClient(s.client), client: s.client, oldServer: oldServer}
 			o := second("support.*", "refunded")

@@ -142,7 +142,7 @@ func TestARunningViewSkipsATransactionThatArrivesWithItsRecord(t *testing.T) {
 	pay := func(data string) waltz.ID {
 		return log.Append(0, waltz.Transaction{Header: paid.Header, Data: []byte(data)})
 	}
-	in := s.startOn(log).reaches(pay(`{"amount":1}`))
+	in := s.startOn(ownLog{Log: log}).reaches(pay(`{"amount":1}`))
 
 	log.Hold(true)
 	wrong := pay(`{"amount":2}`)

@@ -141,11 +141,10 @@ func (c *callers) newEntry(kind string, l level, wallet int64) entry {
 	return e
 }
 
-// force sends a request until it is not declined. edit may change it.
-func (c *callers) force(in *instance, kind string, l level, edit ...func(*entry)) {
+// force sends a request until it is not declined, and returns the last one. edit may change it.
+func (c *callers) force(in *instance, kind string, l level, edit ...func(*entry)) (e entry) {
 	c.start()
 	poll.Eventually(c.t, func() bool {
-		var e entry
 		c.locked(func() { e = c.newEntry(kind, l, c.random.Int64N(wallets)) })
 		e.Amount = 10
 		for _, change := range edit {
@@ -153,6 +152,7 @@ func (c *callers) force(in *instance, kind string, l level, edit ...func(*entry)
 		}
 		return c.send(in, e) != http.StatusConflict
 	}, patience, tick)
+	return e
 }
 
 // interrupt sends an instance several credits at once, and calls end as soon as the first one is answered.

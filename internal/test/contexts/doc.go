@@ -1,6 +1,8 @@
 // Package contexts is a drill for programs with transaction contexts and handlers of their own. Two services, one on
 // PostgreSQL and one on MariaDB or MySQL, spend the money of the same wallets. Each has two instances of the program
-// in the folder wallet. Under load, they go through deploys, rollbacks, rebuilds, bad events and kills.
+// in the folder wallet. Under load, they go through deploys, rollbacks, rebuilds, bad events and kills. A sink reads
+// the same log, and a third team keeps adding kinds with locks, which the others ignore by their prefix. Events become
+// void before and after readers have applied them. Dumps of the tables and a backup of the log are restored.
 //
 // After each step, waltz status must be green, and the tables and decisions must agree with a model. The model knows
 // only the answers that callers got, and what the operator did. If a step turns the status bad, the operator does

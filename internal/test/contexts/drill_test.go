@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 var (
@@ -43,7 +44,11 @@ type drill struct {
 	random        *rand.Rand
 	waltz, wallet string // the programs
 	dir, log      string
-	sites         [2]*site // where the two services run
+	logServer     *process.Child
+	client        *waltz.Client // of the log
+	sites         [2]*site      // where the two services run
+	sink          *sink
+	voids         map[position]bool // what the operator has declared void
 	callers       *callers
 	steps         int // how often everything was checked
 	names         int // how many kinds, schemas and users were named
@@ -73,7 +78,7 @@ func TestTablesAgreeWithTheModelThroughDeploys(t *testing.T) {
 }
 
 func newDrill(t *testing.T, seed uint64) *drill {
-	d := &drill{t: t, random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir()}
+	d := &drill{t: t, random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), voids: map[position]bool{}}
 	services := []*service{
 		{name: "PostgreSQL", server: dbtest.PostgreSQL(t), memory: seed%2 == 0},
 		{name: "MySQL", server: dbtest.MariaDB(t), memory: seed%2 == 1},
@@ -89,19 +94,11 @@ func newDrill(t *testing.T, seed uint64) *drill {
 		d.install(d.sites[i], d.callers.used)
 		d.start(d.sites[i])
 	}
+	d.sink = d.newSink()
+	d.startSink()
 	d.callers.traffic()
 	d.check()
 	return d
-}
-
-func (d *drill) startLog() {
-	var err error
-	d.waltz, err = programs.Path("./cmd/waltz", testrun.ProgramFlags()...)
-	require.NoError(d.t, err)
-
-	address := dbtest.FreeAddress(d.t)
-	d.log = "waltz://" + address
-	d.spawn(filepath.Join(d.dir, "log.txt"), d.waltz, "dev", "--dir", filepath.Join(d.dir, "log"), "--listen", address, "--partitions", "2")
 }
 
 // spawn starts a process that ends with the test. If it is still running after a failure, its output is shown.
@@ -116,12 +113,21 @@ func (d *drill) spawn(output, program string, args ...string) *process.Child {
 	return child
 }
 
-// run runs a program to its end, and returns its output. It finds waltz in PATH, and the site's database in DB.
-func (d *drill) run(s *site, program string, args ...string) (string, error) {
+// patient returns a context for something that must happen, however busy the machine is.
+func (d *drill) patient() context.Context {
 	ctx, cancel := context.WithTimeout(d.t.Context(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(d.waltz)+string(filepath.ListSeparator)+os.Getenv("PATH"), "DB="+s.db, "WHY=drill")
+	d.t.Cleanup(cancel)
+	return ctx
+}
+
+// run runs a program to its end, and returns its output. It finds waltz in PATH, and the site's database in DB.
+// s may be nil.
+func (d *drill) run(s *site, program string, args ...string) (string, error) {
+	cmd := exec.CommandContext(d.patient(), program, args...)
+	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(d.waltz)+string(filepath.ListSeparator)+os.Getenv("PATH"), "WHY=drill")
+	if s != nil {
+		cmd.Env = append(cmd.Env, "DB="+s.db)
+	}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

@@ -1,7 +1,6 @@
 package contexts
 
 import (
-	"context"
 	"database/sql"
 	"fmt"
 	"maps"
@@ -65,6 +64,7 @@ type instance struct {
 	release     release
 	requests    chan struct{} // has a token for each request in flight
 	doomed      atomic.Bool   // it is killed or stops, so its requests may fail
+	retired     bool
 }
 
 func (d *drill) newSite(s *service, db string) *site {
@@ -79,6 +79,14 @@ func (d *drill) newSite(s *service, db string) *site {
 	return &site{service: s, db: db, pool: pool, model: newModel(), status: statustest.New(d.t, &programs, "--log", d.log, "--db", db)}
 }
 
+// current returns the site at which a service runs now.
+func (d *drill) current(s *site) *site {
+	return d.sites[slices.IndexFunc(d.sites[:], func(o *site) bool { return o.service == s.service })]
+}
+
+// switchTo makes a site the one at which its service runs.
+func (d *drill) switchTo(s *site) { d.sites[slices.Index(d.sites[:], d.current(s))] = s }
+
 // install makes a release the one that a site starts, and runs its migrations if it has new ones.
 func (d *drill) install(s *site, r release) {
 	hasFees := func(r release) bool { return slices.Contains(slices.Collect(maps.Values(r)), withFee) }
@@ -90,7 +98,7 @@ func (d *drill) install(s *site, r release) {
 
 // flags returns the arguments with which the program is a release at a site.
 func (d *drill) flags(s *site, r release, more ...string) []string {
-	args := []string{"-log", d.log, "-db", s.db, fmt.Sprint("-memory=", s.memory)}
+	args := []string{"-log", d.log, "-db", s.db, fmt.Sprint("-memory=", s.memory), "-ignore", supportPrefix + "*"}
 	for kind, l := range r {
 		for _, name := range map[level][]string{ignored: {"-ignore"}, plain: {"-kinds"}, withFee: {"-kinds", "-fees"}, late: {"-kinds", "-from-now-on"}}[l] {
 			args = append(args, name, kind)
@@ -140,13 +148,21 @@ func (d *drill) retire(all ...*instance) {
 		poll.Eventually(d.t, func() bool { return len(in.requests) == 0 }, patience, tick)
 		require.NoError(d.t, in.Signal(syscall.SIGTERM), process.Tail(in.output, 10))
 		require.NoError(d.t, d.awaitEnd(in), process.Tail(in.output, 10))
+		in.retired = true
+	}
+}
+
+// stop retires the instances of a site that still run.
+func (d *drill) stop(s *site) {
+	for _, in := range s.instances {
+		if !in.retired {
+			d.retire(in)
+		}
 	}
 }
 
 func (d *drill) awaitEnd(in *instance) error {
-	ctx, cancel := context.WithTimeout(d.t.Context(), patience)
-	defer cancel()
-	err := in.Wait(ctx)
+	err := in.Wait(d.patient())
 	require.False(d.t, in.Alive(), "%s does not end", in.output)
 	d.callers.remove(in)
 	return err

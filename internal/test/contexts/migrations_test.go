@@ -27,7 +27,6 @@ import (
 type shop struct {
 	*drill
 	program program
-	client  *waltz.Client
 	server  *dbtest.Server
 	pooler  *dbtest.Server // nil if the program connects directly
 	db      string
@@ -91,12 +90,6 @@ func newShop(t *testing.T, p program, dialect migrations.Dialect, pooled bool) *
 
 	s.drill = &drill{t: t, random: rand.New(rand.NewPCG(*seedFlag, 0)), dir: t.TempDir()}
 	s.startLog()
-	poll.Eventually(t, func() bool {
-		var err error
-		s.client, err = waltz.Dial(t.Context(), s.log, waltz.Options{})
-		return err == nil
-	}, patience, tick)
-	t.Cleanup(func() { _ = s.client.Close() })
 
 	s.connect(s.newDatabase())
 	s.addMigration(createPurchases)

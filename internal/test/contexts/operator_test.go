@@ -25,14 +25,18 @@ func (d *drill) awaitProblem(s *site, texts ...string) health.Finding {
 	return f
 }
 
-// discard runs the command that the status has printed, and tells the model which event it has named.
-func (d *drill) discard(s *site, f health.Finding) {
-	var at position
+// positionIn returns the transaction that a command of the status names.
+func (d *drill) positionIn(f health.Finding) (at position) {
 	_, flags, _ := strings.Cut(f.Command, "--partition")
 	_, err := fmt.Sscanf(flags, "%d --id %d", &at.Partition, &at.ID)
 	require.NoError(d.t, err, f.Command)
+	return at
+}
+
+// discard runs the command that the status has printed, and tells the model which event it has named.
+func (d *drill) discard(s *site, f health.Finding) {
 	d.mustRun(s, "sh", "-uc", f.Command)
-	s.model.discards[at] = true
+	s.model.discards[d.positionIn(f)] = true
 }
 
 // expectRefusal starts a release whose handler comes too late.
@@ -58,29 +62,65 @@ func (d *drill) newPlace(beside *site) string {
 	}
 	schema := d.name("rebuild")
 	d.execute(beside, "CREATE SCHEMA "+schema)
-	u, err := url.Parse(beside.db)
-	require.NoError(d.t, err)
+	u := d.parse(beside.db)
 	query := u.Query()
 	query.Set("search_path", schema)
 	u.RawQuery = query.Encode()
 	return u.String()
 }
 
-// move switches a service to another site, or back. The discards are copied before the start, and before the switch.
+// move switches a service to another site, or back.
 func (d *drill) move(from, to *site) {
-	copyDiscards := []string{"dead", "copy", "--view", "wallet", "--db", from.db, "--to-db", to.db}
-	d.mustRun(from, d.waltz, copyDiscards...)
-	maps.Copy(to.model.discards, from.model.discards)
+	d.copyDiscards(from, to)
 	d.start(to)
 	d.callers.traffic()
 
-	d.mustRun(from, d.waltz, copyDiscards...)
-	d.retire(from.instances[:]...)
-	for i := range d.sites {
-		if d.sites[i] == from {
-			d.sites[i] = to
-		}
+	d.stop(from)
+	d.switchTo(to)
+}
+
+// copyDiscards runs waltz dead copy only if a site has discards that are not void. The log tells of the others.
+func (d *drill) copyDiscards(from, to *site) {
+	local := maps.Clone(from.model.discards)
+	maps.DeleteFunc(local, func(at position, _ bool) bool { return d.voids[at] })
+	if len(local) == 0 {
+		return
 	}
+
+	d.mustRun(from, d.waltz, "dead", "copy", "--view", "wallet", "--db", from.db, "--to-db", to.db)
+	maps.Copy(to.model.discards, local)
+}
+
+// dump is a copy of a site's database, and the model of its tables.
+type dump struct {
+	data  []byte
+	model *model
+}
+
+// dump dumps the database of a site that was just checked.
+func (d *drill) dump(s *site) dump {
+	return dump{s.server.Dump(d.t, d.parse(s.db).Path[1:]), s.model.clone()}
+}
+
+// load replaces a site with one whose database is loaded from a dump, and returns that.
+func (d *drill) load(old *site, from dump) *site {
+	d.stop(old)
+	address := d.parse(old.db) // it may name a schema
+	address.Path = d.parse(old.server.NewDatabase(d.t)).Path
+	require.NoError(d.t, old.server.Load(address.Path[1:], from.data))
+
+	next := d.newSite(old.service, address.String())
+	next.release = old.release
+	next.model = from.model
+	d.switchTo(next)
+	d.start(next)
+	return next
+}
+
+func (d *drill) parse(address string) *url.URL {
+	u, err := url.Parse(address)
+	require.NoError(d.t, err)
+	return u
 }
 
 // verify runs the program's verification under load.
@@ -92,8 +132,7 @@ func (d *drill) verify(s *site) (string, error) {
 
 // newScratch returns the address of an empty database. On MySQL, that needs a user who can't write the live tables.
 func (d *drill) newScratch(s *site) string {
-	scratch, err := url.Parse(s.server.NewDatabase(d.t))
-	require.NoError(d.t, err)
+	scratch := d.parse(s.server.NewDatabase(d.t))
 	if !postgres.IsURL(s.db) {
 		user := d.name("scratch")
 		d.execute(s, fmt.Sprintf("CREATE USER %s IDENTIFIED BY 'secret'", user))

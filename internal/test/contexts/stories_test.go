@@ -4,11 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/waltz-log/waltz/applier/postgres"
 )
 
 // story is what happens to the service at the site own, in one step or a few. Each step begins while the callers rest,
@@ -28,7 +25,10 @@ func stories() []story {
 		{"a kind without locks gets a late handler", (*drill).lateHandler},
 		{"a rollback passes a kind without locks, and the view forgets it", (*drill).forgetHandler},
 		{"the other service does not want a kind with locks", (*drill).unwantedKind},
-		{"the tables refuse an event", (*drill).badEvent},
+		{"a third team has not declared a kind", (*drill).undeclaredKind},
+		{"one service refuses an event that the others have applied", (*drill).badEventForOne},
+		{"dumps are older than a void record", (*drill).restoreDumps},
+		{"discards become void, and the log is restored", (*drill).loseTail},
 		{"a rebuild, and the way back", (*drill).rebuildAndReturn},
 		{"a verification runs beside writers", (*drill).verifyBesideWriters},
 		{"instances are killed", (*drill).kill},
@@ -176,32 +176,7 @@ func (d *drill) unwantedKind(own, other *site) {
 	d.introduce(own.instances[0], kind, plain)
 }
 
-// badEvent sends a debit whose memo is too long for both databases, or has a character that only PostgreSQL refuses.
-// That one moves no money, because the services would otherwise disagree about the balance.
-func (d *drill) badEvent(own, other *site) {
-	stopping := []*site{own, other}
-	spoil := func(e *entry) { e.Memo = strings.Repeat("long", 10) }
-	if d.coin() {
-		stopping = slices.DeleteFunc(stopping, func(s *site) bool { return !postgres.IsURL(s.db) })
-		spoil = func(e *entry) { e.Memo, e.Amount = "\x00", 0 }
-	}
-	for _, s := range stopping {
-		s.instances[0].doomed.Store(true)
-		s.instances[1].doomed.Store(true)
-	}
-	d.callers.traffic()
-	d.callers.force(own.instances[0], "debit", plain, spoil)
-
-	for _, s := range stopping {
-		for _, in := range s.instances {
-			require.Error(d.t, d.awaitEnd(in))
-		}
-		d.discard(s, d.awaitProblem(s, "has stopped before transaction", "discard it first"))
-		d.start(s)
-	}
-}
-
-// rebuildAndReturn discards an event after the switch, which the old tables must then skip, too.
+// rebuildAndReturn voids an event after the switch, which the old tables must then skip, too.
 func (d *drill) rebuildAndReturn(own, other *site) {
 	next := d.rebuild(own, own.release)
 	d.check()

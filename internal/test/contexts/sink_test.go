@@ -1,0 +1,90 @@
+package contexts
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/lab/process"
+	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/statustest"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+)
+
+// sinkFile adds amounts, so an event that is applied twice shows.
+const sinkFile = `edition: 2
+sink: turnover
+source:
+  log: %s
+  kinds:
+    credit: { request: int64, amount: int64 }
+    debit: { request: int64, amount: int64 }
+  ignore: ["support.*"]
+target: %s
+views:
+  - table: turnover
+    key: [request]
+    rules:
+      - { kind: credit, key: { request: d.request }, add: { amount: d.amount } }
+      - { kind: debit, key: { request: d.request }, add: { amount: -d.amount } }
+`
+
+// sink is waltz sink run on SQLite. It reads the two kinds that the wallets have from the start.
+type sink struct {
+	*process.Child
+	file, db string
+	status   *statustest.Status
+	model    *sinkModel
+}
+
+func (d *drill) newSink() *sink {
+	s := &sink{file: filepath.Join(d.dir, "turnover.yaml"), db: "sqlite://" + filepath.Join(d.dir, "turnover.db"), model: newSinkModel()}
+	require.NoError(d.t, os.WriteFile(s.file, fmt.Appendf(nil, sinkFile, d.log, s.db), 0o600))
+	s.status = statustest.New(d.t, &programs, "--sink", s.file)
+	return s
+}
+
+// startSink starts the sink, unless it runs.
+func (d *drill) startSink() {
+	if d.sink.Child == nil || !d.sink.Alive() {
+		d.sink.Child = d.spawn(filepath.Join(d.dir, d.name("sink")), d.waltz, "sink", "run", d.sink.file)
+	}
+}
+
+func (d *drill) stopSink() {
+	require.NoError(d.t, d.sink.Stop(d.patient(), syscall.SIGTERM))
+}
+
+// replaceSink waits until the status is bad for a reason, and runs the command that it prints for new tables.
+func (d *drill) replaceSink(page runbook.Page, cause string) {
+	f := d.sink.status.Turns(page, cause)
+	require.Equal(d.t, health.Bad, f.Level)
+
+	d.mustRun(nil, "sh", "-uc", f.Command)
+	d.sink.model = newSinkModel()
+}
+
+// sinkRows waits until the sink has reached the end of the log, and returns its amounts by request.
+func (d *drill) sinkRows() map[int64]int64 {
+	d.mustRun(nil, d.waltz, append([]string{"sink", "wait", d.sink.file}, d.logEnds()...)...)
+
+	db, err := sqldb.Open(d.sink.db)
+	require.NoError(d.t, err)
+	defer db.Close()
+	rows, err := db.QueryContext(d.t.Context(), "SELECT request, amount FROM turnover")
+	require.NoError(d.t, err)
+	defer rows.Close()
+
+	amounts := map[int64]int64{}
+	for rows.Next() {
+		var request, amount int64
+		require.NoError(d.t, rows.Scan(&request, &amount))
+		amounts[request] = amount
+	}
+	require.NoError(d.t, rows.Err())
+	return amounts
+}

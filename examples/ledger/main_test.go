@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/ops/viewedit"
 	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
@@ -35,7 +36,7 @@ func TestScripts(t *testing.T) {
 		Dir:   "testdata/script",
 		Setup: setUp,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits": exits, "ledger": succeeds, "tamper": tamper, "failed": failed, "foreign": foreign,
+			"exits": exits, "ledger": succeeds, "tamper": tamper, "failed": failed, "foreign": foreign, "void": void,
 			"status": func(ts *testscript.TestScript, _ bool, args []string) {
 				fmt.Fprint(ts.Stdout(), statustest.Inspect(t, "sqlite://"+args[0]))
 			},
@@ -102,6 +103,20 @@ func foreign(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	_, err = client.Append(context.Background(), 0, waltz.Transaction{Header: waltz.Header(header), Data: []byte(args[2])})
 	ts.Check(err)
+}
+
+// void implements "void LOG ID". It does what waltz log void does, in partition 0.
+func void(ts *testscript.TestScript, _ bool, args []string) {
+	ctx := context.Background()
+	client, err := waltz.Dial(ctx, args[0], waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme}})
+	ts.Check(err)
+	defer client.Close()
+	id, err := strconv.Atoi(args[1])
+	ts.Check(err)
+
+	planned, err := viewedit.PlanVoid(ctx, client, 0, waltz.ID(id), "test")
+	ts.Check(err)
+	ts.Check(planned[0].Append(ctx, client, "test"))
 }
 
 // failed implements "failed PATTERN". The last command must have printed one JSON object, of a

@@ -29,6 +29,9 @@ the view has reached, and compares the two row by row. A view may be behind the 
 wrong if it is ahead of the log, or if it has dead letters that nobody has retried or
 discarded.
 
+Both steps leave out the transactions that waltz log void has declared void, once the view
+has read that declaration. The view is wrong if it has applied one of them.
+
 With --record, the command also stores whether the view differs. Then waltz status is bad
 until a check with --record passes, and it notes each later migration.
 

@@ -45,7 +45,8 @@ func auditLog(ctx context.Context, client *waltz.Client, letters view.Letters) (
 	if err != nil {
 		return nil, err
 	}
-	return Replay(ctx, client, Span{Settled: settled, End: all}, func(o ledger.Origin) bool { return letters.Discarded[o] })
+	log := logWithout{client, letters.Void}
+	return Replay(ctx, log, Span{Settled: settled, End: all}, func(o ledger.Origin) bool { return letters.Discarded[o] })
 }
 
 // auditView builds a second view from the log, up to the same high-water marks, and compares
@@ -58,8 +59,8 @@ func auditView(ctx context.Context, client *waltz.Client, db view.Database, r *R
 	err = service.While(ctx, func(ctx context.Context) error {
 		// Replay most of the log before the comparison begins. The database must keep the
 		// compared state until the end, so this time should be short.
-		if marks, ok, err := lookAtMarks(ctx, client, db); err == nil && ok {
-			if err := s.upTo(ctx, marks); err != nil {
+		if marks, letters, ok, err := lookAtState(ctx, client, db); err == nil && ok {
+			if err := s.upTo(ctx, marks, letters.Void); err != nil {
 				return err
 			}
 		} else if err != nil && !errors.Is(err, view.ErrNoView) {
@@ -75,17 +76,20 @@ func auditView(ctx context.Context, client *waltz.Client, db view.Database, r *R
 	return errors.Join(err, s.close())
 }
 
-// lookAtMarks returns the view's high-water marks. ok is true if they fit this log.
-func lookAtMarks(ctx context.Context, client *waltz.Client, db view.Database) (marks []view.Mark, ok bool, err error) {
+// lookAtState returns the view's high-water marks and letters. ok is true if the marks fit this log.
+func lookAtState(ctx context.Context, client *waltz.Client, db view.Database) (marks []view.Mark, letters view.Letters, ok bool, err error) {
 	err = db.Look(ctx, func(ctx context.Context, ask view.Querier) error {
-		marks, err = view.ReadMarks(ctx, ask)
+		if marks, err = view.ReadMarks(ctx, ask); err != nil {
+			return err
+		}
+		letters, err = view.ReadLetters(ctx, ask)
 		return err
 	})
 	if err != nil {
-		return nil, false, err
+		return nil, letters, false, err
 	}
 	log, err := service.Marks(ctx, client)
-	return marks, (&Report{}).Marks(marks, client.LogID(), log), err
+	return marks, letters, (&Report{}).Marks(marks, client.LogID(), log), err
 }
 
 // scratch is a second view, in a temporary folder.
@@ -126,13 +130,13 @@ func (s *scratch) close() error {
 	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
-// upTo replays the log up to these marks, which must be in the log.
-func (s *scratch) upTo(ctx context.Context, marks []view.Mark) error {
+// upTo replays the log up to these marks, which must be in the log. It leaves out void transactions.
+func (s *scratch) upTo(ctx context.Context, marks []view.Mark, v voids) error {
 	ends := make([]waltz.ID, len(marks))
 	for _, m := range marks {
 		ends[m.Partition] = m.ID
 	}
-	s.log.goOn(ends)
+	s.log.goOn(ends, v)
 	for p, end := range ends {
 		if err := s.view.WaitFor(ctx, waltz.Partition(p), end); end != waltz.None && err != nil {
 			return fmt.Errorf("replay the log into a scratch view: %w", err)
@@ -159,7 +163,7 @@ func (s *scratch) compare(ctx context.Context, client *waltz.Client, live view.Q
 	if r.Comparable = r.Marks(marks, client.LogID(), log); !r.Comparable {
 		return nil
 	}
-	if err := s.upTo(ctx, marks); err != nil {
+	if err := s.upTo(ctx, marks, letters.Void); err != nil {
 		return err
 	}
 	return r.Tables(ctx, live, s.view.Ask())

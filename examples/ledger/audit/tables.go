@@ -36,8 +36,13 @@ func (r *Report) Marks(marks []view.Mark, logID string, ends []waltz.ID) (ok boo
 	return r.ProblemCount == before
 }
 
-// Letters adds to the report that a view is incomplete, if it has open dead letters.
+// Letters adds to the report that a view is incomplete, if it has open dead letters. It also
+// adds each void transaction that the view has applied.
 func (r *Report) Letters(l view.Letters) {
+	for _, o := range l.VoidApplied {
+		r.differs("it has applied transaction %d of partition %d, which is void: rebuild it in a new database", o.ID, o.Partition)
+	}
+
 	letters := "1 dead letter is open:"
 	switch r.DeadLetters = l.Open; l.Open {
 	case 0:

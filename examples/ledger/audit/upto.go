@@ -12,10 +12,12 @@ import (
 
 // logUpTo hides the end of a log. It shows each partition only up to a transaction that the
 // audit chooses. So a view of it has exactly the same high-water marks as another view.
+// It also hides the entries that the other view knows to be void.
 type logUpTo struct {
 	applier.Log
 	mu    sync.Mutex
 	ends  []waltz.ID
+	voids voids         // is replaced, but never changed
 	moved chan struct{} // closed when ends change
 }
 
@@ -23,10 +25,15 @@ func newLogUpTo(log applier.Log) *logUpTo {
 	return &logUpTo{Log: log, ends: slices.Repeat([]waltz.ID{waltz.None}, log.Partitions()), moved: make(chan struct{})}
 }
 
-// goOn moves the ends forward. It never moves one back.
-func (l *logUpTo) goOn(ends []waltz.ID) {
+// VoidFree implements applier.VoidFree. The applier could not find all void transactions itself,
+// because the record that declares one void may be above the end.
+func (l *logUpTo) VoidFree() {}
+
+// goOn moves the ends forward. It never moves one back. v has the void transactions up to the new ends.
+func (l *logUpTo) goOn(ends []waltz.ID, v voids) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.voids = v
 	for p, end := range ends {
 		l.ends[p] = max(l.ends[p], end)
 	}
@@ -38,6 +45,16 @@ func (l *logUpTo) end(p waltz.Partition) (end waltz.ID, moved <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.ends[p], l.moved
+}
+
+// blankVoids removes the entries of a batch's void transactions.
+func (l *logUpTo) blankVoids(b waltz.Batch) waltz.Batch {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, c := range b.Transactions {
+		b.Transactions[i] = l.voids.blank(c)
+	}
+	return b
 }
 
 // HighWaterMark implements applier.Log.
@@ -76,7 +93,7 @@ func (f *feedUpTo) Next(ctx context.Context, most int) (waltz.Batch, error) {
 				return waltz.Batch{}, context.Cause(ctx)
 			}
 		case f.held.HighWaterMark > f.mark:
-			return f.take(end), nil
+			return f.log.blankVoids(f.take(end)), nil
 		default:
 			var err error
 			if f.held, err = f.Feed.Next(ctx, most); err != nil {

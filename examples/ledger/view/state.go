@@ -14,12 +14,23 @@ type Mark struct {
 	LogID     string
 }
 
-// Letters tells which transactions the view has passed without applying them.
+// Letters tells which transactions the view has passed without applying them, and which are void.
 type Letters struct {
 	Open      int           // how many are neither applied nor discarded; above 0: the view is incomplete
 	First     ledger.Origin // the first of these
 	Discarded map[ledger.Origin]bool
+
+	// Void has the transactions that an operator has declared void, as far as the view has read the log.
+	Void map[ledger.Origin]bool
+	// VoidApplied has those of them that the view had applied by then. Its tables are wrong.
+	VoidApplied []ledger.Origin
 }
+
+// The error codes of the discarded letters that Waltz stores for void transactions.
+const (
+	codeVoid        = "void"
+	codeVoidApplied = "void_applied"
+)
 
 // ReadMarks reads the high-water marks of the view's partitions, from a table of Waltz.
 func ReadMarks(ctx context.Context, q Querier) (all []Mark, err error) {
@@ -36,21 +47,34 @@ WHERE m.name = ? AND m.version = 1 ORDER BY m.partition`, Name)
 // ReadLetters reads which transactions were not applied, from a table of Waltz.
 func ReadLetters(ctx context.Context, q Querier) (l Letters, err error) {
 	l.Discarded = map[ledger.Origin]bool{}
+	l.Void = map[ledger.Origin]bool{}
 	err = each(ctx, q, func(rows Rows) error {
 		var o ledger.Origin
-		var state string
-		if err := rows.Scan(&o.Partition, &o.ID, &state); err != nil {
+		var state, code string
+		if err := rows.Scan(&o.Partition, &o.ID, &state, &code); err != nil {
 			return err
 		}
 		if state == "discarded" {
-			l.Discarded[o] = true
+			l.addDiscarded(o, code)
 			return nil
 		}
 		if l.Open++; l.Open == 1 {
 			l.First = o
 		}
 		return nil
-	}, `SELECT d.partition, d.transaction_id, d.state FROM waltz_dead_letters d
+	}, `SELECT d.partition, d.transaction_id, d.state, d.error_code FROM waltz_dead_letters d
 WHERE d.name = ? AND d.version = 1 ORDER BY d.partition, d.transaction_id`, Name)
 	return l, wrap(err, "read the view's dead letters")
+}
+
+func (l *Letters) addDiscarded(o ledger.Origin, code string) {
+	switch code {
+	case codeVoid:
+		l.Void[o] = true
+	case codeVoidApplied:
+		l.Void[o] = true
+		l.VoidApplied = append(l.VoidApplied, o)
+	default:
+		l.Discarded[o] = true
+	}
 }

@@ -39,7 +39,7 @@ func TestLook(t *testing.T) {
 		require.NoError(t, db.Look(t.Context(), func(ctx context.Context, ask view.Querier) error {
 			letters, err := view.ReadLetters(ctx, ask)
 			require.NoError(t, err)
-			require.Equal(t, view.Letters{Discarded: map[ledger.Origin]bool{}}, letters)
+			require.Equal(t, view.Letters{Discarded: map[ledger.Origin]bool{}, Void: map[ledger.Origin]bool{}}, letters)
 			before, err := view.ReadSums(ctx, ask)
 			require.NoError(t, err)
 			s.apply(t, record(0, 1, movement(ledger.KindOut, 4, 3, 30, 4, -2)))

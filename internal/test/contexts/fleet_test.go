@@ -98,7 +98,7 @@ func (d *drill) install(s *site, r release) {
 
 // flags returns the arguments with which the program is a release at a site.
 func (d *drill) flags(s *site, r release, more ...string) []string {
-	args := []string{"-log", d.log, "-db", s.db, fmt.Sprint("-memory=", s.memory), "-ignore", supportPrefix + "*"}
+	args := []string{"-log", d.log, "-db", s.db, fmt.Sprint("-memory=", s.memory), "-ignore", supportPrefix + "*", "-batch-bytes", fmt.Sprint(batchBytes)}
 	for kind, l := range r {
 		for _, name := range map[level][]string{ignored: {"-ignore"}, plain: {"-kinds"}, withFee: {"-kinds", "-fees"}, late: {"-kinds", "-from-now-on"}}[l] {
 			args = append(args, name, kind)

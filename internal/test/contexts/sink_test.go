@@ -25,6 +25,7 @@ source:
     debit: { request: int64, amount: int64 }
   ignore: ["support.*"]
 target: %s
+batch: { bytes: %d }
 views:
   - table: turnover
     key: [request]
@@ -43,7 +44,7 @@ type sink struct {
 
 func (d *drill) newSink() *sink {
 	s := &sink{file: filepath.Join(d.dir, "turnover.yaml"), db: "sqlite://" + filepath.Join(d.dir, "turnover.db"), model: newSinkModel()}
-	require.NoError(d.t, os.WriteFile(s.file, fmt.Appendf(nil, sinkFile, d.log, s.db), 0o600))
+	require.NoError(d.t, os.WriteFile(s.file, fmt.Appendf(nil, sinkFile, d.log, s.db, batchBytes), 0o600))
 	s.status = statustest.New(d.t, &programs, "--sink", s.file)
 	return s
 }

@@ -29,11 +29,21 @@ func (d *drill) commitSupport(kind string) (at position) {
 	return at
 }
 
-// deploySupport is a release of the third team, which declares a new kind and uses it at once.
-func (d *drill) deploySupport() {
+// deploySupport is a release of the third team, which declares a new kind and uses it at once. It returns the kind.
+func (d *drill) deploySupport() string {
 	kind := d.newSupportKind()
 	require.NoError(d.t, d.client.DeclareKinds(d.patient(), kind))
 	d.commitSupport(kind)
+	return kind
+}
+
+// fillBatch commits so many events of the third team that the wallets' next event is in another batch than their last.
+func (d *drill) fillBatch() {
+	const skippedBytes = 64 // what an event counts in a batch without its data
+	kind := d.deploySupport()
+	for range batchBytes / skippedBytes {
+		d.commitSupport(kind)
+	}
 }
 
 // undeclaredKind makes both services wait, because a prefix can't match a header without a name.

@@ -14,6 +14,10 @@ import (
 
 // The stories of this file void no credits. Later debits may depend on one, so its loss could rightly overdraw a wallet.
 
+// batchBytes limits the batches of all readers. A reader notices a void record in the batch of its transaction even
+// without a search of the log, and with the default limit, the drill's whole log would fit into one batch.
+const batchBytes = 8 << 10
+
 const appliedVoid = "which an operator has declared void since"
 
 // declareVoid voids a transaction that no status has named.
@@ -67,9 +71,12 @@ func (d *drill) stopWith(memo string, through *site, stopping ...*site) {
 	}
 }
 
-func (d *drill) stopBoth(own, other *site) { d.stopWith(strings.Repeat("long", 10), own, own, other) }
+// stopBoth sends a debit whose memo is too long for both databases, and fills a batch.
+func (d *drill) stopBoth(own, other *site) {
+	d.stopWith(strings.Repeat("x", batchBytes), own, own, other)
+}
 
-// badEvent voids a debit before any reader has applied it. Its memo is too long for both databases.
+// badEvent voids a debit before any reader has applied it.
 func (d *drill) badEvent(own, other *site) {
 	d.stopSink()
 	d.stopBoth(own, other)
@@ -117,6 +124,7 @@ func (d *drill) restoreDumps(own, other *site) {
 	d.checkSink()
 	between := d.dump(own)
 
+	d.fillBatch()
 	d.callers.traffic()
 	d.declareVoid(at)
 	d.start(other)

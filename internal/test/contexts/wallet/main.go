@@ -24,6 +24,7 @@ type config struct {
 	release
 	log, db, listen, scratch string
 	memory, onlyMigrate      bool
+	batchBytes               int
 }
 
 func main() {
@@ -39,6 +40,7 @@ func main() {
 	flag.StringVar(&c.db, "db", "", "the database of the view")
 	flag.StringVar(&c.listen, "listen", "", "address for HTTP requests")
 	flag.StringVar(&c.scratch, "verify", "", "replay the log in this empty database, compare the tables, and exit")
+	flag.IntVar(&c.batchBytes, "batch-bytes", 0, "limit of a batch's data; 0 is the default")
 	flag.BoolVar(&c.memory, "memory", false, "decide on balances in memory")
 	flag.BoolVar(&c.onlyMigrate, "migrate", false, "create or update the tables, and exit")
 	flag.Parse()
@@ -76,6 +78,7 @@ func (d database[Tx, S]) run(ctx context.Context, c config) error {
 	defer func() { _ = client.Close() }()
 
 	options := applier.Options{Name: "wallet", Edition: 2, Ignore: c.ignore, Migrate: applier.MigrateCheck, PipelineExec: true, Logger: slog.Default()}
+	options.BatchBytesMax = c.batchBytes
 	options.Heartbeat = &applier.Heartbeat{Dialect: d.dialect, OpenDB: func() (*sql.DB, error) { return d.openDB(c.db) }}
 	if c.scratch != "" {
 		result, err := d.verify(ctx, client, c.db, options, verify.Options{Scratch: c.scratch, Migrate: schema.Up}, d.handlers(c.release)...)

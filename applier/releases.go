@@ -36,6 +36,9 @@ func (a *Applier[Tx, S]) newRegister() (*kinds.Register, error) {
 		}
 	}
 	for _, kind := range a.o.Ignore {
+		if advice := txn.MisspelledPrefix(kind); advice != "" {
+			a.logger.Warn("Options.Ignore: " + advice)
+		}
 		r.IgnoredPrefixes.Add(kind) // a kind may also have exactly this name
 		header := concern.HeaderOf(kind)
 		if _, handled := r.Handles[header]; handled {

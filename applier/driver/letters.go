@@ -60,7 +60,7 @@ type Discarder interface {
 // Voider is a [Letters] that stores which transactions are void.
 type Voider interface {
 	// Void leaves a discarded letter for a void transaction, and raises the epoch, unless there is such a letter
-	// already. An open letter becomes discarded. If the mark has passed the transaction without a letter, and
+	// already. An open letter becomes discarded, and an operator's discard gets the code of a void. If the mark has passed the transaction without a letter, and
 	// handled is true, then the tables have applied it, and the letter gets a code that says so. Void returns
 	// the code that it has stored, or "" if nothing has changed.
 	Void(ctx context.Context, r Ref, l Letter, handled bool) (code string, _ error)

@@ -160,7 +160,12 @@ func Commits(kinds ...string) Event {
 // but no shared column, unless that service declares it with [Event.OwnColumnsOnly].
 // All other undeclared kinds are skipped anyway, unless they take locks and the service has edition 2 or
 // [Options.BlockUnknownKinds]. Ignore also takes the name of a reaction that the service has dropped.
-func Ignore(kind string) Event { return IgnoreHeader(txn.HeaderOf(kind)) }
+//
+// A prefix, as in "support.*", covers the kinds with locks whose declared names begin so. It does not cover a kind that
+// the service has applied, or with which another service changes the same tables or entities.
+func Ignore(kind string) Event {
+	return Event{kind: model.Declaration{Header: txn.HeaderOf(kind), Ignored: true, IgnoredAs: kind}}
+}
 
 // IgnoreHeader is like [Ignore], for a kind whose header does not come from its name.
 func IgnoreHeader(h waltz.Header) Event {

@@ -34,6 +34,7 @@ ignored kinds matches only declared names. A log keeps up to 1,000 names, foreve
 }
 
 func (flags *logKindsFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	cmd.readsLog = len(flags.declare) == 0
 	return onLog(ctx, cmd, func(c *waltz.Client) error {
 		limited, cancel := cmd.withTimeout(ctx)
 		defer cancel()

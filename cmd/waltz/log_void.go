@@ -28,8 +28,9 @@ Upgrade all readers first. Waltz 0.8.0 and earlier still apply a void transactio
 pass the record, but may stop at it with StopUnknown, or if a handler or rule takes all kinds.
 
 The transaction keeps its idempotency key, so book it again with a new one. Effects that
-have run are not undone. Its open tasks may still run in a service that has applied it: end
-them there with waltz reaction discard --open, and its --partition and --id.`
+have run are not undone. The events that reactions have committed because of it stay, and
+their open tasks will run, as may its own. So first pause those reactions. Then find such
+tasks with waltz reaction list, and end them with waltz reaction discard --open.`
 
 type logVoidFlags struct {
 	id     int64
@@ -90,8 +91,10 @@ func (flags *logVoidFlags) check(cmd *invocation) error {
 		return usagef("--discards-of takes the transactions and reasons from the view: leave out --partition, --id and --reason")
 	case ofView && cmd.db == "":
 		return usagef("--discards-of needs --db, or WALTZ_DB")
-	case !ofView && (!cmd.given("id") || strings.TrimSpace(flags.reason) == ""):
-		return usagef("waltz log void needs --id and --reason, or --discards-of")
+	case !ofView && !cmd.given("id"):
+		return usagef("waltz log void needs --id, or --discards-of")
+	case !ofView && strings.TrimSpace(flags.reason) == "":
+		return usagef("waltz log void needs --reason")
 	}
 	return checkID(cmd, flags.id)
 }
@@ -163,13 +166,13 @@ func (flags *logVoidFlags) declare(ctx context.Context, cmd *invocation, c *walt
 	fmt.Fprintf(cmd.stderr, "%s\n\n", voidAdvice)
 	for _, v := range all {
 		if open(v) {
-			fmt.Fprintf(cmd.stderr, "transaction %d:%d, of the kind %q, committed at %s, with the key %q:\n  %s\n",
-				v.Partition, v.ID, v.Kind, v.Time.Format(time.RFC3339), v.Key, previewUpTo(v.Committed, historyPreviewMax))
+			fmt.Fprintf(cmd.stderr, "transaction %d:%d, of the kind %q, committed at %s, with the key %q:\n  %s\n  reason: %q\n",
+				v.Partition, v.ID, v.Kind, v.Time.Format(time.RFC3339), v.Key, previewUpTo(v.Committed, historyPreviewMax), v.Reason)
 		}
 	}
 	confirmed := flags.yes || !cmd.wantsJSON() && prompt.Yes(ctx, cmd.stdin, cmd.stderr, "This can't be undone. If it never happened, for any reader, type yes: ")
 	if !confirmed {
-		return errors.New("nothing was declared void: confirm at a terminal, or add --yes")
+		return errors.New("nothing was declared void: to confirm, type yes at a terminal, or add --yes")
 	}
 
 	naming, cancel := cmd.withTimeout(ctx)

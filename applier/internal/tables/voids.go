@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -63,7 +62,7 @@ func (t *Tables) void(ctx context.Context, x *tx, r driver.Ref, l driver.Letter,
 
 	old := &stored[0]
 	sameTransaction := old.Header == l.Header && (l.Skipped || bytes.Equal(old.Data, l.Data))
-	confirms := l.Code == viewstate.CodeVoid && strings.HasPrefix(old.Code, viewstate.VoidUntilPrefix)
+	confirms := l.Code == viewstate.CodeVoid && old.Code != viewstate.CodeVoid && old.Code != viewstate.CodeVoidApplied
 	switch {
 	case old.Code == driver.CodeHole:
 		return "", nil

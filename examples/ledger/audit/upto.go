@@ -25,10 +25,6 @@ func newLogUpTo(log applier.Log) *logUpTo {
 	return &logUpTo{Log: log, ends: slices.Repeat([]waltz.ID{waltz.None}, log.Partitions()), moved: make(chan struct{})}
 }
 
-// VoidFree implements applier.VoidFree. The applier could not find all void transactions itself,
-// because the record that declares one void may be above the end.
-func (l *logUpTo) VoidFree() {}
-
 // goOn moves the ends forward. It never moves one back. v has the void transactions up to the new ends.
 func (l *logUpTo) goOn(ends []waltz.ID, v voids) {
 	l.mu.Lock()

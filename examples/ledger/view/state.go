@@ -2,6 +2,7 @@ package view
 
 import (
 	"context"
+	"strings"
 
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/waltz"
@@ -68,12 +69,12 @@ WHERE d.name = ? AND d.version = 1 ORDER BY d.partition, d.transaction_id`, Name
 }
 
 func (l *Letters) addDiscarded(o ledger.Origin, code string) {
-	switch code {
-	case codeVoid:
-		l.Void[o] = true
-	case codeVoidApplied:
+	switch {
+	case code == codeVoidApplied:
 		l.Void[o] = true
 		l.VoidApplied = append(l.VoidApplied, o)
+	case strings.HasPrefix(code, codeVoid): // a suffix says that the view has yet to reach the record
+		l.Void[o] = true
 	default:
 		l.Discarded[o] = true
 	}

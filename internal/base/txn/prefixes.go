@@ -1,6 +1,8 @@
 package txn
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -20,4 +22,15 @@ func (p *Prefixes) Add(pattern string) bool {
 // Match reports whether the name of a kind has one of the prefixes.
 func (p Prefixes) Match(kind string) bool {
 	return slices.ContainsFunc(p, func(prefix string) bool { return strings.HasPrefix(kind, prefix) })
+}
+
+// MisspelledPrefix returns advice for a text that looks like a pattern for [Prefixes.Add], but matches nothing. For any
+// other text, it returns "".
+func MisspelledPrefix(text string) string {
+	team := strings.Trim(text, " .*")
+	looksLikeOne := strings.Contains(text, "*") || strings.HasSuffix(text, ".")
+	if !looksLikeOne || team != "" && text == team+".*" {
+		return ""
+	}
+	return fmt.Sprintf("%q is no prefix, and ignores only a kind with exactly that name: write a prefix as in %q", text, cmp.Or(team, "support")+".*")
 }

@@ -192,6 +192,7 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 			f.Command = v.details
 		}
 	}
+	in.judgeReplacedVoids(ctx, v)
 	notes := slices.DeleteFunc(slices.Clone(v.Findings), func(f Finding) bool { return f.Level.Problem() })
 	v.Findings = append(problems(v.Findings), notes...)
 }

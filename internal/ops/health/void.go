@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/waltz"
@@ -52,6 +54,25 @@ func (in *inspector) judgeVoids(ctx context.Context, v *View, db viewdb.DB) erro
 	return err
 }
 
+// judgeReplacedVoids is judgeVoids for a version of a service that a later one has replaced. Without a higher Fence,
+// its instances still decide.
+func (in *inspector) judgeReplacedVoids(ctx context.Context, v *View) {
+	f := xslices.Find(in.fleets, func(f fleet) bool { return f.name == v.Name })
+	serves := func(b heartbeat.Beat) bool { return b.Version == v.Version && b.Waiting == "" }
+	if v.Role != Retired || !slices.ContainsFunc(f.alive(), serves) {
+		return
+	}
+
+	_ = viewdb.With(v.place.Address, func(db viewdb.DB) error { // nothing else about a replaced version is a problem
+		all, err := db.State().UnsettledVoids(ctx, v.stored())
+		if applied := slices.DeleteFunc(all, func(u viewstate.UnsettledVoid) bool { return !u.Applied }); len(applied) > 0 {
+			const text = "It has applied the void transaction %s, and its instances still decide on those wrong tables. Stop them."
+			v.addWith(runbook.DeadLetters, Bad, fmt.Sprintf(text, describeVoids(applied)), v.details)
+		}
+		return err
+	})
+}
+
 func describeVoids(all []viewstate.UnsettledVoid) string {
 	text := fmt.Sprintf("%d:%d", all[0].Partition, all[0].ID)
 	if len(all) > 1 {
@@ -70,7 +91,7 @@ func (v *View) addAppliedVoids(all []viewstate.UnsettledVoid) {
 	case v.kind == "sink":
 		text += "Replace this version by one that was begun after that. This lists the void transactions:"
 	case v.kind == "service":
-		text += "Deploy a higher Version. This lists the void transactions:"
+		text += "Deploy a higher Version, and a higher Fence, which keeps the old instances from deciding. This lists the void transactions:"
 	default:
 		text += "Stop its instances, and rebuild it in a new schema or database. This lists the void transactions:"
 	}

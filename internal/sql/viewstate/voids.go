@@ -15,13 +15,13 @@ const (
 	CodeVoid = "void"
 	// CodeVoidApplied means that the tables had applied the transaction before it became void. They are wrong.
 	CodeVoidApplied = "void_applied"
-	// VoidUntilPrefix begins the results of [CodeVoidUntil].
-	VoidUntilPrefix = "void until "
+	// voidUntilPrefix begins the results of [CodeVoidUntil].
+	voidUntilPrefix = "void until "
 )
 
 // CodeVoidUntil returns the code for a transaction that a view skips because of a record that it has yet to reach.
 // There the code becomes [CodeVoid]. If it does not, the log has lost the record, and the tables are wrong.
-func CodeVoidUntil(record txn.ID) string { return fmt.Sprint(VoidUntilPrefix, int64(record)) }
+func CodeVoidUntil(record txn.ID) string { return fmt.Sprint(voidUntilPrefix, int64(record)) }
 
 // IsVoid reports whether the code of a discarded letter is that of a void transaction.
 func IsVoid(code string) bool { return strings.HasPrefix(code, CodeVoid) }
@@ -44,7 +44,7 @@ func (s Store) UnsettledVoids(ctx context.Context, v View) (all []UnsettledVoid,
 	var u UnsettledVoid
 	var code string
 	err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version, CodeVoid + "_%"}, []any{&u.Partition, &u.ID, &code, &u.Mark}, func() {
-		record, _ := strconv.ParseInt(strings.TrimPrefix(code, VoidUntilPrefix), 10, 64) // the other code has no number
+		record, _ := strconv.ParseInt(strings.TrimPrefix(code, voidUntilPrefix), 10, 64) // the other code has no number
 		u.Applied = code == CodeVoidApplied
 		u.Record = txn.ID(record)
 		all = append(all, u)

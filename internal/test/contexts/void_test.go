@@ -2,7 +2,6 @@ package contexts
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -140,8 +139,9 @@ func (d *drill) restoreDumps(own, other *site) {
 // recordDiscards discards a debit in both services, and later records one service's discards in the log.
 func (d *drill) recordDiscards(own, other *site) {
 	d.stopBoth(own, other)
+	var at position
 	for _, s := range []*site{own, other} {
-		at := d.positionIn(d.awaitProblem(s, "has stopped before transaction"))
+		at = d.positionIn(d.awaitProblem(s, "has stopped before transaction"))
 		d.mustRun(s, d.waltz, "dead", "discard", "--view", "wallet", "--db", s.db, "--log", d.log,
 			"--partition", fmt.Sprint(at.Partition), "--id", fmt.Sprint(at.ID), "--reason", "drill")
 		s.model.discards[at] = true
@@ -149,10 +149,10 @@ func (d *drill) recordDiscards(own, other *site) {
 	}
 	d.check()
 
-	// Earlier stories may have discarded events of a kind that the other service has applied.
+	// Earlier stories may have discarded events of a kind that only the other service handles. Those must still count.
 	d.callers.start()
 	d.mustRun(own, d.waltz, "log", "void", "--log", d.log, "--discards-of", "wallet", "--db", own.db, "--yes")
-	maps.Copy(d.voids, own.model.discards)
+	d.voids[at] = true
 	d.repairVoids()
 }
 

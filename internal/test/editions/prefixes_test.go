@@ -70,6 +70,28 @@ func TestAPrefixHidesNoOtherKind(t *testing.T) {
 	require.Equal(t, []int{1, 2}, s.amounts())
 }
 
+func TestAMisspelledPrefixIsLogged(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, newSQLite(t))
+
+	in, err := s.open(second("support*", "support.", "support.**", " support.*", "*", ".*", "billing.*", "support.opened"), on(paid))
+
+	require.NoError(t, err)
+	require.Equal(t, 6, strings.Count(in.output.String(), `write a prefix as in \"support.*\"`), in.output)
+	require.Equal(t, 6, strings.Count(in.output.String(), "\n"))
+}
+
+func TestANameIsDeclaredInALogInPostgreSQL(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	s := &site{t: t, log: newDatabase(t, "postgresql")}
+	s.succeeds(`waltz log append --log "$LOG" --kind paid {}`)
+
+	s.succeeds(`waltz log kinds --log "$LOG" --declare support.opened`)
+
+	require.Contains(t, s.succeeds(`waltz log kinds --log "$LOG"`), "support.opened")
+}
+
 func TestAViewWaitsUntilTheNameOfAKindIsDeclared(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()

@@ -86,10 +86,14 @@ func TestAServiceThatHasAppliedAVoidTransactionIsBadUntilItsNextVersion(t *testi
 	verified, err := service.Verify(patient(t), s.serviceOptions(1), plainPayments)
 	require.NoError(t, err)
 	require.False(t, verified.OK())
-	stop()
+	plan, err := service.Plan(patient(t), s.serviceOptions(1), plainPayments)
+	require.NoError(t, err)
+	require.Contains(t, plan.String(), "which is void now")
 
 	second, _ := s.serve(2, plainPayments)
 	require.Equal(t, 7, s.balance(second))
+	s.status().Turns(runbook.DeadLetters, "its instances still decide")
+	stop()
 	s.status().TurnsGreen()
 	verified, err = service.Verify(patient(t), s.serviceOptions(2), plainPayments)
 	require.NoError(t, err)
@@ -175,4 +179,18 @@ views: [{ table: payments, key: { amount: d.amount }, count: times }]`, s.db, s.
 	s.succeeds("waltz sink verify " + path)
 	require.NotContains(t, s.succeeds("waltz sink status "+path), "void")
 	require.NotContains(t, s.succeeds("waltz sink dry-run --from 0 --to 2 --output json "+path), `"after":["2"`)
+}
+
+func TestAServiceIgnoresAPrefix(t *testing.T) {
+	t.Parallel()
+	s := newServedSite(t, newSQLite(t))
+	s.declare(ticketOpened, refunded)
+	serving, _ := s.serve(1, plainPayments, service.Ignore("support.*"))
+	ticket := waltz.LockName("ticket").ID(1).Append()
+
+	s.put(ticketOpened, 1, ticket)
+	other := s.put(refunded, 1, ticket)
+
+	require.NoError(t, serving.CatchUp(patient(t)))
+	require.Equal(t, []string{fmt.Sprint(other, " dead no handler")}, s.letterCodes())
 }

@@ -292,8 +292,9 @@ func TestDiscardsAreRecordedInTheLog(t *testing.T) {
 	s.start(second(), on(paid)).stopsAt(wrong)
 	require.Contains(t, s.succeeds(discarding("books", wrong)), "all other views, services and sinks keep it")
 	ofAnotherTeam := s.put(refunded, 1, account)
-	s.start(second(), on(paid))
+	waiting := s.start(second(), on(paid))
 	s.succeeds(s.status().Turns(runbook.DeadLetters, "waits before transaction 1").Command)
+	waiting.reaches(ofAnotherTeam).stop()
 	require.Contains(t, s.fails(`waltz log void --log "$LOG" --db "$DB" --discards-of books`), fmt.Sprintf("0:%d, which may be another team's", ofAnotherTeam))
 	const record = `waltz log void --log "$LOG" --db "$DB" --yes --output json 2>/dev/null --discards-of `
 	s.fails(record + "misspelled")

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
@@ -191,6 +192,9 @@ func (s *Sink) Ruled() []int32 {
 func (c *compiler) ignore(kinds []yamlfile.Text) {
 	ruled := c.sink.Ruled()
 	for _, kind := range kinds {
+		if advice := txn.MisspelledPrefix(kind.Value); advice != "" {
+			c.list.Warn(kind.At, codeRule, "%s", advice)
+		}
 		c.sink.IgnoredPrefixes.Add(kind.Value) // a kind may also have exactly this name
 		header, err := expr.Kinds{}.Add(kind.Value)
 		switch {

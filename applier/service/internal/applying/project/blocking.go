@@ -73,7 +73,7 @@ var errUnknownKind = errors.New("the kind is neither declared nor ignored")
 func (d *Decoder) checkUnsigned(t *model.Transaction) {
 	c := &t.Committed
 	retried := c.Stamp == 0 // a dead letter has lost its locks
-	if len(d.Program.Subjects) == 0 || !retried && !d.mayLockRows(c) {
+	if len(d.Program.Subjects) == 0 || !retried && !d.mayLockRows(c) || d.hasIgnoredPrefix(c.Header) {
 		return
 	}
 	if d.BlockUnknownKinds {
@@ -101,6 +101,12 @@ func (d *Decoder) mayLockRows(c *waltz.Committed) bool {
 	return unknown > 0
 }
 
+// hasIgnoredPrefix reports whether the name of a kind begins with a prefix that the service ignores.
+func (d *Decoder) hasIgnoredPrefix(h waltz.Header) bool {
+	prefixes := d.Program.IgnoredPrefixes
+	return len(prefixes) > 0 && prefixes.Match(d.kindName(h))
+}
+
 // isCapture reports whether a kind belongs to a capture. Before 0.5.0, its records lacked the bookkeeping lock.
 func isCapture(kind string) bool { return strings.HasPrefix(kind, "waltz.capture.") }
 
@@ -126,7 +132,7 @@ func (d *Decoder) Blocks(c *waltz.Committed) bool {
 			return true
 		}
 	}
-	return !d.Signature.OtherService(c) && d.mayLockRows(c) && !isCapture(d.kindName(c.Header))
+	return !d.Signature.OtherService(c) && d.mayLockRows(c) && !isCapture(d.kindName(c.Header)) && !d.hasIgnoredPrefix(c.Header)
 }
 
 func (d *Decoder) blockUnknown(t *model.Transaction) {

@@ -44,6 +44,7 @@ type Declaration struct {
 	OwnColumnsOnly bool     // see [Kind.PrivateIn]
 
 	Ignored   bool     // the service skips the kind; only Name and Header are set
+	IgnoredAs string   // the argument of Ignore, which may be a prefix
 	Ignoring  []string // fields, tables and entities that the kind skips on purpose
 	OwnFields []string // fields that other services may skip
 	FromNowOn bool     // the tables don't need the transactions that have passed

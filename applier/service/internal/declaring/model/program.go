@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -15,16 +16,17 @@ import (
 // Program is everything that a service declares about transactions. Nothing changes it after
 // [NewProgram].
 type Program struct {
-	Kinds    []*Kind
-	ByType   map[reflect.Type]*Kind
-	ByHeader map[waltz.Header]*Kind
-	Ignored  map[waltz.Header]bool
-	Subjects map[waltz.LockName][]*Subject // an entity may be declared several times
-	Tables   []*Table
-	Followed map[*Table]bool // those of Tables that followed kinds change; Subjects lacks them
-	Reports  []*Report
-	Spread   bool     // something is placed outside of partition 0
-	Warnings []string // about the types
+	Kinds           []*Kind
+	ByType          map[reflect.Type]*Kind
+	ByHeader        map[waltz.Header]*Kind
+	Ignored         map[waltz.Header]bool
+	IgnoredPrefixes txn.Prefixes
+	Subjects        map[waltz.LockName][]*Subject // an entity may be declared several times
+	Tables          []*Table
+	Followed        map[*Table]bool // those of Tables that followed kinds change; Subjects lacks them
+	Reports         []*Report
+	Spread          bool     // something is placed outside of partition 0
+	Warnings        []string // about the types
 
 	ListsCommits bool // see [Kind.Unlisted]
 
@@ -86,6 +88,7 @@ func (p *Program) add(d Declaration) error {
 		return nil
 	case d.Ignored:
 		p.Ignored[d.Header] = true
+		p.IgnoredPrefixes.Add(d.IgnoredAs)
 		return nil
 	case d.Decode == nil:
 		return errors.New("an Event is empty: make them with Apply or On")

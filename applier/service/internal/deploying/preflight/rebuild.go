@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
@@ -144,6 +145,20 @@ func findVoids(ctx context.Context, f *inspection) (err error) {
 	f.scan.Voids, err = void.All(ctx, f.Log, f.partitions())
 	if errors.Is(err, waltz.ErrTrimmed) { // each replay reports that
 		return nil
+	}
+	return err
+}
+
+// checkAppliedVoids names the cause of the differences that a replay finds in tables with a void transaction.
+func checkAppliedVoids(ctx context.Context, f *inspection) error {
+	if len(f.scan.Voids) == 0 || f.replayable(f.own) != nil {
+		return nil //nolint:nilerr // such tables have no letters to read
+	}
+
+	all, err := f.own.State().UnsettledVoids(ctx, viewstate.Service(f.Name))
+	if i := slices.IndexFunc(all, func(u viewstate.UnsettledVoid) bool { return u.Applied }); i >= 0 {
+		const text = "the tables have applied the transaction %d:%d, which is void now, so their rows differ from a replay: raise Options.Version and Options.Fence"
+		f.found.Add(findings.Warning, findings.Service, f.Name, fmt.Sprintf(text, all[i].Partition, all[i].ID))
 	}
 	return err
 }

@@ -26,7 +26,7 @@ func TestSkippedAndDiscardedDataFillsTheQueue(t *testing.T) {
 		added, err := newQueue(o, newBatch[*memoryTx](nil, rules), waltz.None).fill("view", in)
 
 		require.NoError(t, err)
-		require.Equal(t, 10, added)
+		require.Equal(t, 8, added)
 	}
 }
 

@@ -37,12 +37,12 @@ func BenchmarkSchemaChecks(b *testing.B) {
 		pooled, err := url.Parse(address)
 		require.NoError(b, err)
 		pooled.Host = dbtest.PgBouncer(b, server, "transaction").Addr()
-		b.Run(fmt.Sprintf("others=%d/pooler=no", others), func(b *testing.B) { measureChecks(b, address) })
-		b.Run(fmt.Sprintf("others=%d/pooler=yes", others), func(b *testing.B) { measureChecks(b, pooled.String()) })
+		b.Run(fmt.Sprintf("others=%d/pooler=no", others), func(b *testing.B) { measureChecks(b, address, false) })
+		b.Run(fmt.Sprintf("others=%d/pooler=yes", others), func(b *testing.B) { measureChecks(b, pooled.String(), true) })
 	}
 }
 
-func measureChecks(b *testing.B, address string) {
+func measureChecks(b *testing.B, address string, pooler bool) {
 	ctx := b.Context()
 	d, err := openDatabase(ctx, address+"&pool_max_conns=1", "checks")
 	require.NoError(b, err)
@@ -71,7 +71,9 @@ func measureChecks(b *testing.B, address string) {
 		b.Run("of="+name, func(b *testing.B) {
 			times := map[bool][]time.Duration{}
 			for b.Loop() {
-				d.readers.ending.Wait()
+				if pooler { // otherwise the next snapshot ends the last one
+					d.readers.ending.Wait()
+				}
 				d.unchecked = !d.unchecked
 				began := time.Now()
 				require.NoError(b, call())

@@ -179,7 +179,7 @@ func (w *worker[Tx, S]) storeVoids(ctx context.Context, b *batch[Tx]) (stored bo
 
 // settleRecord is storeVoid for the transaction that a record names.
 func (w *worker[Tx, S]) settleRecord(ctx context.Context, r void.Record, code string) (changed bool, _ error) {
-	c := waltz.Committed{Partition: w.ref.Partition, ID: r.ID, Header: r.Header, Skipped: true}
+	c := waltz.Committed{Partition: w.ref.Partition, ID: r.ID, Header: r.Header, Time: r.Time, Skipped: true}
 	if log := w.a.voidSource(); log != nil {
 		found, err := peek(ctx, log, w.ref.Partition, r.ID)
 		if err == nil {

@@ -80,7 +80,7 @@ func (v *verification) readTarget(ctx context.Context, live sqltable.Handle) (*t
 // lacks reports whether the live view is known to lack a transaction, or must lack it.
 func (t *target) lacks(c waltz.Committed) bool {
 	last, excused := t.excused[c.Header][c.Partition]
-	return excused && c.ID <= last || t.letters[viewstate.Letter{Partition: c.Partition, ID: c.ID}] || t.voids.Has(&c)
+	return excused && c.ID <= last || t.letters[viewstate.Letter{Partition: c.Partition, ID: c.ID}] || t.voids.Hides(&c)
 }
 
 // continues reports whether a replay up to an earlier target is a part of the one up to t.

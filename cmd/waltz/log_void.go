@@ -30,7 +30,7 @@ pass the record, but may stop at it with StopUnknown, or if a handler or rule ta
 The transaction keeps its idempotency key, so book it again with a new one. Effects that
 have run are not undone. The events that reactions have committed because of it stay, and
 their open tasks will run, as may its own. So first pause those reactions. Then find such
-tasks with waltz reaction list, and end them with waltz reaction discard --open.`
+tasks with waltz reaction list --open, and end them with waltz reaction discard --open.`
 
 type logVoidFlags struct {
 	id     int64

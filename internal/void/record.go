@@ -17,6 +17,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/concern"
@@ -38,7 +39,9 @@ type Record struct {
 	Reason string       `json:"reason"`
 	By     string       `json:"by"`
 
-	At waltz.ID `json:"-"` // the ID of the record itself
+	// At and Time are the ID and the commit time of the record itself.
+	At   waltz.ID  `json:"-"`
+	Time time.Time `json:"-"`
 }
 
 // Transaction returns the record that makes c void, ready to append to c's partition. c must have its data.
@@ -59,6 +62,7 @@ func Parse(c *waltz.Committed) (r Record, valid bool) {
 	}
 
 	r.At = c.ID
+	r.Time = c.Time
 	earlier := 0 <= r.ID && r.ID < c.ID
 	return r, earlier && r.SHA256 != "" && !concern.IsOwnHeader(r.Header)
 }

@@ -58,7 +58,10 @@ func (in *inspector) judgeVoids(ctx context.Context, v *View, db viewdb.DB) erro
 // its instances still decide.
 func (in *inspector) judgeReplacedVoids(ctx context.Context, v *View) {
 	f := xslices.Find(in.fleets, func(f fleet) bool { return f.name == v.Name })
-	serves := func(b heartbeat.Beat) bool { return b.Version == v.Version && b.Waiting == "" }
+	serves := func(b heartbeat.Beat) bool {
+		fenced := slices.ContainsFunc(f.alive(), func(other heartbeat.Beat) bool { return other.Fence > b.Fence && other.Waiting == "" })
+		return b.Version == v.Version && b.Waiting == "" && !fenced
+	}
 	if v.Role != Retired || !slices.ContainsFunc(f.alive(), serves) {
 		return
 	}

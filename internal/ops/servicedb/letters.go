@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -157,6 +158,8 @@ func NoLetter(ctx context.Context, db driver.Letters, r driver.Row, id waltz.ID)
 	switch {
 	case err != nil:
 		return err
+	case found && l.Code == viewstate.CodeVoidApplied:
+		return fmt.Errorf("transaction %d of partition %d is void, but view %s has applied it: rebuild the view, or repair its rows by hand, and then add --repaired", id, r.Partition, r.Name)
 	case found && l.State == applier.LetterDiscarded:
 		return fmt.Errorf("letter %d of view %s, partition %d, was discarded by %s (%s): this can't be undone", id, r.Name, r.Partition, l.ChangedBy, l.Reason)
 	case found && l.Code == driver.CodeHole:

@@ -173,7 +173,8 @@ func Repaired(ctx context.Context, address string, r driver.Ref, id waltz.ID, re
 
 		found, err := db.Repaired(ctx, stored.Ref, id, reason, by)
 		if err == nil && !found {
-			return fmt.Errorf("view %s has no alarm about a void transaction %d:%d: waltz dead list --discarded shows those with the code %s",
+			return fmt.Errorf("this version of view %s has no alarm about a void transaction %d:%d: waltz dead list --discarded shows the letters "+
+				"with the code %s; for one of a service's later versions, add --version",
 				r.Name, r.Partition, id, viewstate.CodeVoidApplied)
 		}
 		return err

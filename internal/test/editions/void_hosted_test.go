@@ -184,11 +184,15 @@ views: [{ table: payments, key: { amount: d.amount }, count: times }]`, s.db, s.
 func TestAServiceIgnoresAPrefix(t *testing.T) {
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
-	s.declare(ticketOpened, refunded)
+	s.declare(refunded)
+	plan, err := service.Plan(patient(t), s.serviceOptions(1), plainPayments, service.Ignore("support*"))
+	require.NoError(t, err)
+	require.Contains(t, plan.String(), "is no prefix")
 	serving, _ := s.serve(1, plainPayments, service.Ignore("support.*"))
 	ticket := waltz.LockName("ticket").ID(1).Append()
 
 	s.put(ticketOpened, 1, ticket)
+	s.declare(ticketOpened) // as waltz log append and the gateway do, after the commit
 	other := s.put(refunded, 1, ticket)
 
 	require.NoError(t, serving.CatchUp(patient(t)))

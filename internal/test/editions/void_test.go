@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/memlog"
+	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/internal/base/parallel"
@@ -128,7 +129,7 @@ func TestAnAppliedVoidIsBadUntilARebuild(t *testing.T) {
 
 		// Without a rebuild, the operator repairs the rows, and says so.
 		s.exec(`DELETE FROM entries WHERE amount = 2`)
-		s.fails(discarding("books", wrong))
+		require.Contains(t, s.fails(discarding("books", wrong)), "add --repaired")
 		s.fails(discarding("books", last) + " --repaired")
 		s.succeeds(discarding("books", wrong) + " --repaired")
 		s.status().TurnsGreen()
@@ -335,8 +336,9 @@ func TestAStartClosesAllVoidLettersBeforeItRetriesOne(t *testing.T) {
 	for range 3 {
 		s.put(paid, 3)
 	}
+	last := s.void(held)
 
-	s.start(o, keyed).reaches(s.void(held))
+	s.start(o, keyed).reaches(last)
 
 	require.Equal(t, []int{3, 3, 3}, s.amounts())
 	require.Equal(t, []string{"0 discarded void", "1 discarded void"}, s.letterCodes())
@@ -385,7 +387,14 @@ type ownLog struct {
 func (l ownLog) VoidSource() applier.Log { return l.source }
 
 func (s *site) startOn(log applier.Log) *instance {
-	v, err := sqlite.OpenLog(s.t.Context(), log, s.db, applier.Options{Name: "books", Edition: 2}, on(paid).sqlite)
+	var v view
+	var err error
+	o := applier.Options{Name: "books", Edition: 2}
+	if strings.HasPrefix(s.db, "mysql:") {
+		v, err = mysql.OpenLog(s.t.Context(), log, s.db, o, on(paid).mysql)
+	} else {
+		v, err = sqlite.OpenLog(s.t.Context(), log, s.db, o, on(paid).sqlite)
+	}
 	require.NoError(s.t, err)
 	in := (&instance{view: v, t: s.t, output: &output{}}).run()
 	s.t.Cleanup(in.stop)
@@ -411,8 +420,9 @@ func TestAViewThatHasSkippedATransactionIsBadIfTheLogLosesItsRecord(t *testing.T
 }
 
 func TestAProgramsOwnLogIsNotSearchedButItsViewNoticesTheRecord(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
-	s := newSite(t, newSQLite(t))
+	s := newSite(t, newDatabase(t, "mariadb"))
 	wrong := s.put(paid, 2)
 	metered := &meteredLog{Log: applier.FromClient(s.client)}
 	in := s.startOn(metered).reaches(wrong)
@@ -420,5 +430,6 @@ func TestAProgramsOwnLogIsNotSearchedButItsViewNoticesTheRecord(t *testing.T) {
 	in.reaches(s.void(wrong))
 
 	require.EqualValues(t, 1, metered.feeds.Load())
+	require.Equal(t, []int{1}, column[int](s, `SELECT count(*) FROM waltz_dead_letters WHERE committed_at > '2000-01-01'`), "MySQL refuses a zero time")
 	require.Equal(t, []string{"0 discarded void_applied"}, s.letterCodes())
 }

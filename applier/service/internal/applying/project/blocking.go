@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -73,7 +75,7 @@ var errUnknownKind = errors.New("the kind is neither declared nor ignored")
 func (d *Decoder) checkUnsigned(t *model.Transaction) {
 	c := &t.Committed
 	retried := c.Stamp == 0 // a dead letter has lost its locks
-	if len(d.Program.Subjects) == 0 || !retried && !d.mayLockRows(c) || d.hasIgnoredPrefix(c.Header) {
+	if len(d.Program.Subjects) == 0 || !retried && !d.mayLockRows(c) || d.hasIgnoredPrefix(c) {
 		return
 	}
 	if d.BlockUnknownKinds {
@@ -101,10 +103,29 @@ func (d *Decoder) mayLockRows(c *waltz.Committed) bool {
 	return unknown > 0
 }
 
-// hasIgnoredPrefix reports whether the name of a kind begins with a prefix that the service ignores.
-func (d *Decoder) hasIgnoredPrefix(h waltz.Header) bool {
-	prefixes := d.Program.IgnoredPrefixes
-	return len(prefixes) > 0 && prefixes.Match(d.kindName(h))
+// Some writers declare a name only after its first commit. nameWait is how long after a commit the name may take to
+// come, and namePause the time between two lookups.
+const (
+	nameWait  = time.Second
+	namePause = 20 * time.Millisecond
+)
+
+// hasIgnoredPrefix reports whether the name of a transaction's kind begins with a prefix that the service ignores.
+func (d *Decoder) hasIgnoredPrefix(c *waltz.Committed) bool {
+	if len(d.Program.IgnoredPrefixes) == 0 {
+		return false
+	}
+
+	name := d.kindName(c.Header)
+	if name == "" && d.BlockUnknownKinds { // the transaction would become a dead letter
+		age := max(0, time.Since(c.Time)) // the log's clock may be ahead
+		ctx, cancel := context.WithTimeout(context.Background(), nameWait-age)
+		defer cancel()
+		for name == "" && retry.Sleep(ctx, namePause) == nil {
+			name = d.kindName(c.Header)
+		}
+	}
+	return d.Program.IgnoredPrefixes.Match(name)
 }
 
 // isCapture reports whether a kind belongs to a capture. Before 0.5.0, its records lacked the bookkeeping lock.
@@ -132,7 +153,7 @@ func (d *Decoder) Blocks(c *waltz.Committed) bool {
 			return true
 		}
 	}
-	return !d.Signature.OtherService(c) && d.mayLockRows(c) && !isCapture(d.kindName(c.Header)) && !d.hasIgnoredPrefix(c.Header)
+	return !d.Signature.OtherService(c) && d.mayLockRows(c) && !isCapture(d.kindName(c.Header)) && !d.hasIgnoredPrefix(c)
 }
 
 func (d *Decoder) blockUnknown(t *model.Transaction) {

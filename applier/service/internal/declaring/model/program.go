@@ -21,6 +21,7 @@ type Program struct {
 	ByHeader        map[waltz.Header]*Kind
 	Ignored         map[waltz.Header]bool
 	IgnoredPrefixes txn.Prefixes
+	Misspelled      []string                      // warnings about declarations that have no effect
 	Subjects        map[waltz.LockName][]*Subject // an entity may be declared several times
 	Tables          []*Table
 	Followed        map[*Table]bool // those of Tables that followed kinds change; Subjects lacks them
@@ -89,6 +90,9 @@ func (p *Program) add(d Declaration) error {
 	case d.Ignored:
 		p.Ignored[d.Header] = true
 		p.IgnoredPrefixes.Add(d.IgnoredAs)
+		if advice := txn.MisspelledPrefix(d.IgnoredAs); advice != "" {
+			p.Misspelled = append(p.Misspelled, "Ignore: "+advice)
+		}
 		return nil
 	case d.Decode == nil:
 		return errors.New("an Event is empty: make them with Apply or On")

@@ -50,6 +50,7 @@ func checksFor(now occasion) []check {
 		{name: "applied void transactions", when: inPlan, stored: checkAppliedVoids},
 		{name: "one read of the log", when: inPlan, stored: shareScan},
 		{name: "declarations", when: inPlan | atOpen, stored: checkDeclarations},
+		{name: "prefixes", when: inPlan | atOpen, stored: checkPrefixes},
 		{name: "succession", when: inPlan | atOpen, stored: checkSuccession},
 		{name: "placement", when: inPlan | atOpen, stored: checkPlacement},
 		{name: "indexes", when: inPlan | atOpen, stored: checkIndexes},

@@ -198,3 +198,11 @@ func (f *inspection) worstStanding(ctx context.Context) (worst fence.Standing, i
 	}
 	return worst, in, nil
 }
+
+// checkPrefixes warns of arguments of Ignore that were meant as prefixes.
+func checkPrefixes(_ context.Context, f *inspection) error {
+	for _, text := range f.Program.Misspelled {
+		f.found.Add(findings.Warning, findings.Service, f.Name, text)
+	}
+	return nil
+}

@@ -88,6 +88,9 @@ func (w *worker[Tx, S]) findVoids(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("view %s: %w", w.a.o.Name, err)
 	}
+	if end > s.upTo.ID && !w.following { // the view is catching up from here on, however slow the log's feeds are
+		w.setState(StateApplying, Fault{}, nil)
+	}
 	if n := end - s.upTo.ID; n > longSearch {
 		w.a.logger.Info("searching the log for void transactions before the first batch", "partition", w.ref.Partition, "transactions", int64(n))
 	}

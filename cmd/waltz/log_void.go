@@ -25,7 +25,8 @@ that refuses it, or to commit an event that compensates it, because later transa
 may depend on it. Those stay, and each view or sink that has applied it needs a rebuild.
 
 Upgrade all readers first. Waltz 0.8.0 and earlier still apply a void transaction. They
-pass the record, but may stop at it with StopUnknown, or if a handler or rule takes all kinds.
+pass the record, but may stop at it with StopUnknown, or if a handler or rule takes all
+kinds.
 
 The transaction keeps its idempotency key, so book it again with a new one. Effects that
 have run are not undone. The events that reactions have committed because of it stay, and
@@ -45,17 +46,17 @@ func newLogVoid() *command {
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "void",
 		Short: "Declare, for all readers, that a transaction never happened",
-		Long: `Append a record that declares a transaction void. Every view, service and sink that has not
-applied the transaction skips it, also in a rebuild. One that has stopped before it continues
-after a restart. This can't be undone, so the command shows the transaction, and asks. Where
-the log has roles, it needs read, append and admin.
+		Long: `Append a record that declares a transaction void. Every view, service and sink that has
+not applied the transaction skips it, also in a rebuild. One that has stopped before it
+continues after a restart. This can't be undone, so the command shows the transaction, and
+asks. Where the log has roles, it needs read, append and admin.
 
 ` + voidAdvice + `
 
 With --discards-of, the command declares void what waltz dead discard has discarded in one
-view, with the reasons that were given then. It leaves out the kinds that the view does not
-handle, because those may be another team's.`,
-		Example: `  waltz log void --log waltz://127.0.0.1:7171 --partition 0 --id 4711 --reason "booked again by hand"
+view, with the reasons that were given then. It leaves out the kinds that the view does
+not handle, because those may be another team's.`,
+		Example: `  waltz log void --log waltz://127.0.0.1:7171 --partition 0 --id 4711 --reason booked_again_by_hand
   waltz log void --log waltz://127.0.0.1:7171 --discards-of stock --db postgres://app@localhost/stock`,
 		Args: cobra.NoArgs,
 	})

@@ -30,9 +30,9 @@ func newDeadDiscard() *command {
 The dead letter stays in the table as a record, with the reason. It no longer makes the
 view incomplete, and the transactions that were held behind it are applied.
 
-A discard means that this view can do without the transaction. All other views, services and
-sinks keep it, and so does a rebuild in another database. If the transaction must count for
-nobody, as in a view on which decisions are made, use waltz log void instead.
+A discard means that this view can do without the transaction. All other views, services
+and sinks keep it, and so does a rebuild in another database. If the transaction must
+count for nobody, as in a view on which decisions are made, use waltz log void instead.
 
 With --log, the command also discards the transaction before which a view has stopped or
 waits. That is recorded in the same way. Then start a stopped view again.`,

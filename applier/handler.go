@@ -18,6 +18,7 @@ type Handler[Tx any] struct {
 	kind      string
 	names     map[waltz.Header]string // of kinds, in the place of kind
 	effects   map[waltz.Header]string // nil: all its transactions count as applied
+	changing  []waltz.Header          // nil: all its transactions may change the tables
 	batched   bool
 	unordered bool
 	fromNowOn bool
@@ -166,8 +167,18 @@ func (h Handler[Tx]) Watching(names map[waltz.Header]string) Handler[Tx] {
 	return h
 }
 
+// Changing declares that a handler of [OnHeaders] changes the tables only for some of the headers that it gets. If a
+// transaction with another header becomes void, the view needs no rebuild. nil means all. Don't change headers afterwards.
+func (h Handler[Tx]) Changing(headers []waltz.Header) Handler[Tx] {
+	h.changing = headers
+	return h
+}
+
 // applies reports whether the handler may change the tables for a kind.
 func (h *Handler[Tx]) applies(header waltz.Header) bool {
+	if h.changing != nil {
+		return slices.Contains(h.changing, header)
+	}
 	if h.effects != nil {
 		_, counts := h.effects[header]
 		return counts

@@ -35,13 +35,14 @@ func handler[Tx any](s *rules.Sink, changesOf evaluate, in func(Tx, int32) table
 		}
 		return in(tx, all[0].partition).Apply(ctx, changes)
 	}
-	return applier.OnHeaders(headersOf(s), decode, write, func(t transaction) []string {
+	keysOf := func(t transaction) []string {
 		keys := make([]string, len(t.changes))
 		for i := range t.changes {
 			keys[i] = t.changes[i].Key()
 		}
 		return keys
-	})
+	}
+	return applier.OnHeaders(headersOf(s), decode, write, keysOf).Changing(xslices.Integers[waltz.Header](s.Ruled()))
 }
 
 // asTransaction returns a transaction as the rules take it.

@@ -3,14 +3,17 @@ package service_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -98,6 +101,59 @@ func TestAnEditIsRefusedAfterAKillBeforeTheFirstBatch(t *testing.T) {
 	s.emptied().after([]service.Event{signingUp(asTyped)}, signedUp{1, "A@x"})
 	s.refuses("has changed", signingUp(folded))
 	s.functionsFit(signingUp(asTyped))
+}
+
+// voidLast declares the last transaction of a kind void.
+func (s site) voidLast(kind string) {
+	s.t.Helper()
+	for _, c := range slices.Backward(s.log.All(0)) {
+		if c.Header == txn.HeaderOf(kind) {
+			s.log.Append(0, void.Transaction(&c, kind, "a mistake", "an operator"))
+			return
+		}
+	}
+	require.Fail(s.t, "the log has no such transaction", kind)
+}
+
+func TestAVoidTransactionThatNobodyHasAppliedShowsNoEdit(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	s.after([]service.Event{signingUp(asTyped)})
+	s.emptied().after([]service.Event{signingUp(asTyped)}, signedUp{1, "A@x"})
+
+	s.voidLast("signed.up")
+
+	s.functionsFit(signingUp(folded))
+}
+
+func TestAPlanPassesAVoidTransactionOfAWithdrawnRelease(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	old := []service.Event{signingUp(asTyped)}
+	s.after(old, signedUp{1, "A@x"})
+	s.fenced(1).after([]service.Event{signingUp(folded), service.Before(1, asTyped)}, signedUp{2, "B@x"})
+	s.rollBack(fence.Terms{})
+
+	s.voidLast("signed.up")
+
+	lost := s.emptied()
+	lost.functionsFit(old...)
+	lost.after(old, signedUp{3, "C@x"})
+}
+
+func TestAPlanBlamesNoFunctionForAnAppliedVoidTransaction(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	s.after(bank, funded{"a", 5}, funded{"a", 7})
+	s.voidLast("funded")
+	s.after(bank, funded{"b", 1})
+
+	refusal := s.findingsAt("refusal", bank...)
+
+	require.Contains(t, refusal, "which is void now")
+	require.Contains(t, refusal, "Fence: 1, Version: 2")
+	require.NotContains(t, refusal, "has changed")
+	s.version(2).fenced(1).functionsFit(bank...)
 }
 
 func TestANewVersionThatAcceptsMoreNeedsAFence(t *testing.T) {

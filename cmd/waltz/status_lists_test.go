@@ -65,7 +65,7 @@ func withoutStop() map[string][]string {
 			"check log and database", "check other versions", "check one read of the log", "check rollback", "check empty database",
 			"check unused kinds", "check changes by hand", "check indexes and grants by hand", "check withdrawn releases", "check restore",
 			"check other sets", "check rebuild", "check size of the rebuild", "check limits", "check committed kinds", "check FromNowOn elsewhere",
-			"check dead letters", "check void transactions", "check applied void transactions",
+			"check dead letters", "check void transactions",
 		},
 		"an instance of edition 2 does not become active without it, and the status names edition 1 as a risk": {
 			"check row security", "check declarations", "check succession", "check placement", "check indexes", "check fence",

@@ -29,7 +29,7 @@ type Recorder struct {
 // Run returns when ctx ends.
 func (r Recorder) Run(ctx context.Context) {
 	checkpoints := r.State.Checkpoints(r.View.Name)
-	search := &Search{Log: r.Log, Coverage: r.Coverage, Checkpoint: checkpoints.Load}
+	search := &Search{Log: r.Log, Coverage: r.Coverage, Checkpoint: checkpoints.Load, IsVoid: r.isVoid}
 	saved := map[txn.Partition]txn.ID{}
 	job := retry.Job{Name: "store a checkpoint for gateways", Logger: r.Logger, Pauses: retry.Backoff{Min: time.Second, Max: recordEvery}}
 	defer job.Reset()
@@ -43,6 +43,10 @@ func (r Recorder) Run(ctx context.Context) {
 		job.Reset()
 		pause = recordEvery
 	}
+}
+
+func (r Recorder) isVoid(ctx context.Context, p txn.Partition, id txn.ID) (bool, error) {
+	return r.State.SkippedAsVoid(ctx, r.View, p, id)
 }
 
 // record stores a checkpoint for each mark that differs from the one in saved.

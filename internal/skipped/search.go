@@ -49,6 +49,8 @@ type Search struct {
 	Coverage viewstate.Coverage
 	// Checkpoint returns the stored checkpoint of a partition, or nil.
 	Checkpoint func(context.Context, txn.Partition) (*viewstate.Checkpoint, error)
+	// IsVoid reports whether the sink knows that a transaction is void.
+	IsVoid func(context.Context, txn.Partition, txn.ID) (bool, error)
 
 	partitions map[txn.Partition]*partition
 	names      map[txn.Header]string // of the kinds that were covered because of their names
@@ -83,10 +85,30 @@ func (s *Search) Close() {
 	}
 }
 
-// First returns the first transaction up to a mark that takes locks and is not covered, or nil. It can't search what
-// the log has discarded. If ctx ends, the next call continues the search.
+// First returns the first transaction up to a mark that takes locks and is neither covered nor void, or nil. It can't
+// search what the log has discarded. If ctx ends, the next call continues the search.
 func (s *Search) First(ctx context.Context, m *viewstate.StampedMark) (*Transaction, error) {
 	p := s.partition(m.Partition)
+	for {
+		found, err := s.firstUncovered(ctx, p, m)
+		if found == nil {
+			return nil, err
+		}
+
+		isVoid, err := s.IsVoid(ctx, m.Partition, found.ID)
+		if err != nil {
+			return nil, err
+		}
+		if !isVoid {
+			return found, nil
+		}
+		p.found = nil
+		p.next = found.ID + 1
+	}
+}
+
+// firstUncovered is like First, but also returns a void transaction.
+func (s *Search) firstUncovered(ctx context.Context, p *partition, m *viewstate.StampedMark) (*Transaction, error) {
 	if s.Coverage.Kinds == nil || m.HighWaterMark < p.next {
 		return nil, nil
 	}

@@ -88,6 +88,12 @@ func From[F Feed](ctx context.Context, log Log[F], p waltz.Partition, first walt
 	return found, err
 }
 
+// Declared reports whether the log has a record that makes a transaction void. It reads the rest of the partition.
+func Declared[F Feed](ctx context.Context, log Log[F], c *waltz.Committed) (bool, error) {
+	found, err := From(ctx, log, c.Partition, c.ID)
+	return found.Has(c), err
+}
+
 // Mark is the last transaction that a search has passed. Its stamp is 0 if that is not known.
 type Mark struct {
 	ID    waltz.ID

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -19,6 +20,7 @@ func TestASkippedKindWithLocksRefusesDecisions(t *testing.T) {
 	for name, source := range map[string]string{
 		"the kind is not read": "kinds: { sold: { Item: text } }",
 		"the kind has no rule": "record: { Item: text }",
+		"the kind is declared": "kinds: { sold: { Item: text }, 77: { Item: text } }",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -53,6 +55,12 @@ func TestASkippedKindWithLocksRefusesDecisions(t *testing.T) {
 			file(1, "", "n").serve(reports.Options{}).get(later)
 			file(2, ", ignore: [77]", "n").serve(reports.Options{}).get(later)
 			file(2, ", ignore: [77]", "other").serve(reports.Options{}).refused(later, "409 not-for-decisions", "other rules")
+
+			mistake, err := client.Fetch(t.Context(), 1, []waltz.ID{5})
+			require.NoError(t, err)
+			log.Append(1, void.Transaction(&mistake[0], "77", "a mistake", "a test"))
+			a.get(after(sold.Header, "", tea))
+			a.refused(after(held, "", tea), "409 not-for-decisions", "transaction 1:9")
 		})
 	}
 }

@@ -60,7 +60,7 @@ func (s *skips) checkLocked(ctx context.Context, h *head) error {
 	if version := fmt.Sprintln(h.version, h.fingerprint, h.whole.LogID, len(losses)); version != s.version {
 		s.version = version
 		s.search.Close()
-		s.search = skipped.Search{Log: s.log, Checkpoint: s.checkpoint, Coverage: s.search.Coverage}
+		s.search = skipped.Search{Log: s.log, Checkpoint: s.checkpoint, IsVoid: s.isVoid, Coverage: s.search.Coverage}
 		s.reread = time.Time{}
 	}
 	if s.search.Coverage.Fingerprint != h.fingerprint && !s.load(h) {
@@ -113,6 +113,15 @@ func (s *skips) checkpoint(ctx context.Context, p txn.Partition) (c *viewstate.C
 		return err
 	})
 	return c, err
+}
+
+func (s *skips) isVoid(ctx context.Context, p txn.Partition, id txn.ID) (isVoid bool, err error) {
+	err = s.db.read(ctx, func(ctx context.Context, in snapshot, h *head) (err error) {
+		view := viewstate.View{Name: s.source.Name, Version: h.version}
+		isVoid, err = in.state().SkippedAsVoid(ctx, view, p, id)
+		return err
+	})
+	return isVoid, err
 }
 
 // close waits for a running check, and closes the feeds. life has ended.

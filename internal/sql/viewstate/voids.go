@@ -26,6 +26,16 @@ func CodeVoidUntil(record txn.ID) string { return fmt.Sprint(voidUntilPrefix, in
 // IsVoid reports whether the code of a discarded letter is that of a void transaction.
 func IsVoid(code string) bool { return strings.HasPrefix(code, CodeVoid) }
 
+// SkippedAsVoid reports whether a view has met the record of a void transaction, and its tables lack the transaction.
+func (s Store) SkippedAsVoid(ctx context.Context, v View, p txn.Partition, id txn.ID) (bool, error) {
+	const query = `SELECT error_code FROM waltz_dead_letters
+		WHERE name = ? AND version = ? AND {partition} = ? AND transaction_id = ? AND state = 'discarded'`
+
+	var code string
+	err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version, int64(p), int64(id)}, []any{&code}, nil)
+	return code == CodeVoid, err
+}
+
 // UnsettledVoid is a void transaction whose letter does not have [CodeVoid].
 type UnsettledVoid struct {
 	Partition txn.Partition

@@ -190,8 +190,7 @@ func (d *deployment) refuseAtStop(ctx context.Context, h waltz.Header, name stri
 			return false, context.Cause(ctx)
 		}
 
-		voids, err := void.From(ctx, d.past.log, c.Partition, c.ID)
-		if err != nil || voids.Has(c) {
+		if isVoid, err := void.Declared(ctx, d.past.log, c); err != nil || isVoid {
 			return false, err
 		}
 		d.preview.Found.Refuse(findings.Kind, name, fmt.Errorf("kind %q, %w", name, reason))

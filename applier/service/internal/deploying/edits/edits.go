@@ -31,6 +31,9 @@ type Evidence struct {
 	Samples *samples.Report
 	Replay  *replay.Result // nil in Open
 	History *fence.History // may be nil if there is no replay, and no sample differs
+
+	// AppliedVoid is a void transaction that the tables have, and the replay lacks. It is nil in Open.
+	AppliedVoid *replay.Position
 }
 
 // charge is what speaks against the functions of one kind.
@@ -76,7 +79,26 @@ func (e *Evidence) Report(found *findings.List) {
 		for _, t := range e.Replay.Tables {
 			e.reportTable(found, t)
 		}
+		e.reportAppliedVoid(found)
 	}
+}
+
+// reportAppliedVoid names the cause of the rows that differ in tables with a void transaction.
+func (e *Evidence) reportAppliedVoid(found *findings.List) {
+	i := slices.IndexFunc(e.Replay.Tables, func(t *replay.Table) bool { return t.WrongRows() > 0 })
+	replaced := e.Rebuild && e.nextFence() == e.Fence
+	if e.AppliedVoid == nil || i < 0 || replaced {
+		return
+	}
+
+	edit := findings.Edit{Fence: e.nextFence(), Version: e.NextVersion}
+	if e.Rebuild {
+		edit.Version = e.OwnVersion
+	}
+	table := e.Replay.Tables[i].Name
+	err := fmt.Errorf("version %d has applied transaction %s, which is void now, so the table %s differs from a replay: use Fence: %d, Version: %d",
+		e.Version, e.AppliedVoid, table, edit.Fence, edit.Version)
+	found.Rule(findings.Table, table, findings.WithEdit(err, edit))
 }
 
 // refusesField reports whether a field of a kind does not fit the log.
@@ -162,9 +184,11 @@ func (e *Evidence) chargeCalls(all map[*model.Kind]*charge) {
 	}
 }
 
-// lacksTransactions reports whether the replay could not decode some transactions. Then its rows prove nothing.
+// lacksTransactions reports whether the replay could not decode some transactions, or has skipped a void one that
+// the tables have. Then its rows prove nothing.
 func (e *Evidence) lacksTransactions() bool {
-	return slices.ContainsFunc(e.Program.Kinds, func(k *model.Kind) bool { return e.Replay.Of(k).Undecodable.N > 0 })
+	undecodable := slices.ContainsFunc(e.Program.Kinds, func(k *model.Kind) bool { return e.Replay.Of(k).Undecodable.N > 0 })
+	return undecodable || e.AppliedVoid != nil
 }
 
 // chargeRows adds the rows that differ.

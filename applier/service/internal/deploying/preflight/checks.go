@@ -47,7 +47,6 @@ func checksFor(now occasion) []check {
 		{name: "other versions", when: inPlan, stored: checkOtherVersions},
 		{name: "discards", when: inPlan | atOpen, stored: checkDiscards},
 		{name: "void transactions", when: inPlan, stored: findVoids},
-		{name: "applied void transactions", when: inPlan, stored: checkAppliedVoids},
 		{name: "one read of the log", when: inPlan, stored: shareScan},
 		{name: "declarations", when: inPlan | atOpen, stored: checkDeclarations},
 		{name: "prefixes", when: inPlan | atOpen, stored: checkPrefixes},

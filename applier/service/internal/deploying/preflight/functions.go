@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -62,7 +63,7 @@ func checkWithdrawn(ctx context.Context, f *inspection) error {
 				if err != nil {
 					return err
 				}
-				if f.Program.ByHeader[c.Header] != nil {
+				if f.Program.ByHeader[c.Header] != nil && !f.scan.Voids.Has(&c) {
 					f.found.Refuse(findings.Fence, f.Name, project.Superseded(&c, entry.Number))
 					return nil
 				}
@@ -105,6 +106,9 @@ func (f *inspection) compareFunctions(ctx context.Context, v *survey.Version) er
 	}
 	if f.planning {
 		if e.Replay, err = f.replayForPlan(ctx, v); err != nil {
+			return err
+		}
+		if e.AppliedVoid, err = f.appliedVoid(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -231,7 +235,16 @@ func (f *inspection) unappliedEdit(ctx context.Context, p waltz.Partition, wante
 		}
 		function := replay.Function{Kind: k, Fence: terms.Number}
 		parsed, err := replay.Parse(function, &c)
-		if err == nil && terms.Number <= f.Terms.Number && len(parsed.Found.Unknown) == 0 && replay.OtherKeys(&c, parsed) {
+		edited := err == nil && terms.Number <= f.Terms.Number && len(parsed.Found.Unknown) == 0 && replay.OtherKeys(&c, parsed)
+		if !edited {
+			continue
+		}
+
+		isVoid, err := void.Declared(ctx, f.Log, &c)
+		if err != nil {
+			return nil, err
+		}
+		if !isVoid {
 			return []samples.Edit{{Function: function, At: replay.Position{Partition: p, ID: c.ID}}}, nil
 		}
 	}

@@ -149,18 +149,18 @@ func findVoids(ctx context.Context, f *inspection) (err error) {
 	return err
 }
 
-// checkAppliedVoids names the cause of the differences that a replay finds in tables with a void transaction.
-func checkAppliedVoids(ctx context.Context, f *inspection) error {
-	if len(f.scan.Voids) == 0 || f.replayable(f.own) != nil {
-		return nil //nolint:nilerr // such tables have no letters to read
+// appliedVoid returns a void transaction that the tables of a version have applied, or nil.
+func (f *inspection) appliedVoid(ctx context.Context, v *survey.Version) (*replay.Position, error) {
+	if len(f.scan.Voids) == 0 || f.replayable(v) != nil {
+		return nil, nil //nolint:nilerr // such tables have no letters to read
 	}
 
-	all, err := f.own.State().UnsettledVoids(ctx, viewstate.Service(f.Name))
-	if i := slices.IndexFunc(all, func(u viewstate.UnsettledVoid) bool { return u.Applied }); i >= 0 {
-		const text = "the tables have applied the transaction %d:%d, which is void now, so their rows differ from a replay: raise Options.Version and Options.Fence"
-		f.found.Add(findings.Warning, findings.Service, f.Name, fmt.Sprintf(text, all[i].Partition, all[i].ID))
+	all, err := v.State().UnsettledVoids(ctx, viewstate.Service(f.Name))
+	i := slices.IndexFunc(all, func(u viewstate.UnsettledVoid) bool { return u.Applied })
+	if i < 0 {
+		return nil, err
 	}
-	return err
+	return &replay.Position{Partition: all[i].Partition, ID: all[i].ID}, err
 }
 
 // checkDiscards keeps a new version from applying what an operator has discarded. A discard is not in the log.

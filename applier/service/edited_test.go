@@ -156,6 +156,23 @@ func TestAPlanBlamesNoFunctionForAnAppliedVoidTransaction(t *testing.T) {
 	s.version(2).fenced(1).functionsFit(bank...)
 }
 
+func TestVerifyAndHistoryNameAnAppliedVoidTransaction(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	s.after(bank, funded{"a", 5}, funded{"a", 7})
+	s.voidLast("funded")
+	r := s.start(bank...)
+	r.put(funded{"b", 1})
+
+	v := s.verified(bank...)
+	_, err := stepsOf(r, wallets, "a")
+
+	require.False(t, v.OK())
+	require.Zero(t, v.DeadLetters)
+	require.Contains(t, v.String(), "which is void now: raise Options.Version and Options.Fence")
+	require.ErrorContains(t, err, "which is void now")
+}
+
 func TestANewVersionThatAcceptsMoreNeedsAFence(t *testing.T) {
 	t.Parallel()
 	s := inEdition2(onSQLite(t, 1))

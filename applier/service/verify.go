@@ -48,6 +48,7 @@ func verifyTables(ctx context.Context, c candidate) (*Verification, error) {
 	v := &Verification{
 		Service: c.name, Version: c.options.Version, DeadLetters: result.Letters, KnownDamage: record.Damaged,
 		Tables: []VerifiedTable{}, Indexes: []VerifiedIndex{}, Checks: []VerifiedCheck{}, Unchecked: []string{},
+		appliedVoids: result.AppliedVoids,
 	}
 	for _, table := range c.program.Tables {
 		was := record.Tables[table.Name]
@@ -90,6 +91,8 @@ type Verification struct {
 
 	excused int64    // rows that differ, and are not judged
 	ownSQL  []string // the entries of Unchecked that VerifySQL answers
+
+	appliedVoids replay.AppliedVoids
 }
 
 // VerifiedTable counts the rows of a table that differ from the replay.
@@ -200,6 +203,9 @@ func (v *Verification) String() string {
 	}
 	if !v.rowsEqual() {
 		verdict = "the tables differ from the log: if a function was edited, run plan for the remedy; otherwise undo the change while all instances are stopped, or raise Options.Version, which builds new tables"
+	}
+	if !v.rowsEqual() && len(v.appliedVoids) > 0 {
+		verdict = fmt.Sprintf("the tables differ from the log, and have applied %s: raise Options.Version and Options.Fence, which builds new tables", v.appliedVoids)
 	}
 	return strings.Join(append(lines, verdict), "\n") + "\n"
 }

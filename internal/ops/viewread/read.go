@@ -102,6 +102,9 @@ func (r *Reader) forDecision(ctx context.Context, res *result) (*Page, error) {
 	if err := r.fit.check(ctx, res.head, ErrUnfit); err != nil {
 		return nil, err
 	}
+	if err := r.voids.check(ctx, res.head); err != nil {
+		return nil, err
+	}
 	if err := r.skips.check(ctx, res.head); err != nil {
 		return nil, err
 	}

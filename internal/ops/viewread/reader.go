@@ -24,6 +24,7 @@ type Reader struct {
 	catalog atomic.Pointer[catalog] // of the last read
 	fit     *fit
 	skips   *skips
+	voids   *voids
 
 	ctx      context.Context // ends with Close
 	stop     context.CancelCauseFunc
@@ -55,6 +56,7 @@ func Open(s Source, o Options) (*Reader, error) {
 	r.flights = &flights{ctx: r.ctx, next: map[string]*flight{}}
 	r.fit = &fit{log: o.Log, verified: map[txn.Partition]verdict{}}
 	r.skips = &skips{source: s, log: o.Log, db: r.db, life: r.ctx, turn: make(chan struct{}, 1)}
+	r.voids = &voids{db: r.db}
 	r.watching.Go(func() { r.watcher.run(r.ctx) })
 	return r, nil
 }

@@ -3,10 +3,12 @@ package viewstate
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 )
 
 // The error codes of the discarded letters of void transactions.
@@ -27,13 +29,16 @@ func CodeVoidUntil(record txn.ID) string { return fmt.Sprint(voidUntilPrefix, in
 func IsVoid(code string) bool { return strings.HasPrefix(code, CodeVoid) }
 
 // SkippedAsVoid reports whether a view has met the record of a void transaction, and its tables lack the transaction.
+// It reports false if the user may not read the letters.
 func (s Store) SkippedAsVoid(ctx context.Context, v View, p txn.Partition, id txn.ID) (bool, error) {
 	const query = `SELECT error_code FROM waltz_dead_letters
 		WHERE name = ? AND version = ? AND {partition} = ? AND transaction_id = ? AND state = 'discarded'`
 
-	var code string
-	err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version, int64(p), int64(id)}, []any{&code}, nil)
-	return code == CodeVoid, err
+	return ifReadable(ctx, sqlcatalog.On(s.conn, s.dialect), LettersTable, func(ctx context.Context) (bool, error) {
+		var code string
+		err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version, int64(p), int64(id)}, []any{&code}, nil)
+		return code == CodeVoid, err
+	})
 }
 
 // UnsettledVoid is a void transaction whose letter does not have [CodeVoid].
@@ -60,4 +65,18 @@ func (s Store) UnsettledVoids(ctx context.Context, v View) (all []UnsettledVoid,
 		all = append(all, u)
 	})
 	return all, err
+}
+
+// FirstAppliedVoid returns the first transaction with [CodeVoidApplied], or nil. It also returns nil if the user may
+// not read the letters, because readers of reports have never needed that privilege.
+func (s Store) FirstAppliedVoid(ctx context.Context, v View) (*UnsettledVoid, error) {
+	all, err := ifReadable(ctx, sqlcatalog.On(s.conn, s.dialect), LettersTable, func(ctx context.Context) ([]UnsettledVoid, error) {
+		return s.UnsettledVoids(ctx, v)
+	})
+
+	i := slices.IndexFunc(all, func(u UnsettledVoid) bool { return u.Applied })
+	if i < 0 {
+		return nil, err
+	}
+	return &all[i], err
 }

@@ -31,9 +31,6 @@ type Evidence struct {
 	Samples *samples.Report
 	Replay  *replay.Result // nil in Open
 	History *fence.History // may be nil if there is no replay, and no sample differs
-
-	// AppliedVoid is a void transaction that the tables have, and the replay lacks. It is nil in Open.
-	AppliedVoid *replay.Position
 }
 
 // charge is what speaks against the functions of one kind.
@@ -87,7 +84,7 @@ func (e *Evidence) Report(found *findings.List) {
 func (e *Evidence) reportAppliedVoid(found *findings.List) {
 	i := slices.IndexFunc(e.Replay.Tables, func(t *replay.Table) bool { return t.WrongRows() > 0 })
 	replaced := e.Rebuild && e.nextFence() == e.Fence
-	if e.AppliedVoid == nil || i < 0 || replaced {
+	if len(e.Replay.AppliedVoids) == 0 || i < 0 || replaced {
 		return
 	}
 
@@ -96,8 +93,8 @@ func (e *Evidence) reportAppliedVoid(found *findings.List) {
 		edit.Version = e.OwnVersion
 	}
 	table := e.Replay.Tables[i].Name
-	err := fmt.Errorf("version %d has applied transaction %s, which is void now, so the table %s differs from a replay: use Fence: %d, Version: %d",
-		e.Version, e.AppliedVoid, table, edit.Fence, edit.Version)
+	err := fmt.Errorf("version %d has applied %s, and the table %s differs from a replay: use Fence: %d, Version: %d",
+		e.Version, e.Replay.AppliedVoids, table, edit.Fence, edit.Version)
 	found.Rule(findings.Table, table, findings.WithEdit(err, edit))
 }
 
@@ -188,7 +185,7 @@ func (e *Evidence) chargeCalls(all map[*model.Kind]*charge) {
 // the tables have. Then its rows prove nothing.
 func (e *Evidence) lacksTransactions() bool {
 	undecodable := slices.ContainsFunc(e.Program.Kinds, func(k *model.Kind) bool { return e.Replay.Of(k).Undecodable.N > 0 })
-	return undecodable || e.AppliedVoid != nil
+	return undecodable || len(e.Replay.AppliedVoids) > 0
 }
 
 // chargeRows adds the rows that differ.

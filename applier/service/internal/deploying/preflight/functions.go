@@ -108,9 +108,6 @@ func (f *inspection) compareFunctions(ctx context.Context, v *survey.Version) er
 		if e.Replay, err = f.replayForPlan(ctx, v); err != nil {
 			return err
 		}
-		if e.AppliedVoid, err = f.appliedVoid(ctx, v); err != nil {
-			return err
-		}
 	}
 	if f.planning || len(e.Samples.Edited)+len(e.Samples.Corrected) > 0 {
 		e.History = f.highestHistory(ctx, v)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
@@ -147,20 +146,6 @@ func findVoids(ctx context.Context, f *inspection) (err error) {
 		return nil
 	}
 	return err
-}
-
-// appliedVoid returns a void transaction that the tables of a version have applied, or nil.
-func (f *inspection) appliedVoid(ctx context.Context, v *survey.Version) (*replay.Position, error) {
-	if len(f.scan.Voids) == 0 || f.replayable(v) != nil {
-		return nil, nil //nolint:nilerr // such tables have no letters to read
-	}
-
-	all, err := v.State().UnsettledVoids(ctx, viewstate.Service(f.Name))
-	i := slices.IndexFunc(all, func(u viewstate.UnsettledVoid) bool { return u.Applied })
-	if i < 0 {
-		return nil, err
-	}
-	return &replay.Position{Partition: all[i].Partition, ID: all[i].ID}, err
 }
 
 // checkDiscards keeps a new version from applying what an operator has discarded. A discard is not in the log.

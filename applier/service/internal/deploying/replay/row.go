@@ -169,7 +169,10 @@ func (r *Row) write(writes []*model.Write) (doubt string) {
 
 // Doubt returns why the steps so far may not be those of the stored row, or "".
 func (r *Row) Doubt() string {
-	const remedy = "it was changed with SQL, or a function was edited; run verify"
+	remedy := "it was changed with SQL, or a function was edited; run verify"
+	if voids := r.pass.state.appliedVoids; len(voids) > 0 {
+		remedy = fmt.Sprintf("the tables have applied %s; waltz status says how to rebuild them", voids)
+	}
 
 	switch e := (&Table{Table: r.use.Of.Table}).difference(r.use.Key, r.value, r.stored); e.Mismatch {
 	case "":

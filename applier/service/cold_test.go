@@ -124,8 +124,14 @@ func testOneRoundTrip(t *testing.T, s site) {
 	transfer := sent{"payer", "payee", 2}
 	require.Regexp(t, "(?s)payer.*payee", declined("two rows", 1, func(d *service.Decision) error { return d.Put(transfer) }))
 	r.put(transfer)
+
+	// Snapshots may read the rows in the background, so each pattern must match only the applier's statement.
+	readOfBatch := "^(?s:.{0,8})SELECT CAST"
+	if s.system == "postgresql" {
+		readOfBatch = "AS found WHERE"
+	}
 	for _, piece := range wire.take("balance") {
-		require.NotRegexp(t, "AS found WHERE|^(?s:.{0,8})SELECT CAST", piece, "the applier has read the rows again")
+		require.NotRegexp(t, readOfBatch, piece, "the applier has read the rows again")
 	}
 	require.Equal(t, []string{"payee|2", "payer|3"}, r.rows(2, allWallets))
 

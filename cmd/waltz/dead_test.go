@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -108,10 +109,10 @@ func (n *notebook) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- n.view.Run(ctx) }()
-	n.stop = func() {
+	n.stop = sync.OnceFunc(func() { // a failed test stops the view again
 		cancel()
 		require.NoError(n, <-ended)
-	}
+	})
 }
 
 // dead runs waltz dead and returns what it printed.
@@ -126,9 +127,16 @@ func (n *notebook) dead(args ...string) (string, error) {
 // printed.
 func (n *notebook) deadJSON(args ...string) (object map[string]any) {
 	n.Helper()
-	out, err := n.dead(append(args, "--output", "json")...)
-	require.NoError(n, err)
-	require.NoError(n, json.Unmarshal([]byte(out), &object), out)
+	var out, warnings bytes.Buffer
+	args = append([]string{"dead", args[0], "--db", n.db, "--output", "json"}, args[1:]...)
+	require.NoError(n, run(n.Context(), args, strings.NewReader(""), &out, &warnings))
+	require.NoError(n, json.Unmarshal(out.Bytes(), &object), out.String())
+
+	if args[1] == "discard" {
+		require.Contains(n, warnings.String(), "all other views, services and sinks keep it")
+	} else {
+		require.Empty(n, warnings.String())
+	}
 	return object
 }
 

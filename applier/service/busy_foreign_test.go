@@ -66,6 +66,7 @@ func startEndless(t *testing.T, letter bool) *endless {
 	}
 
 	credit(0)
+	synctest.Wait() // a credit is counted just before it is in the log
 	return e
 }
 

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -19,15 +20,22 @@ func TestLaneStaysAsLongAsWhatWaits(t *testing.T) {
 	for ; seq < waiting; seq++ {
 		l.push(seq)
 	}
-	require.Zero(t, testing.AllocsPerRun(1, func() {
-		for range 100_000 {
-			l.push(seq)
-			l.durable(session.Appended{}, nil)
-			if l.answer.Seq != seq-waiting {
-				wrong++
-			}
-			seq++
+
+	// The runtime counts the allocations of the whole process. So compare bytes: a lane that grows, or that allocates
+	// for each append, takes at least 8 for each.
+	const appends = 200_000
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range appends {
+		l.push(seq)
+		l.durable(session.Appended{}, nil)
+		if l.answer.Seq != seq-waiting {
+			wrong++
 		}
-	}))
+		seq++
+	}
+	runtime.ReadMemStats(&after)
+
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(appends))
 	require.Zero(t, wrong)
 }

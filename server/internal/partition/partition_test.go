@@ -92,6 +92,7 @@ func TestOnlyWhatIsNewIsRead(t *testing.T) {
 	reads := b.log.Reads()
 	b.log.FailOpen(nil)
 	b.eventually(func() bool { hwm, err := b.Partition.Committed(); return err == nil && hwm == 52 }, "the partition is back")
+	b.ready() // the end of the log is known just before attempts are accepted
 	require.Equal(t, reads+1, b.log.Reads())
 	b.remembers(3, 4, 51, 151)
 }

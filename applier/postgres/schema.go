@@ -83,6 +83,9 @@ func (s *session) learn(ctx context.Context, sql string) (*schemaguard.Statement
 
 // inspect asks the server whether a migration has spoiled the results of a statement, and renews its checks.
 func (s *session) inspect(ctx context.Context, sql string) (*schemaguard.Statement, error) {
+	if err := s.sendText(ctx, schemaguard.BeforeInspect); err != nil {
+		return nil, err
+	}
 	if err := s.sync(); err != nil {
 		return nil, err
 	}

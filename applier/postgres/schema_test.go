@@ -540,3 +540,23 @@ func TestALazySnapshotThatWaitsForARewriteFails(t *testing.T) {
 		}
 	})
 }
+
+// Without sequential scans, the estimate of a query of the catalogs is huge, and compiling it would take seconds.
+func TestTheChecksForMigrationsAreNeverCompiled(t *testing.T) {
+	oneConnection(t, func(t *testing.T, b *bench) {
+		b.reset("")
+		var jit string
+		var compiled bool
+
+		err := b.snapshot(func(ctx context.Context, s *Snapshot) error {
+			_, err := s.Exec(ctx, "SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'on', true)")
+			require.NoError(t, err)
+			const query = "SELECT current_setting('jit'), coalesce(pg_read_file('/proc/self/maps', 0, 1000000, true) LIKE '%llvmjit%', false)"
+			return s.QueryRow(ctx, query).Scan(&jit, &compiled)
+		})
+
+		require.NoError(t, err)
+		require.False(t, compiled, "the server has loaded its JIT compiler")
+		require.Equal(t, "on", jit, "the reader's own setting")
+	})
+}

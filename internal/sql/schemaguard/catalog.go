@@ -31,6 +31,7 @@ const (
 
 	// dependencies has a row for each field of [dependency]. The table of the marks needs no check, because its
 	// readers fail if their row is missing. The second argument says whether the transaction has one snapshot.
+	// The last part has no rows, and undoes [BeforeInspect] when the plan is made already.
 	dependencies = `SELECT 'changed', name, '', 0::bigint, 0, 0::bigint, 0::bigint, false
 		FROM (` + beginOfChanged + `newest = ANY (` + words + `)` + endOfChanged + `
 			UNION ALL SELECT name FROM ` + rewrittenTables + ` WHERE ` + catchesErrors + `) AS changed WHERE $2::boolean
@@ -48,8 +49,14 @@ const (
 	FROM pg_catalog.pg_proc WHERE proname = ANY (` + words + `)
 		AND pronamespace IN (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = ANY (current_schemas(true) || ` + words + `))
 	GROUP BY proname, pronamespace
-	HAVING proname ~ '_to_xml|^ts_stat$|^ts_rewrite$' OR bool_or(` + readsTables + `)`
+	HAVING proname ~ '_to_xml|^ts_stat$|^ts_rewrite$' OR bool_or(` + readsTables + `)
+	UNION ALL
+	SELECT '', '', '', 0, 0, 0, 0, false WHERE set_config('jit', current_setting('waltz.jit'), true) IS NULL`
 )
+
+// BeforeInspect must run before each call of [Catalog.Inspect], which undoes it. It turns the JIT compiler off. A
+// setting such as enable_seqscan = off makes the query's estimate huge, and the server would then compile it for seconds.
+const BeforeInspect = `SELECT set_config('waltz.jit', current_setting('jit'), true), set_config('jit', 'off', true)`
 
 // dependency is a table or a function that a statement names.
 type dependency struct {

@@ -36,7 +36,7 @@ const (
 		THEN c.relnatts + 8 ELSE 1600 END`
 
 	// rewrittenTables has all tables that a migration has rewritten since the snapshot began. It scans pg_class.
-	rewrittenTables = `(SELECT oid::regclass::text AS name FROM pg_catalog.pg_class WHERE relkind IN ('r', 'm') AND relpersistence <> 't'
+	rewrittenTables = `(SELECT oid::regclass::text AS name FROM pg_catalog.pg_class WHERE oid >= 16384 AND relkind IN ('r', 'm') AND relpersistence <> 't'
 		AND CASE WHEN xmax = 0 THEN false ELSE relfilenode NOT IN (0, pg_relation_filenode(oid)) END) AS rewritten`
 
 	// beginOfChanged begins a query for the locked relations whose rows the snapshot can't see. A condition on the name

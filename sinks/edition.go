@@ -88,6 +88,14 @@ func (s *Sink) Coverage() *Coverage {
 	return s.spec.coverage()
 }
 
+// Covered is like [Sink.Coverage] in any edition, for those who only name the kinds that the sink skips.
+func (s *Sink) Covered() *Coverage {
+	if s.Captured() {
+		return nil
+	}
+	return s.spec.coverage()
+}
+
 func (s *spec) coverage() *Coverage {
 	compiled := s.rules
 	c := &Coverage{Fingerprint: compiled.Fingerprint()}
@@ -108,7 +116,7 @@ func (s *spec) maySkip() bool {
 	return s.file.SecondEdition() && !s.file.Source.Captured() && s.rules.Ruled() != nil
 }
 
-// storeCheckpoints spares gateways most of that search. It returns when ctx ends, or at once.
+// storeCheckpoints spares gateways and the status most of that search. It returns when ctx ends, or at once.
 func (s *spec) storeCheckpoints(ctx context.Context, r *registry.Registry, log applier.Log, logger *slog.Logger) {
 	if !s.maySkip() {
 		return

@@ -8,10 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/matview/verify"
+	"github.com/waltz-log/waltz/internal/skipped"
 	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -21,6 +23,7 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/unseen"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -48,7 +51,20 @@ type Verified struct {
 	// NotChecked says why there is no verdict. For example, a materialized view differs from a SELECT
 	// that has several right results, or a check reads a broken view. Wrong is empty then.
 	NotChecked string `json:"not_checked,omitempty"`
+
+	// Unseen has the kinds and fields of the file that the events lack. They may be rare, or misspelled.
+	// Only the first check has it.
+	Unseen []UnseenName `json:"unseen,omitempty"`
+
+	// SkippedKinds has the kinds with locks that have no rule, and are not in source.ignore. Only the first check has it.
+	SkippedKinds []SkippedKind `json:"skipped_kinds,omitempty"`
 }
+
+// UnseenName is a kind or a field that no event has had, or a field that seems to have been renamed.
+type UnseenName = unseen.Name
+
+// SkippedKind is the first transaction with locks of a kind that a sink skips.
+type SkippedKind = viewstate.SkippedKind
 
 // VerifyOptions are the options of [Sink.VerifyWith].
 type VerifyOptions struct {
@@ -94,7 +110,7 @@ func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyO
 	if err != nil {
 		return nil, err
 	}
-	v := &verifier{sink: s, client: client, options: o, bytesMax: bytesMax}
+	v := &verifier{sink: s, client: client, options: o, bytesMax: bytesMax, tally: unseen.New(s.rules)}
 	err = s.db.withRegistry(func(r *registry.Registry) error {
 		version, err := r.Find(ctx, s.rules.Name, s.rules.Version)
 		v.layout, v.start, v.shown = s.layout(r.Dialect, client.Partitions()), version.Start, version.Shown
@@ -128,7 +144,15 @@ func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyO
 	if err := schemaguard.Confirm(ctx, sqltable.Standard(v.tx), v.layout.Dialect); err != nil {
 		return nil, err
 	}
-	return all, nil
+	_ = v.tx.Rollback() // SQLite has only this connection
+
+	if !v.unfit {
+		o.Progress("searching the log for skipped kinds")
+		state := viewstate.On(sqltable.Standard(db), v.layout.Dialect)
+		view := viewstate.View{Name: s.rules.Name, Version: s.rules.Version}
+		all[0].SkippedKinds, err = skipped.Kinds(ctx, applier.FromClient(client), state, view, *s.coverage())
+	}
+	return all, err
 }
 
 // beginReading begins a transaction that sees one state of a database. The pool must be new.
@@ -148,8 +172,10 @@ type verifier struct {
 	options  VerifyOptions
 	bytesMax int
 	tx       *sql.Tx
+	tally    *unseen.Tally
 	client   *waltz.Client
 	shown    bool                                  // readers see the file's version
+	unfit    bool                                  // the marks are not consistent with the log
 	start    []int64                               // high-water marks from which the sink began
 	schema   string                                // that has the sink's views
 	selects  map[string]string                     // of the views, by name
@@ -221,6 +247,7 @@ func (v *verifier) complete(ctx context.Context) (Verified, error) {
 		return out, err
 	}
 	if err := fitError(ctx, v.client, rows); viewfit.Of(err).Unfit() {
+		v.unfit = true
 		out.Wrong = strings.Split(err.Error(), "\n")
 	} else if err != nil {
 		return out, err
@@ -266,6 +293,7 @@ func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 	for i := range compared {
 		compared[i].Differs = len(compared[i].Wrong) > 0
 	}
+	first.Unseen = v.tally.Names()
 	out, err := v.appendChecks(ctx, append([]Verified{first}, compared...))
 	if err != nil {
 		return nil, err

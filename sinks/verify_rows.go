@@ -107,7 +107,11 @@ func (v *comparison) readLog(ctx context.Context) error {
 
 func (v *comparison) add(e *rules.Evaluator, all []waltz.Committed, end waltz.ID) error {
 	for _, c := range all {
-		if c.ID > end || c.Skipped || v.missing[c.Partition][c.ID] {
+		if c.ID > end || c.Skipped {
+			continue
+		}
+		v.tally.Observe(&c)
+		if v.missing[c.Partition][c.ID] {
 			continue
 		}
 		from := tables.Origin{Partition: int32(c.Partition), ID: int64(c.ID), Time: c.Time.UnixMicro()}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -32,6 +33,10 @@ output ends with the command that builds the tables again.
 The command only reads. With --record, it also stores which checks have found something
 wrong. Then waltz status is bad until those checks pass with --record and without
 --sample, or until the tables are built again.
+
+The first check says DOUBT, and keeps the exit code 0, if the file may not be what you meant:
+if no event has had a kind or a field that it names, or if the sink skips a kind that
+takes locks and is not in source.ignore.
 
 Each materialized view is compared with its SELECT. If they differ, and ties or rounding
 may allow that, the view is NOT CHECKED. That alone does not change the exit code.
@@ -111,6 +116,10 @@ func printVerified(cmd *invocation, checks []sinks.Verified, repair string) (err
 	} else {
 		for _, c := range checks {
 			state, rows := "ok    ", ""
+			doubts := doubtsOf(&c)
+			if len(doubts) > 0 {
+				state = "DOUBT "
+			}
 			if len(c.Wrong) > 0 {
 				state = "WRONG "
 			}
@@ -136,6 +145,9 @@ func printVerified(cmd *invocation, checks []sinks.Verified, repair string) (err
 			for _, w := range c.Wrong {
 				fmt.Fprintf(cmd.stdout, "        %s\n", cmd.complete(oneLine(w)))
 			}
+			for _, text := range doubts {
+				fmt.Fprintf(cmd.stdout, "        %s\n", text)
+			}
 		}
 		if repair != "" {
 			fmt.Fprintf(cmd.stdout, "To build the tables again, and show them to readers when they are complete:\n  %s\n", repair)
@@ -145,4 +157,35 @@ func printVerified(cmd *invocation, checks []sinks.Verified, repair string) (err
 		err = fmt.Errorf("%d of %s found something wrong", wrong, counted(len(checks), "check"))
 	}
 	return err
+}
+
+// doubtsOf describes the names that never match, and the kinds that are skipped.
+func doubtsOf(c *sinks.Verified) (all []string) {
+	for _, name := range c.Unseen {
+		all = append(all, describeUnseen(name))
+	}
+	for _, first := range c.SkippedKinds {
+		const text = "the sink skips the kind %q, which takes locks, from transaction %d:%d on: add a rule, or list the kind in source.ignore"
+		all = append(all, fmt.Sprintf(text, first.Kind, first.Partition, first.ID))
+	}
+	return all
+}
+
+func describeUnseen(name sinks.UnseenName) string {
+	if name.Field == "" {
+		return fmt.Sprintf("no event has had the kind %q: unless it is rare, compare its name with waltz log kinds", name.Kind)
+	}
+
+	subject := "no event"
+	if name.Kind != "" {
+		subject += fmt.Sprintf(" of the kind %q", name.Kind)
+	}
+	text := fmt.Sprintf("%s has had the field %q", subject, name.Field)
+	switch {
+	case !name.Last.IsZero():
+		return fmt.Sprintf("%s since %s, and later ones have %q: was it renamed?", text, name.Last.Format(time.RFC3339), name.Similar)
+	case name.Similar != "":
+		return fmt.Sprintf("%s, so it is always null: did you mean %q?", text, name.Similar)
+	}
+	return text + ", so it is always null"
 }

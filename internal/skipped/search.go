@@ -5,6 +5,8 @@
 // before the file had edition 2, or by an older instance. The gateway can't write to the database. So the running
 // sink makes the same search, and stores checkpoints, from which a gateway continues: see [Recorder] and
 // [viewstate.Checkpoint]. A missing checkpoint costs only time.
+//
+// The status and the verification continue from those checkpoints, too, to name the skipped kinds: see [Kinds].
 package skipped
 
 import (
@@ -35,11 +37,7 @@ const (
 )
 
 // Transaction is a transaction with locks of a kind that a sink does not cover.
-type Transaction struct {
-	ID     txn.ID
-	Kind   string // its name, or else its header; a sink file takes both
-	header txn.Header
-}
+type Transaction = viewstate.SkippedKind
 
 // Search follows the marks of one version of a sink. It keeps its feeds open, so the transactions up to a new
 // mark have usually arrived already. It is for one caller at a time.
@@ -54,6 +52,7 @@ type Search struct {
 
 	partitions map[txn.Partition]*partition
 	names      map[txn.Header]string // of the kinds that were covered because of their names
+	collects   bool                  // the caller uses All, and not First
 }
 
 // partition is the state of the search in one partition.
@@ -63,6 +62,8 @@ type partition struct {
 	unapplied int64        // the transactions that the sink had passed when the search last reached its mark
 	epoch     int64        // of the dead letters at that time
 	resumed   time.Time    // when the search last asked for a checkpoint
+
+	noted []Transaction // the first ones of the kinds that All has found, and passes from then on
 
 	feed    driver.Feed       // nil if it is closed
 	stamp   int64             // of the mark for which feed was opened
@@ -112,9 +113,9 @@ func (s *Search) firstUncovered(ctx context.Context, p *partition, m *viewstate.
 	if s.Coverage.Kinds == nil || m.HighWaterMark < p.next {
 		return nil, nil
 	}
-	if p.found != nil && !s.covers(p.found.header) {
+	if p.found != nil && !s.covers(p.found.Header) {
 		mayMatch := len(s.Coverage.Prefixes) > 0 // the name may have been declared since
-		if !mayMatch || !s.coversByName(ctx, p.found.header) {
+		if !mayMatch || !s.coversByName(ctx, p.found.Header) {
 			return p.found, nil
 		}
 	}
@@ -158,16 +159,32 @@ func (s *Search) resume(ctx context.Context, p *partition, m *viewstate.StampedM
 	p.closeFeed() // a feed that nobody has read for long may have ended
 	c, err := s.Checkpoint(ctx, m.Partition)
 	if err == nil && c != nil && c.HighWaterMark >= p.next && s.holds(ctx, c, m) {
-		p.next = min(c.HighWaterMark, m.HighWaterMark) + 1
+		s.continueFrom(p, c, m)
 	}
 	if ctx.Err() == nil {
 		p.resumed = time.Now()
 	}
 }
 
+// continueFrom moves the search to a checkpoint. [Search.First] stops before the kinds that the sink has skipped.
+func (s *Search) continueFrom(p *partition, c *viewstate.Checkpoint, m *viewstate.StampedMark) {
+	next := min(c.HighWaterMark, m.HighWaterMark) + 1
+	for _, first := range c.Skipped {
+		switch {
+		case s.covers(first.Header) || hasKind(p.noted, first.Header):
+		case s.collects && first.ID >= p.next && first.ID < next:
+			p.noted = append(p.noted, first)
+		default:
+			next = min(next, first.ID)
+		}
+	}
+	p.next = max(p.next, next)
+}
+
 // holds reports whether a checkpoint is true for this coverage and this log. It may be that of an earlier version.
 func (s *Search) holds(ctx context.Context, c *viewstate.Checkpoint, m *viewstate.StampedMark) bool {
-	if slices.ContainsFunc(c.Kinds, func(h txn.Header) bool { return !s.covers(h) && !s.coversByName(ctx, h) }) {
+	unexplained := func(h txn.Header) bool { return !s.covers(h) && !s.coversByName(ctx, h) && !hasKind(c.Skipped, h) }
+	if slices.ContainsFunc(c.Kinds, unexplained) {
 		return false
 	}
 	then := *m
@@ -203,7 +220,7 @@ func (s *Search) advance(ctx context.Context, p *partition, m *viewstate.Stamped
 			continue
 		}
 		if c := &p.pending[0]; c.ID >= p.next {
-			if p.found = s.uncovered(ctx, c); p.found != nil {
+			if p.found = s.uncovered(ctx, p, c); p.found != nil {
 				return nil
 			}
 			p.next = c.ID + 1
@@ -236,7 +253,8 @@ func (s *Search) subscribe(ctx context.Context, p *partition, m *viewstate.Stamp
 		}
 		p.next = max(p.next, bounds.First)
 	}
-	feed, err := s.Log.Subscribe(context.WithoutCancel(ctx), waltz.SubscribeOptions{Partition: m.Partition, From: p.next, BufferBytes: feedBytes})
+	options := waltz.SubscribeOptions{Partition: m.Partition, From: p.next, HeadersOnly: true, BufferBytes: feedBytes}
+	feed, err := s.Log.Subscribe(context.WithoutCancel(ctx), options)
 	if err != nil {
 		return err
 	}
@@ -247,14 +265,14 @@ func (s *Search) subscribe(ctx context.Context, p *partition, m *viewstate.Stamp
 }
 
 // uncovered returns nil if a transaction is no reason to refuse a decision.
-func (s *Search) uncovered(ctx context.Context, c *waltz.Committed) *Transaction {
-	if s.covers(c.Header) || !concern.TakesLocks(c) {
+func (s *Search) uncovered(ctx context.Context, p *partition, c *waltz.Committed) *Transaction {
+	if s.covers(c.Header) || hasKind(p.noted, c.Header) || !concern.TakesLocks(c) {
 		return nil
 	}
 	if s.coversByName(ctx, c.Header) {
 		return nil
 	}
-	return &Transaction{ID: c.ID, Kind: concern.KindName(ctx, s.Log, c.Header), header: c.Header}
+	return &Transaction{Kind: concern.KindName(ctx, s.Log, c.Header), Header: c.Header, Partition: c.Partition, ID: c.ID, Time: c.Time}
 }
 
 // coversByName asks the log for the name of a kind, and remembers it if that covers the kind.

@@ -90,6 +90,8 @@ func (v *View) ofFile(source Source, sink sinkstate.Sink, versions []sinkstate.V
 	if !stored.Same { // run and a plain rebuild would refuse the file
 		v.start = v.replace
 		v.repair = v.replace
+	} else {
+		v.coverage = sink.Covered()
 	}
 	switch {
 	case source.Building: // the source has the finding

@@ -64,6 +64,8 @@ type View struct {
 
 	service viewstate.Inventory // zero unless it is a version of a service
 
+	coverage *viewstate.Coverage // of a sink whose file has this version's rules, or nil
+
 	replacing bool  // it is being built to take the place of the active version
 	successor *View // of the active version: the one that is replacing it, or nil
 
@@ -217,7 +219,7 @@ func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) e
 	err := errors.Join(v.judgeDropped(ctx, db), in.judgeVoids(ctx, v, db), in.judgeKinds(ctx, v, db), in.judgeProcesses(ctx, v, db), in.judgeVerdict(ctx, v, db))
 	in.judgeRows(v)
 	in.judgeLag(ctx, v)
-	return cmp.Or(err, v.judgeUpkeep(ctx, db), in.judgeServer(ctx, v, db), in.judgeReadable(ctx, v, db), v.judgeLocks(ctx, db), v.addTableRisks(ctx, db))
+	return cmp.Or(err, v.judgeUpkeep(ctx, db), in.judgeServer(ctx, v, db), in.judgeReadable(ctx, v, db), in.judgeSkipped(ctx, v, db), v.judgeLocks(ctx, db), v.addTableRisks(ctx, db))
 }
 
 // judgeLocks names the transactions that hold up a view.

@@ -34,6 +34,7 @@ type Sink interface {
 	Capture() string
 	OwnsCapture() bool
 	Postgres() string
+	Covered() *viewstate.Coverage
 	HasOtherViews(context.Context) (bool, error)
 
 	Current(context.Context) (Sink, error)

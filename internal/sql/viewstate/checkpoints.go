@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -18,6 +19,19 @@ type Checkpoint struct {
 	HighWaterMark txn.ID       `json:"high_water_mark"`
 	Stamp         int64        `json:"stamp"`
 	Kinds         []txn.Header `json:"kinds"`
+
+	// Skipped has those of Kinds that the sink's Version has neither applied nor ignored.
+	Skipped []SkippedKind `json:"skipped,omitempty"`
+	Version int           `json:"version,omitempty"`
+}
+
+// SkippedKind is the first transaction with locks, in its partition, of a kind that a sink does not cover.
+type SkippedKind struct {
+	Kind      string        `json:"kind"` // its name, or else its header; a sink file takes both
+	Header    txn.Header    `json:"header"`
+	Partition txn.Partition `json:"partition"`
+	ID        txn.ID        `json:"id"`
+	Time      time.Time     `json:"time"`
 }
 
 // CheckpointsTable returns the name of the table with a sink's checkpoints, as JSON by partition. The table

@@ -46,6 +46,9 @@ func (s *Sink) Header(text string) (int32, error) {
 // KindNames returns the names of the kinds that the file mentions, by their headers.
 func (s *Sink) KindNames() map[int32]string { return s.kinds }
 
+// KindName returns the name of a kind as the file writes it, which may be its header.
+func (s *Sink) KindName(header int32) string { return s.kinds.Name(header) }
+
 // source finds out which transactions the sink reads, and the types of their data. It returns false if
 // expressions can't be checked.
 func (c *compiler) source(f *file.Source, dir string) bool {

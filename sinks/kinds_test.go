@@ -14,7 +14,7 @@ import (
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
-const misspelling = `did you mean \"booked\"?`
+const misspelling = "kind=boked"
 
 func readingKind(t *testing.T, kind string) *Sink {
 	const text = "sink: s\nsource: { kinds: { %s: { Seat: text } } }\nviews: [{ table: t, key: { seat: d.Seat }, count: n }]"
@@ -40,6 +40,7 @@ func TestABuildWarnsOfAKindThatTheLogDoesNotName(t *testing.T) {
 	require.NoError(t, log.DeclareKinds(t.Context(), "booked"))
 	require.Contains(t, warnings("boked"), misspelling)
 	require.Contains(t, warnings("refunded"), "kind=refunded")
+	require.NotContains(t, warnings("rebooked"), "did you mean", "a rare kind resembles another one")
 	require.Empty(t, warnings("booked"))
 	require.Empty(t, warnings("7"))
 }

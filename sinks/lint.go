@@ -189,17 +189,7 @@ func (l linter) checkMaterialized() {
 		l.list.Add(l.file.At, "SINK030", "the name %s is needed for the view that shows the clock: choose another one for yours", layout.ClockView())
 	}
 	for _, p := range problems {
-		var at mistake.Place
-		if i := slices.IndexFunc(l.file.Derived, func(d file.Derived) bool { return d.View.Value == p.View }); i >= 0 {
-			if d := &l.file.Derived[i]; p.At < 0 {
-				at = d.Indexes[0].Columns[0].At
-			} else if l.compiled != nil {
-				at = file.PlaceInSQL(l.text, d.SQL, l.compiled.Original(p.View, p.At))
-			} else {
-				at = file.PlaceInSQL(l.text, d.SQL, p.At)
-			}
-		}
-		switch {
+		switch at := l.placeInView(p.View, p.At); {
 		case p.Differs:
 			l.list.Warn(at, "SINK063", "%s", p.Text)
 		case p.Warning:
@@ -208,4 +198,18 @@ func (l linter) checkMaterialized() {
 			l.list.Add(at, "SINK060", "%s", p.Text)
 		}
 	}
+}
+
+// placeInView returns the place of an offset in the SQL of a derived view. -1 stands for its indexes.
+func (l linter) placeInView(view string, offset int) mistake.Place {
+	i := slices.IndexFunc(l.file.Derived, func(d file.Derived) bool { return d.View.Value == view })
+	switch {
+	case i < 0:
+		return mistake.Place{}
+	case offset < 0:
+		return l.file.Derived[i].Indexes[0].Columns[0].At
+	case l.compiled != nil:
+		offset = l.compiled.Original(view, offset)
+	}
+	return file.PlaceInSQL(l.text, l.file.Derived[i].SQL, offset)
 }

@@ -88,6 +88,9 @@ func (src logSource) check(ctx context.Context, partitions int) error {
 	if err != nil {
 		return err
 	}
+	if _, err := s.differences(ctx); err != nil {
+		return err
+	}
 	return s.db.withRegistry(func(r *registry.Registry) error {
 		return viewhost.New(r, s.layout(r.Dialect, partitions)).Installer().Check(ctx)
 	})

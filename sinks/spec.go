@@ -58,8 +58,9 @@ type live struct {
 	monitor  captured.Monitor
 	capturer atomic.Pointer[capturer.Capturer] // nil until it is made
 
-	editionLogged atomic.Bool
-	filling       atomic.Bool // see [maintain.Maintainer.Filling]
+	editionLogged  atomic.Bool
+	resultsChecked atomic.Bool
+	filling        atomic.Bool // see [maintain.Maintainer.Filling]
 }
 
 // capturerStatus implements [Sink.CapturerStatus].

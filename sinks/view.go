@@ -107,6 +107,9 @@ func (op opener) open(ctx context.Context, l tables.Layout, publish func() error
 	if err != nil {
 		return nil, fmt.Errorf("sink %s: %w", op.rules.Name, err)
 	}
+	if err := op.checkResults(ctx, o.Logger); err != nil {
+		return nil, err
+	}
 	start, err := op.install(ctx, l, set)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +27,8 @@ The exit code is 1 if a file can't be used, and with --strict also if there are 
 
 The command connects to nothing, unless --db is given. Then it also checks whether that
 database would accept the sink: its names, its version, the SQL of its derived views, and
-tables that you have created, with the user's privileges on them. It changes nothing.
+tables that you have created, with the user's privileges on them. It warns where the
+database's time zone or collation makes a report differ from its SELECT. It changes nothing.
 
 If the source is captured, it checks the SELECTs with the source and the file's target
 even without --db. If the source has no address, it reads its tables from the log.
@@ -69,12 +71,16 @@ func (l *linter) lint(ctx context.Context, file string) (bool, error) {
 		return false, err
 	}
 	var warnings []string
+	var differences []sinks.Mistake
 	if err == nil {
 		s, warnings, err = l.connect(ctx, s)
 	}
+	if err == nil && !l.offline && l.options.DB != "" {
+		differences, err = s.Differences(ctx)
+	}
 	found, is := errors.AsType[sinks.Mistakes](err)
 	if !is {
-		found = s.Warnings()
+		found = slices.Concat(s.Warnings(), differences)
 	}
 	l.out.Mistakes = append(l.out.Mistakes, found...)
 	if err != nil && !is {

@@ -20,6 +20,9 @@ type compiler struct {
 	problems   []Problem
 	buildsJSON bool
 
+	reliances []Reliance
+	times     map[*column]timeType // see [compiler.timeOf]
+
 	paddedSums []*column // counters that may have zeros which their values don't have
 	trims      bool      // the view would show those, so they are removed
 }
@@ -83,6 +86,9 @@ func (c *compiler) compile(plan *Plan, views []Definition) {
 		}
 	}()
 	q := c.definition(place{}, views)
+	if c.Dialect == sqldialect.PostgreSQL {
+		c.checkZonesOfResult(q)
+	}
 	for i, name := range q.names {
 		if name == "" {
 			refuse(q.outs[i].place, "column %d needs a name: write AS and one behind it", i+1)
@@ -130,6 +136,7 @@ func (c *compiler) compile(plan *Plan, views []Definition) {
 		w.index(last, ordered(union(nil, mapped(outs, func(e *expr) *column { return e.column })...)))
 	}
 	plan.add(w.view(v.Name, q), steps, w.indexes, w.reads)
+	plan.Reliances = append(plan.Reliances, c.reliances...)
 	plan.Parents = union(plan.Parents, w.parentTables()...)
 }
 

@@ -166,6 +166,9 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 	out.args = mapped(e.Args, func(arg *sqltree.Expr) *expr { return c.argument(e, arg, s) })
 	out.args = c.withoutSubtypes(e, out.args, s)
 	c.checkTimes(out)
+	if e.Kind != sqltree.Subquery {
+		c.checkReliances(out)
+	}
 	if clocked := c.bindClock(out); clocked != nil {
 		return clocked
 	}
@@ -260,6 +263,7 @@ func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bo
 		refuse(out.place, "%s needs an argument", e.Name)
 	}
 	c.checkTimes(out)
+	c.checkReliances(out)
 	c.checkRounding(out)
 	return out
 }

@@ -107,6 +107,8 @@ type Plan struct {
 	Views   []*View             `json:"views"`
 	Indexes []*Index            `json:"-"`
 
+	Reliances []Reliance `json:"-"`
+
 	TickSeconds int `json:"tick_seconds,omitempty"` // how often the clock advances, if a view reads it
 	Compiler    int `json:"compiler,omitempty"`     // the earliest one that has made some of its steps; see [Compiler]
 

@@ -18,6 +18,7 @@ type subquery struct {
 	tested int         // number of args on the left side
 	names  [][2]string // of the other args
 	typ    typ
+	time   timeType
 	guard  *guard // while it is planned; may be nil
 }
 
@@ -37,6 +38,11 @@ func (c *compiler) bindSubquery(e *expr, tree *sqltree.Select, s *scope) {
 		c.warnOfRounding(origin)
 	}
 	e.sub = &subquery{tree: tree, env: s.environment, tested: len(e.args), names: o.names, typ: typ{null: true}}
+	if e.name == "scalar" {
+		e.sub.time = c.largestTime(outs)
+	} else if c.Dialect == sqldialect.PostgreSQL && len(e.args) == len(outs) {
+		c.checkZonesOfColumns(&query{outs: e.args}, &query{outs: outs})
+	}
 	e.args = append(e.args, o.args...)
 	if e.name != "scalar" && e.name != "array" {
 		e.sub.typ = typ{kind: c.truth(), null: e.name != "exists"}

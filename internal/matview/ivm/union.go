@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // setOperation plans UNION, INTERSECT, EXCEPT or VALUES, apart from DISTINCT.
@@ -16,6 +17,9 @@ func (c *compiler) setOperation(at place, tree *sqltree.Select, env *environment
 		if tree.Distinct || tree.Op != sqltree.Union || len(tree.OrderBy) > 0 {
 			q.order = nil
 		}
+	}
+	if c.Dialect == sqldialect.PostgreSQL {
+		c.checkZonesOfColumns(branches...)
 	}
 	return c.combined(branches, func(branches []*query) *query {
 		q := c.union(at, branches)

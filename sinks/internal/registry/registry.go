@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -119,6 +120,14 @@ type Version struct {
 
 // Views returns the SQL views that the version had last.
 func (v *Version) Views() []plain.View { return viewsOf(v.show) }
+
+// Declares reports whether the version had a view last. Before edition 2, only the view's name is known.
+func (v *Version) Declares(view plain.View) bool {
+	if declared := viewstate.StoredDeclarations(v.show); declared != nil {
+		return slices.Contains(declared.Views, view)
+	}
+	return slices.Contains(sqlviews.Names(v.Views()), view.Name)
+}
 
 // Store returns where the version has its materialized views.
 func (v *Version) Store(d sqldialect.Dialect) upkeep.Store {

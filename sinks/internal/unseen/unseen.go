@@ -219,19 +219,24 @@ func split(path string) (prefix, name string) {
 	return path[:i], path[i:]
 }
 
-// similarName returns the candidate that is spelled almost like a name, or that contains it, or "".
+// similarName returns the candidate that is spelled almost like a name, or that has a word more or less, or "".
 func similarName(name string, candidates []string) string {
 	slices.Sort(candidates)
 	if near := mistake.Nearest(name, candidates); near != "" {
 		return near
 	}
 
-	const lettersMin = 4 // "id" is in too many names
 	for _, c := range candidates {
-		a, b := strings.ToLower(name), strings.ToLower(c)
-		if min(len(a), len(b)) >= lettersMin && (strings.Contains(a, b) || strings.Contains(b, a)) {
+		if extends(c, name) || extends(name, c) {
 			return c
 		}
 	}
 	return ""
+}
+
+// extends reports whether a name begins or ends with another one, as tip_cents does with tip.
+func extends(long, short string) bool {
+	const lettersMin = 3 // too many names end with "id"
+	long, short = strings.ToLower(long), strings.ToLower(short)
+	return len(short) >= lettersMin && (strings.HasPrefix(long, short) || strings.HasSuffix(long, short))
 }

@@ -1,13 +1,18 @@
 package materialize
 
 import (
+	"context"
+	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
 	"unicode"
 
+	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/matview/reliance"
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
 )
 
@@ -18,15 +23,29 @@ func explain(p *model.Program, problem ivm.Problem) string {
 	if i < 0 || problem.At < 0 {
 		return fmt.Sprintf("report %s: %s", problem.View, problem.Text)
 	}
-	sql := p.Reports[i].Query.SQL()
-	at := min(problem.At, len(sql))
-	begin := strings.LastIndexByte(sql[:at], '\n') + 1
-	line, _, _ := strings.Cut(sql[begin:], "\n")
-	before := sql[begin:at]
-	place := fmt.Sprintf("report %s, line %d, column %d", problem.View, 1+strings.Count(sql[:at], "\n"), 1+len([]rune(before)))
+	query := p.Reports[i].Query.SQL()
+	at := min(problem.At, len(query))
+	begin := strings.LastIndexByte(query[:at], '\n') + 1
+	line, _, _ := strings.Cut(query[begin:], "\n")
+	before := query[begin:at]
+	place := fmt.Sprintf("report %s, line %d, column %d", problem.View, 1+strings.Count(query[:at], "\n"), 1+len([]rune(before)))
 	if problem.Warning { // it goes into one line of the log output
 		return place + ": " + problem.Text
 	}
 	indent := strings.Repeat(" ", len([]rune(strings.TrimLeftFunc(before, unicode.IsSpace))))
 	return fmt.Sprintf("%s: %s\n\t%s\n\t%s^", place, problem.Text, strings.ReplaceAll(strings.TrimSpace(line), "\t", " "), indent)
+}
+
+// Differences implements report.Compiler.
+func (Query) Differences(ctx context.Context, s *report.Site, schema string, db *sql.DB) ([]report.Difference, error) {
+	c, err := compile(s, schema)
+	if err != nil {
+		return nil, err
+	}
+
+	failing, err := reliance.Failing(ctx, db, s.Dialect, c.plan)
+	return xslices.Map(failing, func(r ivm.Reliance) report.Difference {
+		problem := ivm.Problem{View: r.View, At: r.At, Text: r.Text, Warning: true}
+		return report.Difference{Report: r.Report, Text: explain(s.Program, problem), Null: r.Null}
+	}), err
 }

@@ -2,6 +2,7 @@ package report
 
 import (
 	"context"
+	"database/sql"
 
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
@@ -10,6 +11,15 @@ import (
 type Compiler interface {
 	// Views compiles all reports of a site, and returns the SQL views that they would have in a schema. It does no I/O.
 	Views(s *Site, schema string) ([]sqlviews.View, error)
+	// Differences says where the reports differ from what their SELECTs give the readers of a database.
+	Differences(ctx context.Context, s *Site, schema string, db *sql.DB) ([]Difference, error)
+}
+
+// Difference is a place where the time zone or the collation of a database makes a report differ from its SELECT.
+type Difference struct {
+	Report string
+	Text   string // with the place and a remedy
+	Null   bool   // the report has nulls there, and later wrong rows
 }
 
 // Readiness is a further interface of each [Keeper].

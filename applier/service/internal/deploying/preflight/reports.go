@@ -47,7 +47,32 @@ func checkReports(ctx context.Context, f *inspection) (err error) {
 	if err := c.probe(ctx); err != nil {
 		return err
 	}
+	if err := c.checkDifferences(ctx, schema); err != nil {
+		return err
+	}
 	return c.checkReaders(ctx)
+}
+
+// checkDifferences compares the reports with the database's time zone and collation. It refuses only a report
+// that would have nulls instead of its times, and has not served.
+func (c *reportCheck) checkDifferences(ctx context.Context, schema string) error {
+	if c.preview == nil || len(c.Program.Reports) == 0 {
+		return nil
+	}
+
+	compiler, _ := c.Program.Reports[0].Query.(report.Compiler) // compile has checked that
+	all, err := compiler.Differences(ctx, c.site, schema, cmp.Or(c.own.DB, c.pools[1]))
+	rollsBack := c.own.Record.Releases.Contains(c.Metadata.Release(c.Terms))
+	for _, d := range all {
+		was, exists := c.was[d.Report]
+		served := rollsBack || exists && (was == c.wanted[d.Report] || !c.inPlace())
+		if d.Null && !served {
+			c.found.Refuse(findings.Report, d.Report, errors.New(d.Text))
+		} else {
+			c.found.Add(findings.Warning, findings.Report, d.Report, d.Text)
+		}
+	}
+	return err
 }
 
 func (c *reportCheck) inPlace() bool { return c.serving == nil || c.serving == c.own }

@@ -53,7 +53,7 @@
 //
 // Nobody checks a decline, because nothing is appended. So the runner asks the log for its end.
 // If the view lacks transactions from before the call, the runner waits for them and executes
-// again.
+// again. If the view has transactions that the log has lost, the run fails with [waltz.ErrDiverged].
 //
 // After a lock conflict, it is useless to try again before the view shows the
 // transaction that won. So the runner waits for that transaction and then executes

@@ -26,7 +26,8 @@ type run[S any] struct {
 	conflicts  int                                                        // number of lock conflicts
 	migrations int                                                        // number of executions that a migration has spoiled
 	refusal    error                                                      // the last refusal
-	end        waltz.ID                                                   // the log's end when it was asked after the first decline
+	stamp      waltz.Stamp                                                // of the last snapshot
+	end        waltz.End                                                  // what a snapshot must have reached for a decline
 	asked      bool                                                       // whether end is known
 	lost       waltz.ID                                                   // Unseen of a transaction without a stamp that was refused as diverged, or 0
 
@@ -119,44 +120,6 @@ func (w *run[S]) commit(ctx context.Context) error {
 	}
 }
 
-// behind reports whether Execute has declined on a view that lacks transactions from before the
-// call. In this case, it returns when the view has caught up. Otherwise it returns the error
-// with which the run ends.
-func (w *run[S]) behind(ctx context.Context, declined error) (bool, error) {
-	if w.declineAtOnce {
-		return false, declined
-	}
-	if !w.asked {
-		end, err := w.logEnd(ctx)
-		if err != nil {
-			return false, fmt.Errorf("check that the view is up to date before declining: %w", err)
-		}
-		w.end, w.asked = end, true
-	}
-	if w.res.Mark >= w.end {
-		return false, declined
-	}
-	if err := w.waitFor(ctx, w.end); err != nil {
-		return false, err
-	}
-	return true, nil
-}
-
-// logEnd returns the last committed transaction of the partition. A type that wraps a client may have a
-// HighWaterMark of its own, so only a client itself is asked in the quicker way.
-func (w *run[S]) logEnd(ctx context.Context) (waltz.ID, error) {
-	client, is := w.log.(*waltz.Client)
-	if !is {
-		return w.log.HighWaterMark(ctx, w.work.Partition)
-	}
-
-	ends, err := client.Ends(ctx, w.work.Partition)
-	if err != nil {
-		return waltz.None, err
-	}
-	return ends[0].ID, nil
-}
-
 // waitFor waits until the view shows transaction id, or the log has lost it.
 func (w *run[S]) waitFor(ctx context.Context, id waltz.ID) error {
 	if id == waltz.None {
@@ -228,6 +191,8 @@ func (w *run[S]) execute(ctx context.Context) error {
 // judge reports whether the run needs an execution in a state.
 func (w *run[S]) judge(at State) (needed bool, _ error) {
 	w.res.Mark = at.Mark
+	w.stamp = at.Stamp
+
 	// The log may have a transaction with this key that the snapshot does not
 	// show yet. Then the append is refused, because the key is also a lock, and
 	// the next snapshot shows the transaction.

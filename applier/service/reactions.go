@@ -35,13 +35,13 @@ type reactions struct {
 // unreserved keeps a runner from using reservations. Decisions make their own, and records must not wait for any.
 type unreserved struct{ *waltz.Client }
 
-// HighWaterMark implements txcontext.Log. Declined decisions share their question with the reads.
-func (l unreserved) HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
+// EndForDecline is for package txcontext. Declined decisions share their question with the reads.
+func (l unreserved) EndForDecline(ctx context.Context, p waltz.Partition) (waltz.End, error) {
 	ends, err := l.Ends(ctx, p)
 	if err != nil {
-		return waltz.None, err
+		return waltz.End{}, err
 	}
-	return ends[0].ID, nil
+	return ends[0], nil
 }
 
 // logWait is how long Open waits for the log on behalf of the reactions.

@@ -92,6 +92,45 @@ func setStamp(t *testing.T, view string, stamp int) {
 	require.NoError(t, err)
 }
 
+// shortened is a log that can only be asked for its end.
+type shortened struct {
+	txcontext.Log
+	log *memlog.Log
+}
+
+func (s shortened) HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
+	return s.log.HighWaterMark(ctx, p)
+}
+
+func decline[S any](t *testing.T, log *memlog.Log, view txcontext.View[S]) error {
+	runner, err := txcontext.NewRunner(shortened{log: log}, view, txcontext.Options{})
+	require.NoError(t, err)
+	defer runner.Close()
+
+	_, err = runner.Run(t.Context(), txcontext.Work[S]{Execute: func(context.Context, S, *txcontext.Builder) error {
+		return txcontext.Decline(nil)
+	}})
+	return err
+}
+
+// The feeds of the views have not noticed the loss yet.
+func TestNeitherTablesNorMemoryDeclineOnALostTail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		before, after := forked()
+		view := fileIn(t)
+		require.NoError(t, applyAll(t, before, view))
+		a, err := sqlite.OpenLog(t.Context(), before, view, applier.Options{Name: "view"})
+		require.NoError(t, err)
+		defer a.Close()
+		m, err := memory.New(before, a, memory.Options{Changes: func(waltz.Committed) ([]memory.Change, error) { return nil, nil }})
+		require.NoError(t, err)
+		background(t, m.Run)
+
+		require.ErrorIs(t, decline(t, after, a), waltz.ErrDiverged)
+		require.ErrorIs(t, decline(t, after, m), waltz.ErrDiverged)
+	})
+}
+
 func TestMemoryEndsIfOnlyASnapshotHasShownTheLostTail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before, after := forked()

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -215,6 +216,32 @@ func TestAListOfHostsWhoseFirstOneHangs(t *testing.T) {
 		require.NoError(t, err, "new connections don't wait for the first host")
 		defer conn.Close()
 	}
+}
+
+// The driver stops at the first writable host, so no probe of the address reaches the new primary.
+func TestAListOfHostsLeavesAWritableOldPrimaryAtTheNextCheck(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	pair := dbtest.PostgreSQLPair(t)
+	list := eager(t, pair.URL(pair.CreateDatabase(t))+"&target_session_attrs=read-write")
+	list.Host = pair.Primary().Addr() + "," + pair.Standby().Addr()
+	db := open(t, list.String())
+	pinned := begin(t, db)
+	defer pinned.Rollback()
+	pair.CatchUp(t)
+
+	pair.Promote(t)
+
+	// New connections would look for a newer timeline only after 30 seconds.
+	require.Eventually(t, func() bool {
+		_, err := pinned.ExecContext(t.Context(), "SELECT 1")
+		return err != nil
+	}, 20*time.Second, 20*time.Millisecond)
+	await(t, list.String(), "the pool reads the new primary", func() (bool, error) {
+		var port string
+		err := db.QueryRowContext(t.Context(), "SHOW port").Scan(&port)
+		return strings.HasSuffix(pair.Primary().Addr(), ":"+port), err
+	})
 }
 
 func TestAPoolerMovesToAnotherPrimary(t *testing.T) {

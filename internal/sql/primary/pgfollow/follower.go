@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -32,6 +33,7 @@ func New(o primary.Options, configure func(context.Context) (*pgconn.Config, err
 	f := &Follower{configure: configure}
 	f.histories.servers = map[string]History{}
 	f.histories.newest = map[string]int64{}
+	f.survey.period = o.Period
 	o.Probe = f.probe
 	f.watcher = primary.Watch(o)
 	return f
@@ -125,6 +127,7 @@ func (d *dialer) abandon(s *socket) {
 
 // probe implements [primary.Options.Probe].
 func (f *Follower) probe(ctx context.Context) (primary.Server, error) {
+	began := time.Now()
 	ctx, release := grace.Context(ctx)
 	defer release()
 	config, err := f.configure(ctx)
@@ -150,10 +153,14 @@ func (f *Follower) probe(ctx context.Context) (primary.Server, error) {
 	}
 	d.noCancel.Store(true)
 	defer d.socketOf(conn).interrupt() // after a timeout, the driver would wait for the server in the background
-	ctx, cancel := context.WithTimeout(ctx, config.ConnectTimeout)
+	limited, cancel := context.WithTimeout(ctx, config.ConnectTimeout)
 	defer cancel()
-	server, err := f.admit(ctx, conn)
-	_ = conn.Close(ctx) // the answer is valid anyway
+	server, err := f.admit(limited, conn)
+	_ = conn.Close(limited) // the answer is valid anyway
+
+	if err == nil && f.mayChoose(config) {
+		f.surveyAfterProbe(ctx, began)
+	}
 	return server, err
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// surveyEvery is how often all hosts of an address are asked, unless another primary appears.
+// surveyEvery is how often a new connection waits until all hosts of an address are asked, unless another primary appears.
 const surveyEvery = 30 * time.Second
 
 // survey is the state of the search for the newest history among several hosts.
@@ -23,6 +23,9 @@ type survey struct {
 	mu     sync.Mutex // held during a search, which has its own time limit
 	server string     // the primary for which the last search was made
 	at     time.Time
+
+	period time.Duration // of the watcher
+	probed time.Time     // when the last probe ended; only probes use it
 }
 
 // mayChoose reports whether an address may lead to several servers.
@@ -63,6 +66,20 @@ func (f *Follower) surveyFor(ctx context.Context, server string) {
 		f.survey.server = server
 		f.survey.at = time.Now()
 	}
+}
+
+// surveyAfterProbe looks for a newer history, because a probe ends at the first host that the driver accepts.
+// Each silent host delays the search. So no connection waits for it, and the probes that confirm a move don't repeat it.
+func (f *Follower) surveyAfterProbe(ctx context.Context, began time.Time) {
+	f.survey.mu.Lock()
+	searched := f.survey.at.After(began)
+	f.survey.mu.Unlock()
+
+	confirms := began.Sub(f.survey.probed) < f.survey.period/2
+	if !searched && !confirms {
+		f.Primaries(ctx)
+	}
+	f.survey.probed = time.Now()
 }
 
 // Primaries asks all hosts of an address that has several, and describes the primaries among them.

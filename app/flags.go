@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/httpstop"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/resume"
@@ -54,9 +55,6 @@ Flags:
 
 // timeoutDefault is how long a start waits for the log.
 const timeoutDefault = 30 * time.Second
-
-// stopDelayDefault lets a balancer that checks each second see two failures.
-const stopDelayDefault = 3 * time.Second
 
 // reservedFlags are the names that a program can't have. Never add one: the program's flag wins over any other.
 var reservedFlags = []string{"log", "db", "dir", "listen", "metrics-listen", "output", "log-level", "timeout", "hold-reactions", "version"}
@@ -117,7 +115,7 @@ func newCommandLine(own *flag.FlagSet, commands []Command) (*commandLine, error)
 	set.StringVar(&c.output, "output", "text", "`format` of a command's result: text or json")
 	set.TextVar(&c.logLevel, "log-level", slog.LevelInfo, "`level` of the log output: debug, info, warn or error; or set WALTZ_LOG_LEVEL")
 	set.DurationVar(&c.timeout, "timeout", timeoutDefault, "`time` to wait for the log at the start, and for status, such as 10s; or set WALTZ_TIMEOUT")
-	set.DurationVar(&c.stopDelay, "stop-delay", stopDelayDefault, "`time` to serve after SIGTERM, while /readyz fails; or set WALTZ_STOP_DELAY")
+	set.DurationVar(&c.stopDelay, "stop-delay", httpstop.DelayDefault, "`time` to serve after SIGTERM, while /readyz fails; or set WALTZ_STOP_DELAY")
 	set.DurationVar(&c.stopMax, "stop-max", 0, "`time` from a signal until requests and effects are canceled, such as 25s; or set WALTZ_STOP_MAX")
 	set.BoolVar(&c.holdReactions, "hold-reactions", false, "run no reactions in this instance; or set WALTZ_HOLD_REACTIONS=true")
 	set.BoolVar(&c.version, "version", false, "print the versions of the service and of Waltz")

@@ -17,7 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/base/h2c"
-	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/httpstop"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 )
 
@@ -150,23 +150,11 @@ func (p *program) open(ctx context.Context) (*service.Service, error) {
 func (p *program) stopServer(running context.Context, server *http.Server, front *front, cause error) {
 	front.stopping.Store(true)
 
-	var delay time.Duration
+	times := httpstop.Times{Began: time.Now(), RequestsMax: max(drainMin, p.options.RequestMax), Max: p.options.StopMax}
 	if errors.Is(cause, errTerminated) && p.line.command != commandDev && front.inUse.Load() {
-		delay = p.line.stopDelay
+		times.Delay = p.line.stopDelay
 	}
-	drain := max(drainMin, p.options.RequestMax)
-	if limit := p.options.StopMax; limit > 0 {
-		delay = min(delay, limit/2) // the last requests need time, too
-		drain = min(drain, limit-delay)
-	}
-
-	_ = retry.Sleep(running, delay) // a service that fails ends the delay
-
-	draining, cancel := context.WithTimeout(context.WithoutCancel(running), drain)
-	defer cancel()
-	if server.Shutdown(draining) != nil {
-		_ = server.Close() // the remaining callers repeat their requests
-	}
+	_ = httpstop.Stop(running, server, times) // the callers that it cuts off repeat their requests
 }
 
 func listen(ctx context.Context, flagName, address string) (net.Listener, error) {

@@ -113,9 +113,9 @@ func (c *Client) checkTransaction(p Partition, tx *Transaction) error {
 	case limits.LocksMax > 0 && len(tx.Locks) > limits.LocksMax:
 		return fmt.Errorf("%w: it takes %d, the log takes %d", ErrTooManyLocks, len(tx.Locks), limits.LocksMax)
 	case len(tx.Key) > keyMax:
-		return fmt.Errorf("%w: key has %d bytes, want at most %d", ErrInvalid, len(tx.Key), keyMax)
+		return fmt.Errorf("%w has %d bytes, want at most %d", ErrInvalidKey, len(tx.Key), keyMax)
 	case !utf8.ValidString(tx.Key): // the server could not read the message, and would end the stream of all appends
-		return fmt.Errorf("%w: key is not UTF-8", ErrInvalid)
+		return fmt.Errorf("%w is not UTF-8", ErrInvalidKey)
 	case tx.Unseen < 0:
 		return fmt.Errorf("%w: Unseen is %d, want 0 or the ID of a transaction", ErrInvalid, tx.Unseen)
 	}

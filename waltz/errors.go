@@ -19,6 +19,9 @@ var (
 	ErrClosed       = errors.New("client is closed")
 )
 
+// ErrInvalidKey is the [ErrInvalid] of an idempotency key that has more than 255 bytes, or is not UTF-8.
+var ErrInvalidKey = fmt.Errorf("%w: key", ErrInvalid)
+
 // ErrTrimmed means that a call needs a transaction that the log has discarded (see
 // [Retention.Discard]). The message names the first readable transaction, and so does
 // [Client.Bounds]. Trying again does not help.

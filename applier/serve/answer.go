@@ -64,8 +64,14 @@ func (a Answers) Status(err error) (status int, text string) {
 		return unavailable, "this instance does not have the transaction yet; try again"
 	case errors.Is(err, waltz.ErrSealed), errors.Is(err, waltz.ErrUnavailable), errors.Is(err, waltz.ErrStorageFull):
 		return unavailable, "this attempt did nothing: the log takes no transactions at the moment; try again"
+	case errors.Is(err, waltz.ErrDiverged), errors.Is(err, applier.ErrDiverged):
+		return unavailable, "this attempt did nothing: the log has lost transactions that this instance has read; try again"
 	case errors.Is(err, waltz.ErrTooLarge):
 		return http.StatusRequestEntityTooLarge, "the transaction is too large for the log"
+	case errors.Is(err, waltz.ErrTooManyLocks):
+		return http.StatusRequestEntityTooLarge, "the transaction has too many locks for the log: split the request"
+	case errors.Is(err, waltz.ErrInvalidKey):
+		return http.StatusBadRequest, "the idempotency key must be UTF-8, and have at most 255 bytes"
 	case a.passes(err):
 		return unavailable, "the database can't be used at the moment; try again"
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/serve"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
 func TestAnAnswerSaysWhatBecameOfTheRequest(t *testing.T) {
@@ -40,6 +41,9 @@ func TestAnAnswerSaysWhatBecameOfTheRequest(t *testing.T) {
 		{&txcontext.ExpiredError{Cause: outdated}, http.StatusServiceUnavailable, "waits for a newer release"},
 		{&txcontext.IncompleteError{}, http.StatusServiceUnavailable, "an operator must repair"},
 		{fmt.Errorf("run: %w", waltz.ErrSealed), http.StatusServiceUnavailable, "takes no transactions"},
+		{fmt.Errorf("run: %w", waltz.ErrDiverged), http.StatusServiceUnavailable, "has lost transactions"},
+		{fmt.Errorf("run: %w", applier.ErrDiverged), http.StatusServiceUnavailable, "has lost transactions"},
+		{fmt.Errorf("run: %w", waltz.ErrInvalid), http.StatusInternalServerError, "internal error"},
 		{locked, http.StatusServiceUnavailable, "the database can't be used"},
 		{errors.New("a secret"), http.StatusInternalServerError, `{"error":"internal error"}`},
 	} {
@@ -51,4 +55,28 @@ func TestAnAnswerSaysWhatBecameOfTheRequest(t *testing.T) {
 		require.Equal(t, c.status == http.StatusServiceUnavailable, w.Header().Get("Retry-After") != "", c.text)
 	}
 	require.Contains(t, logged.String(), "a secret")
+}
+
+func TestARequestBeyondALimitIsTheCallersMistake(t *testing.T) {
+	client := waltztest.New(t, 1).Client()
+	var locks []waltz.Lock
+	for id := range uint64(257) {
+		locks = append(locks, waltz.Lock{LockID: waltz.LockName("item").ID(id), Mode: waltz.LockWrite})
+	}
+
+	for _, c := range []struct {
+		tx     waltz.Transaction
+		status int
+		text   string
+	}{
+		{waltz.Transaction{Key: strings.Repeat("k", 256)}, http.StatusBadRequest, "at most 255 bytes"},
+		{waltz.Transaction{Key: "\xff"}, http.StatusBadRequest, "UTF-8"},
+		{waltz.Transaction{Locks: locks}, http.StatusRequestEntityTooLarge, "too many locks"},
+	} {
+		_, err := client.Append(t.Context(), 0, c.tx)
+		status, text := serve.Answers{}.Status(err)
+
+		require.Equal(t, c.status, status, err)
+		require.Contains(t, text, c.text)
+	}
 }

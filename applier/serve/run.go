@@ -11,7 +11,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
+	"strings"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/httpstop"
 )
 
 // Options say what [Run] runs. Handler and either Address or Listener are required.
@@ -30,16 +34,21 @@ type Options struct {
 	Draining func()
 	// RequestMax is the deadline of each request's context. Default 5s.
 	RequestMax time.Duration
-	// DrainMax limits the shutdown. Default 10s.
+	// StopDelay is how long the port stays open after Draining, so that a load balancer can notice. It takes at most
+	// half of DrainMax. There is no delay if nobody has ever connected, or if signal.NotifyContext has ended the
+	// context for SIGINT. Default 3s. With a negative value, there is none.
+	StopDelay time.Duration
+	// DrainMax limits the shutdown, including StopDelay. Default 10s, or twice StopDelay if that is longer.
 	DrainMax time.Duration
 }
 
-// Run serves HTTP until ctx ends, or until a function of the background fails. Then it answers the requests that it
-// has accepted, and finishes their decisions. It ends the background last, because decisions may be waiting for
-// the view.
+// Run serves HTTP until ctx ends, or until a function of the background fails. When ctx ends, it keeps serving for
+// [Options.StopDelay]. Then it answers the requests that it has accepted, and finishes their decisions. It ends the
+// background last, because decisions may be waiting for the view.
 func Run(ctx context.Context, o Options) error {
 	o.RequestMax = cmp.Or(o.RequestMax, 5*time.Second)
-	o.DrainMax = cmp.Or(o.DrainMax, 10*time.Second)
+	o.StopDelay = cmp.Or(o.StopDelay, httpstop.DelayDefault)
+	o.DrainMax = cmp.Or(o.DrainMax, max(10*time.Second, 2*o.StopDelay))
 	if o.Listener == nil {
 		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", o.Address)
 		if err != nil {
@@ -60,10 +69,19 @@ func Run(ctx context.Context, o Options) error {
 		case <-ctx.Done():
 		}
 
+		if interrupted(ctx) { // somebody is waiting at a terminal
+			o.StopDelay = 0
+		}
 		err := s.drain(running, o)
 		<-failed
 		return err
 	}, o.Background...)
+}
+
+// interrupted reports whether signal.NotifyContext has ended ctx for SIGINT. Only the text of the cause tells that.
+func interrupted(ctx context.Context) bool {
+	cause := context.Cause(ctx)
+	return cause != nil && strings.HasPrefix(cause.Error(), os.Interrupt.String()+" signal")
 }
 
 // While calls work, and runs the functions of background until work returns. The first error ends everything.

@@ -32,7 +32,7 @@ func TestDrainAnswersWhatItTook(t *testing.T) {
 			work := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(w, r.Body)
 			})
-			o := serve.Options{Listener: l, Handler: work, RequestMax: time.Second, DrainMax: 5 * time.Second, Draining: func() { draining.Store(true) }}
+			o := serve.Options{Listener: l, Handler: work, RequestMax: time.Second, StopDelay: -1, DrainMax: 5 * time.Second, Draining: func() { draining.Store(true) }}
 			asked, ask := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
 			go func() { ended <- serve.Run(asked, o) }()
@@ -89,7 +89,7 @@ func TestTheBackgroundOutlivesRequestsAndDecisions(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() {
 		ended <- serve.Run(ctx, serve.Options{
-			Listener: l, Draining: func() { close(draining) },
+			Listener: l, StopDelay: -1, Draining: func() { close(draining) },
 			Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				signal()
 				<-draining

@@ -2,7 +2,6 @@ package serve
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/h2c"
+	"github.com/waltz-log/waltz/internal/base/httpstop"
 )
 
 // The limits of one connection.
@@ -37,6 +37,7 @@ type server struct {
 	http.Server
 	draining atomic.Bool
 	open     atomic.Int64 // number of open connections
+	inUse    atomic.Bool  // there has been a connection, so a balancer may be sending requests here
 }
 
 func newServer(o Options) *server {
@@ -53,6 +54,7 @@ func (s *server) count(_ net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
 		s.open.Add(1)
+		s.inUse.Store(true)
 	case http.StateClosed, http.StateHijacked:
 		s.open.Add(-1)
 	case http.StateActive, http.StateIdle:
@@ -104,12 +106,16 @@ func (s *server) drain(running context.Context, o Options) error {
 	if o.Draining != nil {
 		o.Draining()
 	}
+	times := httpstop.Times{Began: time.Now(), RequestsMax: o.DrainMax, Max: o.DrainMax}
+	if s.inUse.Load() {
+		times.Delay = o.StopDelay
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(running), o.DrainMax)
 	defer cancel()
 
 	s.letLeave(running, min(leaveMax, o.DrainMax/2))
-	if err := s.Shutdown(ctx); err != nil {
-		return errors.Join(fmt.Errorf("drain: requests were still under way after %s: %w", o.DrainMax, err), s.Close())
+	if err := httpstop.Stop(running, &s.Server, times); err != nil {
+		return fmt.Errorf("drain: requests were still under way after %s: %w", o.DrainMax, err)
 	}
 	if o.Shutdown == nil {
 		return nil

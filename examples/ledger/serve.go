@@ -38,8 +38,9 @@ its address.
 Several instances can serve the same log and database, each on its own address. Any of them
 may be killed at any time.
 
-SIGTERM and SIGINT stop the process. /readyz reports it at once. The process answers the
-requests that it has accepted, and ends with exit code 0.
+SIGTERM and SIGINT stop the process. /readyz reports it at once. After SIGTERM, the process
+keeps serving for 3 seconds, or for half of --drain if that is less, so that a load balancer
+can notice. It answers the requests that it has accepted, and ends with exit code 0.
 
 If the log can't be reached, writes are refused with status 503. One at a time waits for the
 log, up to --request-max. The others are refused at once.`,

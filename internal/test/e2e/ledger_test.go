@@ -147,7 +147,7 @@ func testLedgerInstances(t *testing.T, db string, others ...string) {
 		for _, l := range r.instances {
 			eventually(t, "readiness", func() bool { return callHTTP(ctx, "GET", l.url+"/readyz", "", "").status == http.StatusOK })
 			http.DefaultClient.CloseIdleConnections()
-			require.NoError(t, l.process.Signal(syscall.SIGTERM))
+			require.NoError(t, l.process.Signal(syscall.SIGINT)) // it skips the delay for load balancers
 		}
 		for _, l := range r.instances {
 			l.process.wait(t)

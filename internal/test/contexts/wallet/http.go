@@ -70,5 +70,6 @@ func serveWallets[Tx, T, S any](ctx context.Context, address string, client *wal
 	// A request outlasts the time that the operator needs to end a wait, so it need not fail.
 	return serve.Run(ctx, serve.Options{
 		Address: address, Handler: mux, Background: background, Shutdown: runner.Shutdown, Draining: ready.Drain, RequestMax: time.Minute,
+		StopDelay: -1, // the drill removes an instance from its callers first
 	})
 }

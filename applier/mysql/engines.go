@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/applier"
@@ -37,21 +39,28 @@ func (a *address) checkVitess(ctx context.Context, db *sql.DB, o applier.Options
 	keyspace, _, _ := strings.Cut(a.config.DBName, "@") // a type of tablet may follow, as in shop@primary
 
 	var shard string
-	shards := 0
+	shards := map[string]int{} // by keyspace, for those that may have the view's tables
 	err := sqltable.Each(ctx, sqltable.Standard(db), "SHOW VITESS_SHARDS", nil, []any{&shard}, func() {
-		if strings.HasPrefix(shard, keyspace+"/") {
-			shards++
+		if name, _, _ := strings.Cut(shard, "/"); name == keyspace || keyspace == "" {
+			shards[name]++
 		}
 	})
 	if err != nil && !hasNumber(err, []uint16{syntaxError}) {
 		tables.Warn(o, "can't tell whether the database is a sharded keyspace of Vitess", "error", err)
 	}
-	if shards <= 1 {
+
+	sharded := slices.DeleteFunc(slices.Sorted(maps.Keys(shards)), func(name string) bool { return shards[name] == 1 })
+	if len(sharded) == 0 {
+		return nil
+	}
+	if len(sharded) < len(shards) {
+		tables.Warn(o, "the address names no keyspace of Vitess, and in a sharded one an event could be lost or applied twice: "+
+			"keep the view's tables in one unsharded keyspace, and name it in the address", "sharded", sharded)
 		return nil
 	}
 
 	return tables.RefuseNew(ctx, db, sqldialect.MySQL, o, &SettingError{
-		"keyspace " + keyspace + " of Vitess", fmt.Sprintf("split into %d shards", shards), "one shard",
+		"keyspace " + sharded[0] + " of Vitess", fmt.Sprintf("split into %d shards", shards[sharded[0]]), "one shard",
 		"shards commit separately and share no snapshot, so an event could be lost or applied twice; " +
 			"use an unsharded keyspace; to use several databases, give each a set of partitions",
 	})

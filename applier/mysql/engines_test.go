@@ -100,6 +100,34 @@ func TestANewViewOnShardedVitessIsRefused(t *testing.T) {
 	require.ErrorContains(t, err, "doesn't exist")
 }
 
+func TestVitessIsCheckedForAnAddressWithoutAKeyspace(t *testing.T) {
+	d := likeVitess(t)
+	db, err := OpenDB(d.address)
+	require.NoError(t, err)
+	defer db.Close()
+	a, err := parse(d.address)
+	require.NoError(t, err)
+	a.config.DBName = "@primary"
+	check := func() (string, error) {
+		var out logged
+		err := a.checkVitess(t.Context(), db, applier.Options{Name: "v", Logger: slog.New(slog.NewTextHandler(&out, nil))})
+		return out.String(), err
+	}
+
+	_, err = check()
+	require.ErrorContains(t, err, "is split into 2 shards", "the only keyspace is sharded")
+
+	d.addShards("-")
+	warnings, err := check()
+	require.NoError(t, err, "the tables may be in the unsharded keyspace")
+	require.Contains(t, warnings, "the address names no keyspace")
+
+	d.exec("DELETE FROM shrd WHERE shard LIKE '%2/80-'")
+	warnings, err = check()
+	require.NoError(t, err)
+	require.Empty(t, warnings)
+}
+
 func TestAViewThatHasServedOnVitessOnlyWarns(t *testing.T) {
 	d := likeVitess(t)
 	killtest.HitTables(t, d.db)

@@ -4,8 +4,11 @@ package h2c
 import "net/http"
 
 const (
-	streamsMax  = 250
+	streamsMax = 250
+	// streamBytes is what a client may send before it has read the server's settings, so the window can't be smaller.
 	streamBytes = 64 << 10
+	// connectionBytes is the largest window that package http documents. It has room for 63 bodies that are not read yet.
+	connectionBytes = 4<<20 - 1
 )
 
 // Accept makes a server accept HTTP/1 and unencrypted HTTP/2.
@@ -18,6 +21,6 @@ func Accept(s *http.Server) {
 	s.HTTP2 = &http.HTTP2Config{
 		MaxConcurrentStreams:          streamsMax,
 		MaxReceiveBufferPerStream:     streamBytes,
-		MaxReceiveBufferPerConnection: streamsMax * streamBytes,
+		MaxReceiveBufferPerConnection: connectionBytes,
 	}
 }

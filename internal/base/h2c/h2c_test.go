@@ -46,10 +46,20 @@ func TestBodiesThatWaitDoNotStallTheirConnection(t *testing.T) {
 	}
 
 	require.NoError(t, post("/"))
-	for range 100 {
+	for range 60 {
 		waiting.Go(func() { post("/wait") })
 		<-arrived
 	}
 
 	require.NoError(t, post("/"))
+}
+
+// Package http may replace a value beyond its documented range with a much lower default.
+func TestTheWindowsAreWithinTheRangeOfPackageHTTP(t *testing.T) {
+	var server http.Server
+
+	h2c.Accept(&server)
+
+	require.Less(t, server.HTTP2.MaxReceiveBufferPerConnection, 4<<20)
+	require.Less(t, server.HTTP2.MaxReceiveBufferPerStream, 4<<20)
 }

@@ -51,8 +51,8 @@ func TestSites(t *testing.T) {
 
 // copies are the services wallet and cards, which share a table on a new log.
 //
-// A test gives them only one transaction. An instance that is interrupted while it publishes a window publishes it
-// again, and later transactions of that window are then not compared.
+// A test with an earlier release gives them only one transaction. If such a release is interrupted while it publishes
+// a window, it publishes the window again, and later transactions of that window are then not compared.
 type copies struct {
 	t                 *testing.T
 	log               string
@@ -118,4 +118,26 @@ func TestDigestsOfDifferentCopies(t *testing.T) {
 		c.wallet.serve(first).interrupt()
 		require.Equal(t, found, listServices(t, first, c.log).Differences)
 	})
+}
+
+// Both transactions usually lie in one window, which each stop publishes.
+func TestCopiesThatWereEqualDifferAfterARestart(t *testing.T) {
+	t.Parallel()
+	now := find(t, checkout)
+	c := newCopies(t, now, now)
+
+	c.apply("/deposits", "1", "1")
+	equal := listServices(t, now, c.log)
+	require.Empty(t, equal.Differences)
+	require.Len(t, equal.Comparisons, 1)
+	require.NotEmpty(t, equal.Comparisons[0].Last, "no window was compared")
+
+	execute(t, c.cardsDB, "UPDATE accounts SET balance = 5")
+	c.apply("/refunds", "0", "4")
+	found := listServices(t, now, c.log).Differences
+	require.Len(t, found, 1)
+	require.Equal(t, "accounts.balance", found[0].Column)
+
+	c.wallet.serve(now).interrupt()
+	require.Equal(t, found, listServices(t, now, c.log).Differences)
 }

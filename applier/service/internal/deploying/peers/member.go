@@ -302,7 +302,7 @@ func (m *Member) update(ctx context.Context, wait time.Duration, change func(con
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 
-	c, err := m.Cache.Update(limited, m.Log, func(c *contract.Catalog) error { return change(limited, c) })
+	c, err := m.Cache.Update(limited, finishing{m.Log}, func(c *contract.Catalog) error { return change(limited, c) })
 	if ctx.Err() == nil {
 		m.away.Store(err != nil && !Unusable(err))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/admission"
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 )
 
@@ -28,10 +29,12 @@ type Load struct {
 	Abandoned atomic.Uint64
 	answered  atomic.Int64
 	served    atomic.Int64 // when the last success was, in Unix milliseconds
+	answer    atomic.Int64 // when the last answer was, which may be a decline, in Unix nanoseconds
 
-	mu    sync.Mutex
-	share share
-	cause string // of the last loss
+	mu      sync.Mutex
+	share   share
+	cause   string // of the last loss
+	silence silence
 }
 
 // Note counts a request that has ended with err. cause names what the request has waited for, and lost is the
@@ -39,14 +42,24 @@ type Load struct {
 func (l *Load) Note(ctx context.Context, cause string, began time.Time, lost bool, err error) {
 	l.Requests.Add(1)
 	refused := errors.Is(err, admission.ErrOverloaded)
-	if err != nil && !refused && ctx.Err() != nil && time.Since(began) >= abandonedAfter {
+	left := err != nil && !refused && ctx.Err() != nil
+	abandoned := left && time.Since(began) >= abandonedAfter
+	if abandoned {
 		l.Abandoned.Add(1)
 	}
 
-	switch {
-	case errors.Is(err, admission.ErrMemory):
-		l.Refused.Add(1)
+	if errors.Is(err, admission.ErrMemory) {
 		cause = "the memory for requests"
+	}
+	if abandoned || refused {
+		l.mu.Lock()
+		l.silence.add(cause, began, l.lastAnswer())
+		l.mu.Unlock()
+	} else if !left {
+		l.answer.Store(time.Now().UnixNano())
+	}
+
+	switch {
 	case refused:
 		l.Refused.Add(1)
 	case lost:
@@ -66,6 +79,8 @@ func (l *Load) Note(ctx context.Context, cause string, began time.Time, lost boo
 	l.cause = cause
 }
 
+func (l *Load) lastAnswer() time.Time { return time.Unix(0, l.answer.Load()) }
+
 // ServedLately reports whether a request has succeeded in the last seconds.
 func (l *Load) ServedLately() bool {
 	return time.Since(time.UnixMilli(l.served.Load())).Abs() < lastsMin
@@ -77,17 +92,23 @@ func (l *Load) Describe(state *heartbeat.State) {
 	defer l.mu.Unlock()
 	if state.Waiting != "" {
 		l.share = share{}
+		l.answer.Store(time.Now().UnixNano()) // the outage explains the silence so far
 	}
+
 	lost, lasts := l.share.judge(&l.answered)
-	if !lasts || lost.Attempts < lostMin {
+	switch {
+	case lasts && lost.Attempts >= lostMin:
+		lost.Error = fmt.Sprintf("%d requests refused and %d given up since its start; saturated: %s", l.Refused.Load(), l.Lost.Load(), l.cause)
+	case l.silence.lasts(l.lastAnswer()):
+		lost = retry.Failure{Attempts: l.silence.requests, Since: l.silence.since}
+		lost.Error = fmt.Sprintf("no request has got an answer for %s; saturated: %s", time.Since(lost.Since).Round(time.Second), l.silence.cause)
+	default:
 		return
 	}
 
-	saturated := l.cause
 	if parallel.LacksCPU() {
-		saturated += ", and the CPU"
+		lost.Error += ", and the CPU"
 	}
 	lost.Job = heartbeat.JobKeepUp
-	lost.Error = fmt.Sprintf("%d requests refused and %d given up since its start; saturated: %s", l.Refused.Load(), l.Lost.Load(), saturated)
 	state.Failures = append(state.Failures, lost)
 }

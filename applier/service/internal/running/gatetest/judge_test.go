@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/admission"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -27,17 +30,24 @@ func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
 	// The first seeds, and those that show the planted bugs, must meet every bound. They are the short form.
 	telling := []uint64{31, 129, 163}
 
-	// Only make soak runs all seeds. With the race detector of make check, they would take over half an hour.
-	seeds := testrun.Size[uint64](200, 200, 2000)
-
 	// The gate decides by samples, and misses a bound for a few workloads. Each miss is logged, and their share is bounded.
-	missesMax := seeds * 3 / 400
+	seeds := seedsFrom(0, 200)
+	missesMax := 1
+
+	// The rules were fitted to the first seeds, so only fresh ones show the real share, which was 1.2%. Their bound is
+	// twice that, so that chance alone does not fail a run. With the race detector of make check, they would take too long.
+	if testrun.Soak() {
+		fresh := seedsFrom(firstFreshSeed(t), 2000)
+		seeds = append(seeds, fresh...)
+		missesMax += len(fresh) * 24 / 1000
+	}
+
 	var misses atomic.Int64
 	t.Cleanup(func() {
 		assert.LessOrEqual(t, misses.Load(), int64(missesMax), "the workloads for which the gate has missed a bound")
 	})
 
-	for seed := range seeds {
+	for _, seed := range seeds {
 		required := seed < 20 || slices.Contains(telling, seed)
 		if testrun.Short() && !required {
 			continue
@@ -71,6 +81,26 @@ func TestTheGateDoesNoWorseThanNoGate(t *testing.T) {
 			}
 		})
 	}
+}
+
+func seedsFrom(first, count uint64) (seeds []uint64) {
+	for n := range count {
+		seeds = append(seeds, first+n)
+	}
+	return seeds
+}
+
+// firstFreshSeed returns a random seed, or the value of WALTZ_SEED.
+func firstFreshSeed(t *testing.T) uint64 {
+	seed := 10_000 + rand.Uint64N(1<<40)
+	if text := os.Getenv("WALTZ_SEED"); text != "" {
+		var err error
+		seed, err = strconv.ParseUint(text, 10, 64)
+		require.NoError(t, err)
+	}
+
+	t.Logf("to repeat these workloads, set WALTZ_SEED=%d", seed)
+	return seed
 }
 
 func (tr *trial) miss(format string, args ...any) {

@@ -165,6 +165,15 @@ func noCluster(cmd *invocation) error {
 		safeurl.Show(address), metadataArgs(address)+sameTLS(cmd))
 }
 
+// outOfTime reports whether --timeout may have spoiled the last call of a command that waits. Calls give up a
+// moment early (see [admin.EndEarly]), so in the last second it waits for ctx to end.
+func outOfTime(ctx context.Context) bool {
+	if end, limited := ctx.Deadline(); limited && time.Until(end) < time.Second {
+		<-ctx.Done()
+	}
+	return ctx.Err() != nil
+}
+
 // names joins names of storages for a table. It returns "-" if there are none.
 func names(storages []string) string { return orDash(strings.Join(storages, ",")) }
 

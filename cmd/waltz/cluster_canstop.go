@@ -71,8 +71,7 @@ func awaitCanStop(ctx context.Context, stderr io.Writer, o admin.Operator, v adm
 			return v, nil
 		}
 		next, err := admin.CanStop(ctx, o, v.Names)
-		if end, _ := ctx.Deadline(); !next.CanStop && time.Until(end) < time.Second {
-			<-ctx.Done() // the answer may only say that the time was too short
+		if !next.CanStop && outOfTime(ctx) { // the answer may only say that the time was too short
 			return v, nil
 		}
 		if err != nil {

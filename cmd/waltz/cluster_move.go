@@ -69,7 +69,7 @@ func (flags *clusterMoveFlags) run(ctx context.Context, cmd *invocation, _ []str
 		}
 		warn(cmd, warnings...)
 		if flags.wait {
-			if err := arrive(ctx, o, p, operatorArgs(cmd)+sameTLS(cmd)); err != nil {
+			if err := arrive(ctx, o, change, operatorArgs(cmd)+sameTLS(cmd)); err != nil {
 				return err
 			}
 		}
@@ -79,15 +79,15 @@ func (flags *clusterMoveFlags) run(ctx context.Context, cmd *invocation, _ []str
 
 // arrive waits until the members of a partition are its target. args connect the commands in
 // errors to the cluster.
-func arrive(ctx context.Context, o admin.Operator, p txn.Partition, args string) error {
-	is := admin.PartitionState{Partition: p}
+func arrive(ctx context.Context, o admin.Operator, change admin.Change, args string) error {
+	is := admin.PartitionState{Partition: change.Partition}
 	for {
-		s, err := o.Status(ctx, []txn.Partition{p})
+		s, err := o.Status(ctx, []txn.Partition{change.Partition})
 		switch {
 		case err == nil:
 			is = s.States[0]
-		case ctx.Err() != nil:
-			return underWay(ctx, is, args)
+		case outOfTime(ctx):
+			return underWay(ctx, change, is, args)
 		default:
 			return err
 		}
@@ -98,17 +98,19 @@ func arrive(ctx context.Context, o admin.Operator, p txn.Partition, args string)
 			return err
 		}
 		if retry.Sleep(ctx, rebalancePoll) != nil {
-			return underWay(ctx, is, args)
+			return underWay(ctx, change, is, args)
 		}
 	}
 }
 
 // underWay returns the error for a change that was not finished in time. It says what
 // the change waits for, and how to give it up.
-func underWay(ctx context.Context, is admin.PartitionState, args string) error {
+func underWay(ctx context.Context, change admin.Change, is admin.PartitionState, args string) error {
 	what := fmt.Sprintf("the change of partition %d is not complete; it goes on by itself", is.Partition)
 	if why := waitsFor(is, args); why != "" {
 		what += ", and it " + why
+	} else if !slices.Equal(change.From, change.To) { // the status may never have answered
+		what += "; " + giveUp(is.Partition, change.From, args)
 	}
 	return fmt.Errorf("%w: %s", context.Cause(ctx), what)
 }
@@ -120,8 +122,12 @@ func waitsFor(is admin.PartitionState, args string) string {
 	if len(all) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("waits for %s; to give that up: waltz cluster move %s --partition %d --to %s",
-		strings.Join(all, ", "), args, is.Partition, strings.Join(memberNames(is), ","))
+	return fmt.Sprintf("waits for %s; %s", strings.Join(all, ", "), giveUp(is.Partition, memberNames(is), args))
+}
+
+// giveUp names the command that moves a partition back to some storages.
+func giveUp(p txn.Partition, storages []string, args string) string {
+	return fmt.Sprintf("to give that up: waltz cluster move %s --partition %d --to %s", args, p, strings.Join(storages, ","))
 }
 
 // newcomers describes each replica that is not yet a member: how far it is, or what its

@@ -96,8 +96,12 @@ func (flags *clusterPreferFlags) run(ctx context.Context, cmd *invocation, _ []s
 // await returns the servers of partitions. With --wait, it returns when the first choice serves them all.
 func (flags *clusterPreferFlags) await(ctx context.Context, o admin.Operator, partitions []txn.Partition) ([]preferred, error) {
 	first, _, _ := strings.Cut(flags.to, ",")
+	state := "the preference is stored, and each partition moves by itself"
 	for {
 		s, err := o.Status(ctx, partitions)
+		if err != nil && flags.wait && outOfTime(ctx) {
+			return nil, fmt.Errorf("%w: %s", context.Cause(ctx), state)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -114,8 +118,10 @@ func (flags *clusterPreferFlags) await(ctx context.Context, o admin.Operator, pa
 		if i < 0 || !flags.wait || flags.undo {
 			return results, nil
 		}
+
+		state = fmt.Sprintf("partition %d is still on server %s; it moves by itself", results[i].Partition, orDash(results[i].Server))
 		if retry.Sleep(ctx, rebalancePoll) != nil {
-			return nil, fmt.Errorf("%w: partition %d is still on server %s; it moves by itself", context.Cause(ctx), results[i].Partition, orDash(results[i].Server))
+			return nil, fmt.Errorf("%w: %s", context.Cause(ctx), state)
 		}
 	}
 }

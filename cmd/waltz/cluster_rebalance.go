@@ -76,7 +76,7 @@ func (flags *clusterRebalanceFlags) run(ctx context.Context, cmd *invocation, _ 
 		}
 		done := first.Done()
 		if flags.wait {
-			if err := goOn(ctx, o, r, operatorArgs(cmd)+sameTLS(cmd)); err != nil {
+			if err := goOn(ctx, o, r, first, operatorArgs(cmd)+sameTLS(cmd)); err != nil {
 				return err
 			}
 			done = true
@@ -85,9 +85,8 @@ func (flags *clusterRebalanceFlags) run(ctx context.Context, cmd *invocation, _ 
 	})
 }
 
-// goOn takes the steps of a rebalance, one after the other, until it is complete.
-func goOn(ctx context.Context, o admin.Operator, r admin.Rebalance, args string) error {
-	var plan admin.Plan
+// goOn takes the steps of a rebalance, one after the other, until it is complete. plan is that of the first step.
+func goOn(ctx context.Context, o admin.Operator, r admin.Rebalance, plan admin.Plan, args string) error {
 	var seen admin.Status
 	for polls := 1; ; polls++ {
 		now, err := o.Rebalance(ctx, r)
@@ -98,13 +97,15 @@ func goOn(ctx context.Context, o admin.Operator, r admin.Rebalance, args string)
 			plan = now
 		}
 		if err == nil && polls%stuckPolls == 0 {
-			if s, failed := o.Status(ctx, nil); failed == nil {
-				seen, err = s, stuck(s)
-			} else {
-				err = failed
+			var s admin.Status
+			if s, err = o.Status(ctx, nil); err == nil {
+				seen = s
 			}
 		}
-		if err != nil && ctx.Err() == nil {
+		if unfit := stuck(seen); unfit != nil {
+			return unfit
+		}
+		if err != nil && !outOfTime(ctx) {
 			return err
 		}
 		if ctx.Err() != nil || retry.Sleep(ctx, rebalancePoll) != nil {

@@ -65,6 +65,20 @@ func TestRequestIsUnavailableWhenTheTablesMoveToAnotherLog(t *testing.T) {
 	require.Equal(t, service.CodeUnavailable, r.CodeOf(err))
 }
 
+// Another instance has applied the lost transactions, so this one's client has never seen them.
+func TestNoDeclineFromTablesThatAreAheadOfTheLog(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).withoutMemory()
+	r := s.start(onSale)
+	r.sellSeat("A1")
+	require.NoError(t, r.CatchUp(t.Context()))
+	s.sql("UPDATE waltz_high_water_marks SET high_water_mark = high_water_mark + 100")
+
+	err := r.do(func(*service.Decision) error { return service.Decline(errNo) })
+
+	require.Equal(t, service.CodeUnavailable, r.CodeOf(err), err)
+}
+
 func TestRequestIsUnavailableWhileTheLogOrTheTablesNeedRepair(t *testing.T) {
 	t.Parallel()
 	r := onSQLite(t, 1).start(onSale)

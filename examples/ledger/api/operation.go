@@ -89,7 +89,7 @@ func (a *API) problemOf(err error) *problem {
 		return databaseUnavailable.because("it took longer than %s", a.RequestMax).dueTo(err)
 	case errors.Is(err, waltz.ErrSealed), errors.Is(err, waltz.ErrOtherCluster), errors.Is(err, waltz.ErrCorrupt):
 		return logUnavailable.because("the log has moved or is damaged: send the request again later").dueTo(err)
-	case errors.Is(err, applier.ErrOtherLog), errors.Is(err, applier.ErrDiverged), errors.Is(err, applier.ErrInconsistent):
+	case errors.Is(err, applier.ErrOtherLog), errors.Is(err, applier.ErrDiverged), errors.Is(err, waltz.ErrDiverged), errors.Is(err, applier.ErrInconsistent):
 		return notReady.because("the view does not match the log: send the request again later").dueTo(err)
 	}
 	return internal.because("see the server's log").dueTo(err)

@@ -21,7 +21,8 @@
 //
 // Where two workloads look alike, the gate serves. So it protects late or not at all if a lane is overloaded from
 // its first request, if its requests usually take over half a second, or if most callers cancel work that the server then completes.
-// It can also do worse than no gate: docs/runbooks/overload.md has the cases. The package gets only fixes, and no further rules.
+// It can also do worse than no gate: [the runbook] has the cases. The package gets only fixes, and no further rules.
 //
+// [the runbook]: https://github.com/waltz-log/waltz/blob/main/docs/runbooks/overload.md
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package admission

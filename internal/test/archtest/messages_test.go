@@ -16,7 +16,7 @@ import (
 var messageReaders = []string{
 	// The text comes from a database or a library.
 	"applier/foreign.go", "deploy/grants.go", "ownsql/misfit.go", "sqlite/faults.go", "/detach.go", "/blame.go", "zk/link.go", "sqlviews/errors.go", "viewdb/viewdb.go",
-	"sqlcatalog/missing.go",
+	"sqlcatalog/missing.go", "serve/run.go",
 	// gRPC or a driver passes only the text on, and the same package writes that text.
 	"secure/errors.go", "sqlviews/postgres.go",
 	// They only avoid saying something twice.

@@ -129,3 +129,22 @@ func TestLintExplainsRowSecurity(t *testing.T) {
 	_, err = source.sink(file).Preview(t.Context(), nil)
 	require.ErrorContains(t, err, "a role of its own")
 }
+
+func TestTheAdviceForARenamedTableNamesTheViewThatHasItsName(t *testing.T) {
+	t.Parallel()
+	a := newAudited(t, "sqlite://"+t.TempDir()+"/view.db", "\n  - { view: counted, materialized: true, sql: SELECT count(*) AS n FROM kinds }\nedition: 2")
+	a.start()
+	awaitWarning := func(want string) {
+		poll.EventuallyWithT(t, func(c *assert.CollectT) {
+			versions, err := a.sink.Versions(t.Context())
+			assert.NoError(c, err)
+			assert.Contains(c, fmt.Sprint(versions), want)
+		}, time.Minute, 20*time.Millisecond)
+	}
+
+	a.source.exec("ALTER TABLE kinds RENAME TO all_kinds", "UPDATE all_kinds SET note = 'a'")
+	awaitWarning("table kinds is now public.all_kinds")
+
+	a.source.exec("CREATE VIEW kinds AS SELECT id FROM all_kinds WHERE yes", "UPDATE all_kinds SET note = 'b'")
+	awaitWarning("an SQL view has taken the old name")
+}

@@ -74,6 +74,10 @@ func (v *sourceVerifier) run(ctx context.Context) ([]Verified, error) {
 	if err := v.prepare(ctx); err != nil {
 		return nil, err
 	}
+	zone, err := v.checkZone(ctx)
+	if err != nil {
+		return nil, err
+	}
 	db, err := sqldb.Share(v.source.db.address)
 	if err != nil {
 		return nil, err
@@ -102,7 +106,7 @@ func (v *sourceVerifier) run(ctx context.Context) ([]Verified, error) {
 			return nil, disturbed
 		}
 	}
-	return all, err
+	return append(all, zone...), err
 }
 
 // prepare finds the version that readers see, and refuses a sink that can't be compared now.

@@ -274,3 +274,24 @@ func TestVerifyIsNotMisledByDateStyle(t *testing.T) {
 	a.start()
 	a.wantRight(a.verify(nil))
 }
+
+func TestVerifyNoticesANewTimeZoneOfTheSource(t *testing.T) {
+	t.Parallel()
+	for query, wrong := range map[string]bool{
+		"SELECT seen::date AS day, count(*) AS n FROM kinds GROUP BY 1":                      true,
+		"SELECT (seen AT TIME ZONE 'UTC')::date AS day, count(*) AS n FROM kinds GROUP BY 1": false,
+	} {
+		a := newAudited(t, servers.PostgreSQL(t).NewDatabase(t), fmt.Sprintf("\n  - { view: daily, materialized: true, sql: %q }", query))
+		const setZone = "DO $$ BEGIN EXECUTE format('ALTER DATABASE %%I SET timezone = ''%s''', current_database()); END $$"
+		a.source.exec(fmt.Sprintf(setZone, "UTC"))
+		stop := a.start()
+		a.source.exec(fmt.Sprintf(setZone, "Europe/Berlin"))
+
+		zone := a.verify(nil)["source time zone"]
+		stop()
+
+		require.Contains(t, zone.Note, "from UTC to Europe/Berlin")
+		require.Equal(t, wrong, len(zone.Wrong) > 0, zone)
+		require.Empty(t, zone.NotChecked)
+	}
+}

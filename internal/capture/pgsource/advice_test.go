@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
@@ -88,4 +89,31 @@ func TestAReadYieldsToAMigration(t *testing.T) {
 		}
 		return err
 	}))
+}
+
+func TestGeneratedColumnsAreWarnedOfBeforeAnUpgrade(t *testing.T) {
+	d := newDatabase(t)
+	const columns = " (id int PRIMARY KEY, v int, g int GENERATED ALWAYS AS (v) STORED)"
+	d.exec("CREATE TABLE whole"+columns, "ALTER TABLE whole REPLICA IDENTITY FULL", "CREATE TABLE keyed"+columns,
+		"CREATE TABLE plain (id int PRIMARY KEY)", "ALTER TABLE plain REPLICA IDENTITY FULL")
+	conn := d.connect(d.url)
+	warned := func(all []pgsource.Finding) (tables []string) {
+		for _, f := range all {
+			if strings.Contains(f.Text, "after an upgrade to PostgreSQL 18") {
+				tables = append(tables, strings.Fields(f.Text)[0])
+			}
+		}
+		return tables
+	}
+
+	report := d.check(conn, capture.Need{Table: name("whole")}, capture.Need{Table: name("keyed")}, capture.Need{Table: name("plain")})
+	advice, err := conn.Migrations(t.Context(), d.inspect(conn, "whole", "keyed", "plain"))
+	require.NoError(t, err)
+
+	if d.major >= 18 {
+		require.Empty(t, warned(append(report.Warnings, advice...)))
+		return
+	}
+	require.Equal(t, []string{"public.whole"}, warned(report.Warnings))
+	require.Equal(t, []string{"public.keyed"}, warned(advice), "the advice gives it REPLICA IDENTITY FULL")
 }

@@ -37,6 +37,11 @@ func (c *Conn) Check(ctx context.Context, needs []capture.Need) (*Report, error)
 				" has row security, which does not apply to the log, the mirror and the views: waltz sink lint shows the grants in the target"})
 		}
 	}
+	for _, table := range state.Tables {
+		if t := state.trees[table.Identity.OID]; table.Refusal == "" && t.blocked(versionGenerated, false) {
+			report.Warnings = append(report.Warnings, state.upgradeWarning(t)...)
+		}
+	}
 	for _, step := range state.plan(report, true) {
 		report.Planned = append(report.Planned, step.SQL...)
 	}

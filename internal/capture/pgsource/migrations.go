@@ -29,7 +29,7 @@ func (c *Conn) Migrations(ctx context.Context, s *State) ([]Finding, error) {
 	unpublish := "begin that migration with " + Script(s.alter("DROP TABLE …"))
 	full := Finding{Text: keyless + ". This prevents it, but writes the whole old row to the WAL for each of them. " +
 		"No publication may then list the table's columns. A new table or partition needs it, too:"}
-	var all []Finding
+	var all, upgrades []Finding
 	for _, table := range s.Tables {
 		t := s.trees[table.Identity.OID]
 		switch {
@@ -43,10 +43,13 @@ func (c *Conn) Migrations(ctx context.Context, s *State) ([]Finding, error) {
 					full.SQL = xslices.AppendNew(full.SQL, "ALTER TABLE "+Quote(r.name())+" REPLICA IDENTITY FULL")
 				}
 			}
+			if !t.blocked(versionGenerated, false) { // otherwise Check has the warning
+				upgrades = append(upgrades, s.upgradeWarning(t)...)
+			}
 		}
 	}
 	if len(full.SQL) > 0 {
-		all = append(all, full)
+		all = append(append(all, full), upgrades...)
 	}
 	for _, o := range s.Objects {
 		if o.Written.Call {

@@ -7,6 +7,7 @@ package binding
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
@@ -28,6 +29,7 @@ type Binding struct {
 	Names    capture.Names
 	Objects  []capture.Object
 	Invalid  []Invalid
+	Views    []capture.Table // the source's SQL views that have taken names of tables
 }
 
 // Mirror is the copy of some columns of a table.
@@ -89,7 +91,7 @@ func fitRow(d sqldialect.Dialect, columns []rules.Column, keys int) {
 
 // catalog returns the part of the source that the binding describes.
 func (b *Binding) catalog() *capture.Catalog {
-	c := &capture.Catalog{Database: b.Database, Names: b.Names, Objects: b.Objects}
+	c := &capture.Catalog{Database: b.Database, Names: b.Names, Objects: b.Objects, Tables: slices.Clone(b.Views)}
 	for _, m := range b.Mirrors {
 		c.Tables = append(c.Tables, m.Table)
 	}

@@ -21,6 +21,7 @@ import (
 func (f *File) Bind(c *capture.Catalog) (*Binding, error) {
 	l := f.Mistakes()
 	b := &Binding{Sink: f.file.Sink.Value, Database: c.Database, Names: c.Names, Objects: c.Objects}
+	b.Views = slices.DeleteFunc(slices.Clone(c.Tables), func(t capture.Table) bool { return !t.Identity.View })
 	for _, q := range f.queries {
 		if q.invalid != nil {
 			b.Invalid = append(b.Invalid, *q.invalid)

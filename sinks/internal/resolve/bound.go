@@ -40,12 +40,16 @@ func (r *resolver) find(t *Table) {
 	if t.Found = bound.Table(r.Catalog); t.Found == nil {
 		return
 	}
-	if t.Found != r.Catalog.Find(t.Written) {
+	if named := r.Catalog.Find(t.Written); t.Found != named {
 		if r.sharesTable(bound, t.Found) {
 			t.Found = nil
 			return
 		}
-		r.Renamed = append(r.Renamed, problemf(t.At, "table %s %s", t.Written, tableAdvice(t.Written, t.Found.TableName)))
+		advice := tableAdvice(t.Written, t.Found.TableName)
+		if named != nil && named.Identity.View {
+			advice += ". But an SQL view has taken the old name, and the sink reads the table instead: if that view filters or changes rows, put its SELECT into the file"
+		}
+		r.Renamed = append(r.Renamed, problemf(t.At, "table %s %s", t.Written, advice))
 	}
 	for i, was := range bound.Columns {
 		c := bound.Column(t.Found, was)

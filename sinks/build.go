@@ -21,11 +21,13 @@ type BuildOptions struct {
 	// Replace makes readers see the file, whatever has changed in it. If the tables of its version come from other
 	// rules, new ones are built and promoted, and the old ones are dropped. The file keeps its number, and the
 	// new version has that number plus a multiple of 10,000. Versions of a file with another number stay.
+	// An earlier start builds new tables, too. So does a later ID or time, with AllowIncomplete.
 	Replace bool
 
 	// Force is like Replace, but builds new tables even if the old ones have the file's rules and are
 	// consistent with the log.
-	// That repairs wrong rows. The new tables then have the set of partitions and the start of the old ones.
+	// That repairs wrong rows. The new tables then have the set of partitions of the old ones, and their start if
+	// the file has "latest".
 	Force bool
 
 	// AllowIncomplete lets Replace do what [Sink.PromoteIncomplete] does. Without it, the error is

@@ -181,6 +181,14 @@ func (p *buildPlanner) explain(ctx context.Context, shown registry.Version) erro
 	if unfit != nil && !cannotContinue(unfit) {
 		return unfit
 	}
+	var edit startEdit
+	if unfit == nil {
+		var err error
+		edit, err = p.next.start.editOf(ctx, applier.FromClient(p.log), shown, p.state(shown.Version))
+		if err != nil {
+			return err
+		}
+	}
 	changed := shown.Fingerprint != rules.Fingerprint()
 	p.plan.NeedsRebuild = true
 	switch {
@@ -192,6 +200,8 @@ func (p *buildPlanner) explain(ctx context.Context, shown registry.Version) erro
 		p.plan.Reason = "the rules have changed"
 	case unfit != nil:
 		p.plan.Reason = unfit.Error()
+	case edit.rebuilds(p.options):
+		p.plan.Reason = "the tables began elsewhere in the log than the file's start"
 	case p.options.Force:
 		p.plan.Reason = "it is forced"
 	default:

@@ -196,8 +196,9 @@ func (r *replacer) canContinue(ctx context.Context, v registry.Version, state *V
 	} else if err != nil {
 		return false, err
 	}
-	if v.Shown { // start applies only to new versions
-		return true, nil
+	if v.Shown {
+		edit, err := r.start.editOf(ctx, applier.FromClient(r.log), v, state)
+		return !edit.rebuilds(r.build), err
 	}
 	if r.file.Errors.Data.Value != "skip" && slices.ContainsFunc(state.Partitions, func(p Partition) bool { return p.Skipped > 0 }) {
 		return false, nil

@@ -95,7 +95,7 @@ func (r runner) runUntilPaused(ctx context.Context, v tables.Applier, m *maintai
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(running, r.registry, v) }()
-	for {
+	for checked := false; ; {
 		select {
 		case err := <-ended:
 			return err
@@ -103,8 +103,31 @@ func (r runner) runUntilPaused(ctx context.Context, v tables.Applier, m *maintai
 			if paused, replaced := r.standing(ctx); paused || replaced {
 				stop()
 			}
+			if !checked && caughtUp(v) {
+				checked = r.warnIfUnpromoted(ctx) == nil // the applier reports a database that does not answer
+			}
 		}
 	}
+}
+
+// caughtUp reports whether a running view has all that the log had at its start.
+func caughtUp(v View) bool {
+	return !slices.ContainsFunc(v.Status(), func(p applier.PartitionStatus) bool {
+		follows := p.State == applier.StateApplying || p.State == applier.StateStandingBy
+		return !follows || p.HighWaterMark < p.StartMark
+	})
+}
+
+// warnIfUnpromoted logs a warning if readers see an earlier version.
+func (r runner) warnIfUnpromoted(ctx context.Context) error {
+	all, err := r.registry.Presences(ctx, r.rules.Name)
+	for _, p := range all {
+		if p.Shown && registry.Written(p.Version) < registry.Written(r.rules.Version) {
+			r.db.logger(r.given.Logger).Warn("this version has caught up, but readers don't see it: to switch them to it, run waltz sink promote",
+				"sink", r.rules.Name, "version", r.rules.Version, "active_version", p.Version)
+		}
+	}
+	return err
 }
 
 // standing reports whether the version is paused, and whether it was replaced. If the database does not answer, it

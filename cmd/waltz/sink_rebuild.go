@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,6 +34,7 @@ continues with the new tables. To keep the old ones, raise version in the file i
 
 --replace also builds new tables if the old ones can't continue with the log. If they have
 transactions that the log has lost, as after a restore, it needs --allow-incomplete.
+It applies an earlier start, too. A later ID or time also needs --allow-incomplete.
 
 --force is like --replace, but builds new tables even if nothing has changed. That repairs
 the wrong rows that waltz sink verify finds.
@@ -113,19 +115,39 @@ func rebuild(ctx context.Context, cmd *invocation, s *sinks.Sink, c *waltz.Clien
 	if err != nil {
 		return out, err
 	}
-	if built.Kept {
-		fmt.Fprintf(cmd.stderr, "sink %s keeps its tables, because they have the file's rules and are consistent with the log: --force builds them again\n", s.Name())
-	}
 	if built.Replaced != 0 {
 		fmt.Fprintf(cmd.stderr, "readers see the new tables of sink %s\n", s.Name())
 	}
 	if err := checkUnbroken(ctx, s, built.Version); err != nil {
 		return out, err
 	}
+	if err := printNextSteps(ctx, cmd, s, c, built); err != nil {
+		return out, err
+	}
 	if empty, err := s.Empty(ctx); err == nil && empty && built.Total > 0 {
 		cmd.logger.Warn("the tables are empty: if you expected rows, look at kinds, headers, when and start in the file, and at waltz dead list", "sink", s.Name())
 	}
 	return rebuildResult{s.Name(), built.Version, built.Applied, time.Since(start).Seconds()}, nil
+}
+
+// printNextSteps says what a build has left undone, and which command does it.
+func printNextSteps(ctx context.Context, cmd *invocation, s *sinks.Sink, c *waltz.Client, built sinks.Built) error {
+	flags, err := s.OtherStart(ctx, c)
+	switch {
+	case err != nil:
+		return err
+	case flags != "":
+		fmt.Fprintf(cmd.stderr, "the tables of sink %s began elsewhere in the log than the file's start. To apply that: %s\n", s.Name(), cmd.complete("waltz sink rebuild "+flags))
+	case built.Kept:
+		fmt.Fprintf(cmd.stderr, "sink %s keeps its tables, because they have the file's rules and are consistent with the log: --force builds them again\n", s.Name())
+	}
+
+	versions, err := s.Versions(ctx)
+	shownBefore := func(v sinks.Version) bool { return v.Shown && v.Precedes(&sinks.Version{Version: built.Version}) }
+	if slices.ContainsFunc(versions, shownBefore) {
+		fmt.Fprintf(cmd.stderr, "version %d has caught up, but readers don't see it. To switch them to it: %s\n", built.Version, cmd.complete("waltz sink promote"))
+	}
+	return err
 }
 
 // checkUnbroken returns an error for each materialized view of a version that is broken.

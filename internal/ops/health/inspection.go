@@ -71,6 +71,7 @@ func (m *Monitor) inspect(ctx context.Context, s Source, h *history) (*Inspectio
 	if err != nil {
 		return nil, err
 	}
+	in.findUnpromoted()
 	for i := range slices.Backward(in.Views) { // a replacement before the version that it replaces
 		in.judge(ctx, &in.Views[i])
 	}

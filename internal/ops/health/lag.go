@@ -225,6 +225,8 @@ func (v *View) addStill(lacks string, p waltz.Partition) {
 		v.add(v.outage(), fmt.Sprintf("%s. Its process reports %q.", text, v.process.Waiting), "")
 	case v.process.Instance != "":
 		v.add(v.outage(), fmt.Sprintf("%s. Its process %q has reported lately. Look for locks in its database.", text, v.process.Instance), "")
+	case v.unpromoted != nil:
+		v.addUnpromoted(text)
 	case v.Role == Building && v.drop != "":
 		v.add(Warn, text+". Is its process running? If this version was rolled back or abandoned, remove it:", v.drop)
 	default:

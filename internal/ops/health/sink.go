@@ -64,6 +64,9 @@ func (in *inspector) sink(ctx context.Context) error {
 		if v.replacing && successor == nil {
 			successor = v
 		}
+		if v.Version == sink.Version() {
+			in.noteOtherStart(ctx, v, sink)
+		}
 	}
 	return nil
 }
@@ -80,6 +83,7 @@ func (v *View) ofFile(source Source, sink sinkstate.Sink, versions []sinkstate.V
 	}
 	if v.Version != sink.Version() {
 		v.replacing = v.Role == Building && (stored.Same || source.Building)
+		v.promote = Source{}.Command("promote") // it needs the file of that version
 		if !v.replacing {
 			v.replace = ""
 		}
@@ -98,6 +102,8 @@ func (v *View) ofFile(source Source, sink sinkstate.Sink, versions []sinkstate.V
 		v.add(Warn, text, v.replace)
 	case !stored.Same:
 		v.add(Bad, "The file's rules have changed, but not its version. Raise the version in the file and run it, or replace the tables:", v.replace)
+	case v.Role == Building && !v.Stopped && !v.Paused && v.Behind != nil && *v.Behind == 0:
+		v.notice("", "It has caught up, but readers don't see it. To switch them to it, run "+source.Command("promote"))
 	case v.Role == Building && !v.Stopped && !v.Paused:
 		v.add(Note, "Readers don't see this version yet. When it has caught up:", source.Command("promote"))
 	case otherViews && !stored.Filling:
@@ -121,6 +127,7 @@ func (v *View) ofSink(source Source, versions []sinkstate.Version) *sinkstate.Ve
 	v.start = source.Command("run")
 	v.repair = source.Command("rebuild")
 	v.replace = v.repair + " --replace"
+	v.promote = source.Command("promote")
 	v.Paused = stored.Paused
 	switch {
 	case stored.Shown:

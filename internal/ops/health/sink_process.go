@@ -89,6 +89,11 @@ func (v *View) addEnded(beats []heartbeat.Beat, writes []viewstate.Write) {
 		v.notice("", "No heartbeat shows that it runs. waltz sink run and Sink.Run write them from release 0.5.0 on, if they may use the table "+heartbeat.Table+".")
 	case last.Stopped && last.Error == "":
 		v.notice("", "Its process "+Obstacle(last, "")+". Unless an older release has taken over, it applies no new transactions.")
+	case v.unpromoted != nil:
+		v.stale = notRunning
+		v.addUnpromoted(fmt.Sprintf("Its process %q %s", last.Instance, Obstacle(last, "")))
+		setStage(v.Findings, processDown)
+		return
 	default:
 		v.stale = notRunning
 		v.add(v.outage(), fmt.Sprintf("Its process %q %s. If it runs, check that this address leads to the primary. Otherwise start it:", last.Instance, Obstacle(last, "")), cmp.Or(v.start, "PROGRAM"))

@@ -61,11 +61,14 @@ type View struct {
 	start   string // the command that runs it, if that is known
 	repair  string // the command that helps if it has stopped, if that is known
 	replace string // the command that builds its tables again, if that is known
+	promote string // the command that makes readers see it, if it is a sink's version
 
 	service viewstate.Inventory // zero unless it is a version of a service
 
 	replacing bool  // it is being built to take the place of the active version
 	successor *View // of the active version: the one that is replacing it, or nil
+
+	unpromoted *View // of a sink's active version: a later one that is further and waits for its promotion, or nil
 
 	process heartbeat.Beat // of a process that runs; otherwise zero
 	stale   string         // see [Freshness.Stale]

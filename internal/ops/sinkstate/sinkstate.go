@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // ErrMistakes means that a sink file can't be used. It does not quote the file, which may have a password.
@@ -35,6 +36,7 @@ type Sink interface {
 	OwnsCapture() bool
 	Postgres() string
 	HasOtherViews(context.Context) (bool, error)
+	OtherStart(context.Context, *waltz.Client) (flags string, err error)
 
 	Current(context.Context) (Sink, error)
 	Versions(context.Context) ([]Version, error)

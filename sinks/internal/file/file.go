@@ -52,7 +52,7 @@ type Source struct {
 	Protobuf   *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
 	Changes    *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy, and in which format"`
 	Partitions []text                 `key:"partitions" default:"all" doc:"the set of partitions that this database has, such as 0-3,8; another set needs a new version; --partition-set overrides it"`
-	Start      text                   `key:"start" default:"earliest" doc:"where a new version begins: earliest, latest, an event ID, or a time such as 2026-03-01T10:00:00Z"`
+	Start      text                   `key:"start" default:"earliest" doc:"where a new version or a rebuild begins: earliest, latest, an event ID, or a time such as 2026-03-01T10:00:00Z"`
 }
 
 // Captured reports whether the tables are those of a PostgreSQL database.

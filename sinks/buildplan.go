@@ -25,6 +25,8 @@ type BuildPlan struct {
 	Version         int      `json:"version"`        // that would be built or continued
 	Tables          []string `json:"tables"`         // of that version
 	DroppedVersions []int    `json:"dropped_versions,omitempty"`
+	// DroppedIndexes were made by hand on the tables of those versions. Each is given as "index on table".
+	DroppedIndexes []string `json:"dropped_indexes,omitempty"`
 
 	// Events is how many events of the log that version has yet to read. It is 0 for a captured sink.
 	Events int64 `json:"events,omitempty"`
@@ -54,7 +56,27 @@ func (s *Sink) PlanBuild(ctx context.Context, connect func() (*waltz.Client, err
 	plan.EditionNeedsRebuild = !s.spec.file.SecondEdition() && len(s.spec.rules.DecimalChoices) > 0
 	plan.Unchecked = []string{"whether the rules and SELECTs work on all data", "the privileges to change tables and views", "objects of readers, other than views that read the sink directly"}
 	err := s.source.planBuild(ctx, connect, o, &plan)
+	if err != nil || len(plan.DroppedVersions) == 0 {
+		return plan, err
+	}
+	err = s.spec.db.withRegistry(func(r *registry.Registry) error { return plan.findDroppedIndexes(ctx, r) })
 	return plan, err
+}
+
+// findDroppedIndexes sets DroppedIndexes.
+func (p *BuildPlan) findDroppedIndexes(ctx context.Context, r *registry.Registry) error {
+	for _, number := range p.DroppedVersions {
+		v, err := r.Find(ctx, p.Sink, number)
+		if err != nil {
+			return err
+		}
+		foreign, err := r.ForeignIndexes(ctx, v, nil)
+		if err != nil {
+			return err
+		}
+		p.DroppedIndexes = append(p.DroppedIndexes, foreign...)
+	}
+	return nil
 }
 
 // describeFirst describes the build of a sink that readers don't see yet.

@@ -79,6 +79,7 @@ func (op opener) openPublished(ctx context.Context, rebuild bool) (tables.Applie
 	m := op.maintainer(l, op.log, w)
 	v, err := op.open(ctx, l, func() error {
 		return op.db.withRegistry(func(r *registry.Registry) error {
+			viewhost.New(r, l).RestoreIndexes(ctx)
 			return w.retry(ctx, func() error { return m.Publish(ctx, r) })
 		})
 	})

@@ -161,6 +161,7 @@ var numbers = map[uint16]number{
 	1142: {"ER_TABLEACCESS_DENIED_ERROR", applier.ClassConfiguration, plain},
 	1143: {"ER_COLUMNACCESS_DENIED_ERROR", applier.ClassConfiguration, plain},
 	1146: {"ER_NO_SUCH_TABLE", applier.ClassConfiguration, plain},
+	1176: {"ER_KEY_DOES_NOT_EXITS", applier.ClassConfiguration, plain}, // the server spells it so
 	1193: {"ER_UNKNOWN_SYSTEM_VARIABLE", applier.ClassConfiguration, plain},
 	1210: {"ER_WRONG_ARGUMENTS", applier.ClassConfiguration, plain},
 	1222: {"ER_WRONG_NUMBER_OF_COLUMNS_IN_SELECT", applier.ClassConfiguration, plain},

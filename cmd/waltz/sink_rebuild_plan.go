@@ -91,6 +91,9 @@ func (p rebuildPlan) print(w io.Writer) {
 		for _, version := range p.DroppedVersions {
 			line("", fmt.Sprintf("version %d is dropped", version))
 		}
+		for _, index := range p.DroppedIndexes {
+			line("", "the index "+index+" was made by hand, and is dropped: to keep it, list it under indexes in the file")
+		}
 		if p.Events > 0 {
 			line("events", fmt.Sprint(p.Events, " to read"))
 			line("", p.Advice)

@@ -26,11 +26,16 @@ func (w *writer) create(s *Step, t *table, definition string) {
 			options = " (`waltz_id` bigint NOT NULL AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB"
 		}
 		add(t.name, "", options, commas(mapped(t.columns, func(c *column) string { return w.declared(t, c) })), from)
+		if w.mayGetZeroDates(t) {
+			s.Create = append(s.Create, w.dropZeroDates(t)...)
+		}
 		if from = w.quote(t.name); w.Dialect == sqldialect.PostgreSQL { // a publication FOR ALL TABLES would refuse its updates
 			s.Create = append(s.Create, "ALTER TABLE "+from+" REPLICA IDENTITY FULL")
 		}
 		if w.index(t, ordered(t.find)); w.Dialect == sqldialect.SQLite && t.form == groups && !t.global && !t.constant() { // it finds the groups that have become empty
-			s.Create = append(s.Create, fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s ON %s (%s) WHERE %[3]s = 0", w.quote(t.name+"_empty"), from, w.col("", t.count)))
+			create := fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s ON %s (%s) WHERE %[3]s = 0", w.quote(t.name+"_empty"), from, w.col("", t.count))
+			s.Create = append(s.Create, create)
+			s.Index = &Index{Name: t.name + "_empty", Table: t.name, Create: []string{create}}
 		}
 	}
 	if !t.notes() {
@@ -49,13 +54,44 @@ func (w *writer) create(s *Step, t *table, definition string) {
 	}
 }
 
-// lenient returns what lets MariaDB create a wide step. It would refuse one whose longest possible row
-// exceeds half a page, which takes about 32 short texts that are full of four-byte characters.
+// lenient returns what lets MariaDB create a step that its strict modes would refuse.
 func (w *writer) lenient(t *table) string {
-	if w.Dialect != sqldialect.MySQL || len(t.columns) < 30 {
+	var settings []string
+
+	// It refuses a table whose longest possible row exceeds half a page, which takes about 32 short texts that
+	// are full of four-byte characters.
+	if w.Dialect == sqldialect.MySQL && len(t.columns) >= 30 {
+		settings = append(settings, "innodb_strict_mode = 0")
+	}
+	if w.mayGetZeroDates(t) {
+		settings = append(settings, "sql_mode = REPLACE(@@sql_mode, 'NO_ZERO_DATE', '')")
+	}
+
+	if len(settings) == 0 {
 		return ""
 	}
-	return "/*M! SET STATEMENT innodb_strict_mode = 0 FOR */ "
+	return "/*M! SET STATEMENT " + commas(settings) + " FOR */ "
+}
+
+// mayGetZeroDates reports whether MariaDB may give a column of a step the default 0000-00-00. It does that to a date
+// or time that has passed through two temporary tables, as in groups over a UNION. Such a column can't be made
+// nullable like a computed one, because it is the primary key of steps that exist.
+func (w *writer) mayGetZeroDates(t *table) bool {
+	copiedTime := func(c *column) bool { return c.typ.kind == moment && !c.computed }
+	return w.Dialect == sqldialect.MySQL && t.form != stream && slices.ContainsFunc(t.columns, copiedTime)
+}
+
+// dropZeroDates returns the statements that remove such defaults. With them, MariaDB would refuse to copy or
+// index the table. A table without any is not altered, so it needs no privilege for that.
+func (w *writer) dropZeroDates(t *table) []string {
+	const alter = "SELECT CONCAT('ALTER TABLE %s ', GROUP_CONCAT('ALTER `', REPLACE(column_name, '`', '``'), '` DROP DEFAULT')) FROM information_schema.columns " +
+		"WHERE table_schema = database() AND table_name = '%s' AND column_default LIKE '%%0000-00-00%%'"
+	return executed("COALESCE((" + fmt.Sprintf(alter, w.quote(t.name), t.name) + "), 'DO 0')")
+}
+
+// executed returns the statements with which MySQL executes the SQL that an expression yields.
+func executed(expression string) []string {
+	return []string{"SET @waltz = " + expression, "PREPARE waltz FROM @waltz", "EXECUTE waltz", "DEALLOCATE PREPARE waltz"}
 }
 
 // primary reports whether the key of a step is the primary key of its table.
@@ -178,9 +214,6 @@ func (w *writer) mysqlIndex(index *Index, columns []indexed) []string {
 		return fmt.Sprintf("%s', (SELECT IF(character_maximum_length > %d, '(%[2]d)', '') FROM information_schema.columns WHERE %s AND column_name = '%s'), '%s",
 			w.col("", c.column), length, of, c.name, c.direction)
 	})
-	return []string{
-		fmt.Sprintf("SET @waltz = IF(EXISTS (SELECT 1 FROM information_schema.statistics WHERE %s AND index_name = '%s'), 'DO 0', CONCAT('CREATE INDEX %s ON %s (%s)'))",
-			of, index.Name, w.quote(index.Name), w.quote(index.Table), commas(parts)),
-		"PREPARE waltz FROM @waltz", "EXECUTE waltz", "DEALLOCATE PREPARE waltz",
-	}
+	return executed(fmt.Sprintf("IF(EXISTS (SELECT 1 FROM information_schema.statistics WHERE %s AND index_name = '%s'), 'DO 0', CONCAT('CREATE INDEX %s ON %s (%s)'))",
+		of, index.Name, w.quote(index.Name), w.quote(index.Table), commas(parts)))
 }

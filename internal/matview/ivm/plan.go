@@ -78,8 +78,9 @@ func (t *Table) KeyTypes() []schema.Type {
 
 // Column is a column of a [Table].
 type Column struct {
-	Name string
-	Type schema.Type
+	Name  string
+	Type  schema.Type
+	Total bool // a rule keeps a sum or a count in it; this changes only the problems
 }
 
 // Definition is a name for a SELECT.
@@ -131,6 +132,7 @@ type Step struct {
 	Tables []string `json:"-"`
 	Create []string `json:"-"` // these can be run again
 	Fill   string   `json:"-"` // "" for a stream
+	Index  *Index   `json:"-"` // the one that Create has, or nil; the others are in [Plan.Indexes]
 
 	Assumptions []Assumption `json:"-"` // about the columns of its first table
 }

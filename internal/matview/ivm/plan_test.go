@@ -27,7 +27,7 @@ func shop(d sqldialect.Dialect, query string) *Catalog {
 		for i, f := range fields[2:] {
 			name, kind, _ := strings.Cut(f, ":")
 			parsed, _ := schema.Parse(kind)
-			if t.Columns = append(t.Columns, Column{name, parsed}); i < t.Named {
+			if t.Columns = append(t.Columns, Column{Name: name, Type: parsed}); i < t.Named {
 				t.Key = append(t.Key, name)
 			}
 		}

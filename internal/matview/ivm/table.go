@@ -62,6 +62,7 @@ type column struct {
 	declared schema.Kind        // in a table of the sink
 	native   *schema.NativeType // likewise; nil for other kinds
 	rounded  *expr              // as in its expression
+	total    bool               // see [Column.Total]; also in the steps that pass it on
 
 	sum, distinct bool    // counter: it sums or counts the values of its expression
 	lookup        *lookup // lookedUp
@@ -222,6 +223,7 @@ func (t *table) newColumn(name string, e *expr, c column) *column {
 	}
 	if e != nil {
 		c.rounded = e.rounded
+		c.total = t.form != groups && e.kind == sqltree.Column && e.column.total
 	}
 	if c.typ.kind == quotient {
 		c.typ.kind = decimal

@@ -191,6 +191,7 @@ func (w *writer) write() (steps []*Step) {
 		s.Cost = strings.Join(union([]string{t.cost()}, w.costs...), "; ")
 		w.checkDivisions(t)
 		w.checkShares(t)
+		w.checkTotals(t)
 		steps = append(steps, s)
 	}
 	return steps
@@ -279,6 +280,26 @@ func (w *writer) checkShares(t *table) {
 					w.warn(it.place, "each change in %s changes a count or a sum of this subquery, and so all rows that are joined to it: "+
 						"materialize the subquery on its own, and join it in "+sqltree.PlainView, other.table.describe())
 				}
+			}
+		}
+	}
+}
+
+// checkTotals is like checkShares, for a sum or a count that a rule keeps.
+func (w *writer) checkTotals(t *table) {
+	for _, p := range t.parts {
+		read := collect(sqltree.Column, slices.Concat(p.conditions(), t.exprsOf(p))...)
+		for _, it := range p.items {
+			total := find(read, func(e *expr) bool { return e.item == it && e.column.total })
+			if total == nil {
+				continue
+			}
+
+			// A function such as unnest has only the elements of one row.
+			many := find(w.fanOut(p.block, it), func(other *item) bool { return !other.expands() })
+			if many != nil {
+				w.warn(it.place, "each event that adds to the total %s of %s affects all rows of %s that are joined to it: join the total in "+sqltree.PlainView,
+					total.column.name, it.table.describe(), many.table.describe())
 			}
 		}
 	}

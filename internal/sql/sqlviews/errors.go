@@ -22,6 +22,10 @@ func Needed(object string, cause any) error {
 
 // WrongSQL returns the error for a view whose query the database refuses.
 func WrongSQL(view string, cause error) error {
+	const wrongArguments = 1210
+	if hasNumber(cause, wrongArguments) && strings.Contains(cause.Error(), "JSON_TABLE") {
+		cause = fmt.Errorf("%w: MySQL takes a view's column only in an expression, so write JSON_TABLE(coalesce(column), …)", cause)
+	}
 	return fmt.Errorf("the database refuses the SQL view %s: %w", view, cause)
 }
 

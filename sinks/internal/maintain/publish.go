@@ -22,6 +22,8 @@ type baseline struct {
 // Start publishes the SQL views of the file, if that can be done in a moment. Otherwise [Maintainer.Run]
 // does it.
 func (m *Maintainer) Start(ctx context.Context, r *registry.Registry) error {
+	viewhost.New(r, m.Layout).RestoreIndexes(ctx)
+
 	err := m.publish(ctx, r, viewhost.Options{Hurry: true})
 	if errors.Is(err, viewhost.ErrLong) {
 		m.Log.Info("materialized views are filled in the background; until then, readers see the earlier views")

@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -28,6 +29,10 @@ func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
 		if err != nil {
 			return err
 		}
+		foreign, err := r.ForeignIndexes(ctx, v, others)
+		if err != nil {
+			return err
+		}
 		r.forgetHeartbeats(ctx, sink, version)
 		hidden := "NOT " + hasVersion(sink, version, "shown <> 0") // a failover may lose the promotion of its successor
 		guards := []sqlviews.Guard{hidden}
@@ -38,6 +43,10 @@ func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
 			return err
 		}
 		r.forgetVerdicts(ctx, sink, version)
+		if len(foreign) > 0 {
+			r.Log.Warn("indexes that were made by hand are gone with the old tables: to keep such an index, list it under indexes in the file",
+				"sink", sink, "version", version, "indexes", strings.Join(foreign, ", "))
+		}
 		return nil
 	})
 }
@@ -104,6 +113,13 @@ func (v *Version) TableNames() []string {
 // removal returns the statements that remove a version, except what others use. Its row in the registry is
 // the last to go, so they can be run again.
 func (r *Registry) removal(ctx context.Context, v Version, others []Version) ([]string, error) {
+	names, err := r.ownTables(ctx, v, others)
+	slices.Reverse(names)
+	return append(dropTables(r.Dialect, names), forget(r.Dialect, v.Sink, v.Version)...), err
+}
+
+// ownTables returns the tables and steps of a version that other versions of its sink don't use.
+func (r *Registry) ownTables(ctx context.Context, v Version, others []Version) ([]string, error) {
 	store := v.Store(r.Dialect)
 	steps, err := r.stepTables(ctx, store)
 	names := append(v.TableNames(), steps...)
@@ -114,8 +130,30 @@ func (r *Registry) removal(ctx context.Context, v Version, others []Version) ([]
 			return slices.Contains(used, name) || strings.HasPrefix(name, shared) && name != store.Prefix
 		})
 	}
-	slices.Reverse(names)
-	return append(dropTables(r.Dialect, names), forget(r.Dialect, v.Sink, v.Version)...), err
+	return names, err
+}
+
+// ownIndex matches the names of the indexes that Waltz creates for materialized views, and for a table's indexes.
+var ownIndex = regexp.MustCompile(`^waltz_|__v\d+_\d+$`)
+
+// ForeignIndexes returns the indexes that were made by hand and would be dropped with a version, each as
+// "index on table". others are the versions of its sink that stay.
+func (r *Registry) ForeignIndexes(ctx context.Context, v Version, others []Version) (foreign []string, _ error) {
+	tables, err := r.ownTables(ctx, v, others)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, table := range tables {
+		indexes, err := r.Catalog().IndexNames(ctx, table)
+		if err != nil {
+			return nil, fmt.Errorf("read the indexes of the table %s: %w", table, err)
+		}
+		for _, index := range slices.DeleteFunc(indexes, ownIndex.MatchString) {
+			foreign = append(foreign, index+" on "+table)
+		}
+	}
+	return foreign, nil
 }
 
 func dropTables(d sqldialect.Dialect, names []string) (statements []string) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -125,6 +126,23 @@ func (l Layout) LacksIndexes(ctx context.Context, conn sqltable.Conn) (bool, err
 	return false, nil
 }
 
+// DroppedIndexes returns the indexes of the file's tables that the database lacks.
+func (l Layout) DroppedIndexes(ctx context.Context, catalog sqlcatalog.Catalog) (dropped []*ivm.Index, _ error) {
+	for _, v := range l.NewTables() {
+		for i, columns := range v.Indexes {
+			name := l.indexName(v, i)
+			state, err := catalog.Index(ctx, l.Table(v), name)
+			if err != nil {
+				return nil, err
+			}
+			if state != sqlcatalog.IndexValid {
+				dropped = append(dropped, &ivm.Index{Name: name, Table: l.Table(v), Create: []string{l.described(v).CreateIndex(name, columns)}})
+			}
+		}
+	}
+	return dropped, nil
+}
+
 // EnsureIndexes builds the indexes that a rebuild has left out.
 func (l Layout) EnsureIndexes(ctx context.Context, tx sqltable.Conn) error {
 	for _, v := range l.NewTables() {
@@ -198,6 +216,8 @@ func (l Layout) SQLViews() (all []plain.View) {
 	for _, d := range l.Sink.Derived {
 		if v := l.ViewPlan().View(d.Name); v != nil {
 			d.SQL = l.Store().Select(v)
+		} else if d.Materialized { // this SELECT is only tried and compared
+			d.SQL = plain.WrapDocuments(l.Dialect, d.SQL)
 		}
 		all = append(all, plain.View{Name: d.Name, SQL: d.SQL})
 	}

@@ -85,6 +85,24 @@ func (k *keeper) complete(ctx context.Context) error {
 	return err
 }
 
+// restoreIndexes creates the indexes that somebody has dropped, before a batch fails without them. On PostgreSQL
+// a batch is only slower, so the start leaves them to [worker.fillOrRepair].
+func (k *keeper) restoreIndexes(ctx context.Context) error {
+	if k.Dialect == sqldialect.PostgreSQL {
+		return nil
+	}
+	seen, err := k.look(ctx, sqltable.Standard(k.db))
+	if err != nil || seen.stamp != k.stamp { // then the fill creates them
+		return err
+	}
+
+	dropped, err := k.filler.DroppedIndexes(ctx)
+	if err != nil || len(dropped) == 0 {
+		return err
+	}
+	return k.Locked(ctx, k.db, func(ctx context.Context) error { return k.filler.RestoreIndexes(ctx, dropped) })
+}
+
 func isOutdated(f upkeep.Failure) bool { return f.Reason == outdatedReason }
 
 // refused reports whether the database refuses a statement, as it does if the user lacks a privilege.

@@ -87,7 +87,7 @@ func compileAs(s *report.Site, schema string, uncorrected bool) (*compiled, erro
 	for _, r := range p.Reports {
 		indexes := slices.Concat(r.Indexes, r.Rows.Indexes)
 		catalog.Views = append(catalog.Views, ivm.Definition{Name: r.Name, SQL: r.Query.SQL(), Materialized: true, Indexes: indexes})
-		views = append(views, plain.View{Name: r.Name, SQL: r.Query.SQL()})
+		views = append(views, plain.View{Name: r.Name, SQL: plain.WrapDocuments(d, r.Query.SQL())})
 	}
 	plan, problems := ivm.Compile(catalog)
 	c := &compiled{plan: plan, tables: catalog.Tables, selects: plain.Selects(d, schema, views)}

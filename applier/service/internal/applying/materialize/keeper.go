@@ -81,6 +81,7 @@ func OpenAs(ctx context.Context, s *report.Site, uncorrected bool) (report.Keepe
 	if err != nil {
 		return nil, errors.Join(err, k.Close())
 	}
+	k.warn(ctx, "missing indexes of the reports could not be created: run service.Migrate as the owner of the tables", k.restoreIndexes(ctx))
 	return k, nil
 }
 

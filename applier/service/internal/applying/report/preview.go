@@ -49,7 +49,7 @@ func (s *Site) Preview(ctx context.Context, db *sql.DB, exists func(*model.Table
 		}
 	}
 	for _, r := range s.Program.Reports {
-		p.reports = append(p.reports, plain.View{Name: r.Name, SQL: r.Query.SQL()})
+		p.reports = append(p.reports, plain.View{Name: r.Name, SQL: plain.WrapDocuments(s.Dialect, r.Query.SQL())})
 	}
 	p.Schema, err = sqlcatalog.On(sqltable.Standard(db), s.Dialect).Schema(ctx)
 	return p, err

@@ -18,7 +18,8 @@ import (
 type lack struct {
 	columns  []int
 	indexes  []model.SQLIndex
-	conflict error // an added column exists with another type
+	dropped  []model.SQLIndex // were built once; the service can run without them
+	conflict error            // an added column exists with another type
 }
 
 // inspectTables finds out what the tables lack.
@@ -57,18 +58,31 @@ func (d *deployment) inspectTable(ctx context.Context, t *model.Table, was *regi
 	for _, ix := range d.indexesNow(t) {
 		// An unused column may have been dropped, and its indexes with it. An edited SQLIndex is dropped by hand.
 		unused := slices.ContainsFunc(ix.Columns, func(name string) bool { return slices.Contains(added, name) })
-		if !unused && ix.Columns != nil && slices.Contains(was.Indexes, ix.Name) {
-			continue
-		}
+		built := !unused && ix.Columns != nil && slices.Contains(was.Indexes, ix.Name)
 		state, err := d.catalog().Index(ctx, t.Name, ix.Name)
-		if err != nil {
+		switch {
+		case err != nil:
 			return l, err
-		}
-		if state != sqlcatalog.IndexValid {
+		case state == sqlcatalog.IndexValid:
+		case built:
+			l.dropped = append(l.dropped, ix)
+		default:
 			l.indexes = append(l.indexes, ix)
 		}
 	}
 	return l, nil
+}
+
+// restoreIndexes builds the indexes that somebody has dropped. A failure does not stop the start.
+func (d *deployment) restoreIndexes(ctx context.Context) {
+	for _, t := range d.Program.Tables {
+		for _, ix := range d.lacks[t].dropped {
+			if err := d.addIndex(ctx, t, ix); err != nil {
+				d.Logger.Warn("a missing index could not be created: run the statement as the owner of the table",
+					"table", t.Name, "sql", d.addIndexSQL(t, ix), "error", err)
+			}
+		}
+	}
 }
 
 func (d *deployment) inspectColumns(ctx context.Context, t *model.Table, added []string) (l lack, _ error) {

@@ -109,6 +109,7 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 	if err := d.carryOut(ctx, p); err != nil {
 		return false, err
 	}
+	d.restoreIndexes(ctx)
 	if m.Rules.DeferLockout && (m.Displaces || len(d.firstUses()) > 0) {
 		m.deferred.Store(d)
 		return p.applied, nil

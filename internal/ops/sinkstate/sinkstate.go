@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // ErrMistakes means that a sink file can't be used. It does not quote the file, which may have a password.
@@ -36,6 +37,7 @@ type Sink interface {
 	Postgres() string
 	Covered() *viewstate.Coverage
 	HasOtherViews(context.Context) (bool, error)
+	OtherStart(context.Context, *waltz.Client) (flags string, err error)
 
 	Current(context.Context) (Sink, error)
 	Versions(context.Context) ([]Version, error)

@@ -77,12 +77,7 @@ func (n *Network) contact(name string) Contact {
 func (n *Network) announce(ctx context.Context, own Contact) {
 	key := contactsKey + "/" + own.Name
 	for announced := false; ctx.Err() == nil; _ = retry.Sleep(ctx, announceEvery) {
-		relayed := map[string]string{}
-		n.mu.Lock()
-		for r := range n.relayed {
-			relayed[r.server] = max(relayed[r.server], r.problem)
-		}
-		n.mu.Unlock()
+		relayed := n.relayedAt(time.Now())
 		if announced && maps.Equal(relayed, own.Relayed) {
 			continue
 		}

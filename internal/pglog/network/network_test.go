@@ -157,6 +157,16 @@ func TestTheRelayStandsInWhileAPortDropsPackets(t *testing.T) {
 	await(t, "the problem is withdrawn", func() bool { return len(client.announced(t)) == 0 })
 }
 
+func TestOnlyAConnectionThatStaysOnTheRelayIsAnnounced(t *testing.T) {
+	now := time.Now()
+	n := &Network{relayed: map[*relayedConn]bool{
+		{server: "new", began: now.Add(-time.Second)}: true,
+		{server: "old", began: now.Add(-time.Minute)}: true,
+	}}
+
+	require.Equal(t, map[string]string{"old": ""}, n.relayedAt(now))
+}
+
 func TestHeartbeatsKeepAnIdleConnection(t *testing.T) {
 	client, server := startPair(t)
 	conn := client.dialDirect(t, server)

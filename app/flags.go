@@ -101,6 +101,8 @@ type commandLine struct {
 	yes           bool
 	skip          []string
 	since, at     moment
+
+	keepTimersPaused bool
 }
 
 // newCommandLine defines the flags. own has the flags of the program.

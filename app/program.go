@@ -185,7 +185,7 @@ func (p *program) configure() (err error) {
 		p.advice.DB = shell.AddressFlag("db", p.dbAddress)
 		p.advice.Log = shell.AddressFlag("log", cmp.Or(o.Log, setting(p.getenv, "log")))
 	}
-	if !slices.ContainsFunc(p.commands, func(own Command) bool { return own.Name == commandReaction }) {
+	if !slices.ContainsFunc(p.commands, func(own Command) bool { return own.Name == commandReaction || own.Name == commandResume }) {
 		p.advice.Program = p.name
 	}
 

@@ -10,11 +10,12 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/resume"
 )
 
-// bindResume adds the flag of the command resume. It replaces a flag of the program with the same name, whose
-// default must not confirm anything.
+// bindResume adds the flags of the command resume. They replace those of the program with the same names, whose
+// defaults must not confirm anything.
 func (c *commandLine) bindResume() {
 	var own flag.FlagSet
 	own.BoolVar(&c.yes, "yes", false, "for resume: "+resume.YesUsage)
+	own.BoolVar(&c.keepTimersPaused, "keep-timers-paused", false, "for resume: "+resume.KeepTimersUsage)
 	c.override(&own)
 }
 
@@ -26,7 +27,7 @@ func (p *program) resume(ctx context.Context) error {
 	c := resume.Command{
 		DB: p.dbAddress, Service: p.options.Name, Yes: p.line.yes, Dial: p.dial, Limit: p.limit,
 		Stdin: os.Stdin, Stdout: escaping{p.stdout}, Stderr: escaping{p.stderr}, JSON: p.line.output == "json",
-		Progress: p.progress, Complete: p.advice.Complete,
+		Progress: p.progress, Complete: p.advice.Complete, KeepTimersPaused: p.line.keepTimersPaused,
 	}
 	if p.hasKeys() {
 		o := p.options

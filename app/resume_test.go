@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -68,17 +69,20 @@ func execIn(t *testing.T, file, statement string) {
 	require.NoError(t, err)
 }
 
-// planOfWaltz returns what waltz resume lists for a database that has both the log and the tables.
-func planOfWaltz(t *testing.T, address string) string {
-	var output strings.Builder
+// waltzResume returns the command of waltz for a database that has both the log and the tables.
+func waltzResume(address string, output io.Writer) *resume.Command {
 	asGuest := waltz.Options{Schemes: []waltz.Scheme{pglog.NewScheme(pglog.Options{Guest: true})}}
-	command := resume.Command{
-		DB: address, Stdout: &output, Stderr: &output, Complete: strings.Clone, Limit: context.WithCancel,
+	return &resume.Command{
+		DB: address, Stdout: output, Stderr: output, Complete: strings.Clone, Limit: context.WithCancel,
 		Dial:     func(ctx context.Context) (*waltz.Client, error) { return waltz.Dial(ctx, address, asGuest) },
 		Progress: func(context.Context, string) (func(string), func()) { return func(string) {}, func() {} },
 	}
+}
 
-	require.ErrorContains(t, command.Run(t.Context()), "--yes")
+// planOfWaltz returns what that command lists.
+func planOfWaltz(t *testing.T, address string) string {
+	var output strings.Builder
+	require.ErrorContains(t, waltzResume(address, &output).Run(t.Context()), "--yes")
 	return output.String()
 }
 

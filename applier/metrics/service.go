@@ -68,7 +68,7 @@ var ofReactions = []struct {
 	{ofService("reaction_late_seconds", "Time since the oldest open task became due.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return s.Late.Seconds() }},
 	{ofService("reaction_hung_calls", "Calls that have not returned, although their context has ended.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return float64(s.Hung) }},
 	{ofService("reaction_held", "1 if this instance does not run the reaction, because it is held or fenced.", "reaction"), prometheus.GaugeValue, held},
-	{ofService("reaction_awaits_release", "1 if the log was restored or has lost transactions, and the reaction waits for waltz reaction release.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return gauges.OneIf(s.AwaitsRelease) }},
+	{ofService("reaction_awaits_release", "1 if the log was restored or has lost transactions, and the reaction waits for waltz resume.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return gauges.OneIf(s.AwaitsRelease) }},
 }
 
 func held(s service.ReactionStats) float64 { return gauges.OneIf(s.Held) }

@@ -102,6 +102,9 @@ func TestASiteThatReturnsToAnotherFunctionIsReported(t *testing.T) {
 func TestASecondDatabaseWithTheSameSiteIsReported(t *testing.T) {
 	inProduction(t, "a", func(t *testing.T, a site, _ *running) {
 		a.emptied().start(bank...).put(funded{"a", 1})
+		require.NotContains(t, a.statusText(), "its own WALTZ_SITE", "it may replace a lost database, whose instances are still listed")
+
+		time.Sleep(2 * time.Minute)
 
 		require.Contains(t, a.statusText(), "its own WALTZ_SITE")
 	})

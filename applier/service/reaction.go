@@ -239,6 +239,6 @@ type ReactionStats struct {
 	// Hung is the number of calls that have not returned, although their context has ended. They
 	// count as Running. At ReactionOptions.Concurrency, the reaction stops in this instance.
 	Hung int
-	// AwaitsRelease says that the log was restored, and that no task runs before waltz reaction release.
+	// AwaitsRelease says that the log was restored, and that no task runs before waltz resume.
 	AwaitsRelease bool
 }

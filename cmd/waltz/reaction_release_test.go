@@ -26,7 +26,7 @@ func awaitHold(t *testing.T, db string) {
 	t.Helper()
 	poll.Eventually(t, func() bool {
 		_, stderr, _ := runHere([]string{"reaction", "list", "--db", db})
-		return strings.Contains(stderr, "waltz reaction release --db ")
+		return strings.Contains(stderr, "waltz resume --db ")
 	}, time.Minute, 20*time.Millisecond)
 }
 
@@ -64,7 +64,7 @@ func TestReactionsWaitInARestoredLogUntilTheirRelease(t *testing.T) {
 
 func holdAndRelease(t *testing.T, db string) {
 	p, log := restoredWithOpenTask(t)
-	require.Contains(t, p.plan(log, db, 2), "waltz reaction release --service pay")
+	require.Contains(t, p.plan(log, db, 2), "waltz resume")
 	require.Contains(t, p.plan(log, db, 1), "will run at once")
 	var output lines
 	s, stop := p.start(log, db, loggingTo(&output))
@@ -74,7 +74,7 @@ func holdAndRelease(t *testing.T, db string) {
 	require.True(t, s.Stats().Reactions[0].AwaitsRelease)
 	status := statustest.New(t, &built.Programs, "--log", log.address, "--db", db)
 	status.Turns(runbook.Reactions, "restored")
-	require.Contains(t, log.says(t, db, 1, "status"), "waltz reaction release")
+	require.Contains(t, log.says(t, db, 1, "status"), "waltz resume")
 	require.Equal(t, 2, strings.Count(log.says(t, db, 0, "reaction", "list", "--open"), "approve"))
 
 	require.JSONEq(t, `{"released":["pay"],"were_held":["pay"]}`, log.says(t, db, 0, "reaction", "release", "-o", "json"))
@@ -91,7 +91,7 @@ func holdAndRelease(t *testing.T, db string) {
 	p.awaitCalls(6)
 	stop()
 	log = p.restore(backUpLog(t, log.Client))
-	require.Regexp(t, "use a copy of the database.*waltz reaction release", p.plan(log, db, 2))
+	require.Regexp(t, "use a copy of the database.*waltz resume", p.plan(log, db, 2))
 	p.start(log, db, service.Options{Edition: 2})
 	awaitHold(t, db)
 }

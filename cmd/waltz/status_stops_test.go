@@ -162,8 +162,8 @@ func logRestored(m *market) {
 	m.openLog(dir)
 	s.rebuild()
 
-	m.turns(health.Bad, "The log was restored, so its reactions are held. Unless this is a trial, compare the open tasks with what providers have done. Then run the command resume")
-	m.must(`waltz resume --yes --db "$DB" --log "$LOG"`)
+	problem := m.turns(health.Bad, "log: It was restored, so reactions are held. If this is production, follow the runbook: send again the requests that have succeeded since 2")
+	m.must(problem.Command + " --yes")
 }
 
 func tailLost(m *market) {
@@ -181,7 +181,7 @@ func tailLost(m *market) {
 	m.turns(health.Bad, "has transactions that this log lacks")
 	m.pass(time.Minute)
 	s.rebuild()
-	m.must(m.turns(health.Bad, "has lost committed transactions").Command)
+	m.must(m.turns(health.Bad, "has lost committed transactions").Command + " --yes")
 }
 
 func logCopied(m *market) {
@@ -192,7 +192,7 @@ func logCopied(m *market) {
 	m.copyLog()
 	s.start()
 
-	m.must(m.turns(health.Bad, "Its reactions are held, because the log's database may be a copy").Command)
+	m.must(m.turns(health.Bad, "Its reactions are held, because the log is in a database that may be a copy").Command + " --yes")
 }
 
 func discardedInOneSite(m *market) {

@@ -143,7 +143,7 @@ func TestSubscriptionAfterARestore(t *testing.T) {
 
 	f = startFeeder(t, p.restore(backup), "feed")
 	f.add("19")
-	f.awaitStatus(` 1 open.*its reactions are held.*receiver may have events that the log has lost`)
+	f.awaitStatus(` 1 open.*Its reactions are held.*receiver may have events that the log has lost`)
 	require.Empty(t, f.received)
 	require.Contains(t, f.log.says(t, f.db, 0, "reaction", "release"), reaction.ReceiverWarning)
 

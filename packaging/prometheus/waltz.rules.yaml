@@ -383,7 +383,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The log of {{ $labels.service }} was restored or has lost transactions, and its reactions wait for waltz reaction release."
+          summary: "The log of {{ $labels.service }} was restored or has lost transactions, and its reactions wait for waltz resume."
           runbook_url: *reactions
       - alert: WaltzLogLostTail
         expr: max by (job, service) (increase(waltz_service_log_losses_total[15m])) > 0

@@ -300,7 +300,7 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: { job: app, service: shop, severity: warning }
-            exp_annotations: { summary: "The log of shop was restored or has lost transactions, and its reactions wait for waltz reaction release.", runbook_url: *reactions }
+            exp_annotations: { summary: "The log of shop was restored or has lost transactions, and its reactions wait for waltz resume.", runbook_url: *reactions }
   - interval: 1m
     input_series:
       - { series: 'waltz_service_log_losses_total{job="app",instance="a",service="shop"}', values: 0x5 1x30 }

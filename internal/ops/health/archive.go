@@ -31,6 +31,7 @@ type archiveState struct {
 	report   *archive.Report // nil from servers before 0.5.0
 	point    time.Time       // of the last recovery point; zero if none is known
 	findings []Finding
+	keysFlag string // see logCopy
 }
 
 // checkArchive asks the servers, so it needs no access to the store.
@@ -49,10 +50,15 @@ func (m *Monitor) checkArchive(ctx context.Context) (a archiveState, err error) 
 	}
 	if a.report.Conflict != "" { // the remedies of other findings would write to the archive
 		text := fmt.Sprintf("New transactions are not archived: %s.", a.report.Conflict)
-		a.findings = []Finding{{Level: Bad, Text: text, Command: verifyCommand(a.Archive), Runbook: runbook.SecondWriter}}
+		a.findings = []Finding{{Level: Bad, Text: text, Command: verifyCommand(a.Archive), Runbook: runbook.SecondWriter, afterSetback: true}}
 		return a, nil
 	}
-	c := logCopy{client: m.o.Client, address: a.Archive, run: m.backupRun(a.Archive), now: a.report.Now}
+	c := logCopy{client: m.o.Client, address: a.Archive, run: m.backupRun(a.Archive), isArchive: true, now: a.report.Now}
+	c.isOnly = len(m.o.Backups) == 0 && m.o.LogDatabase == "" // PostgreSQL has backups of its own
+	if a.report.Head != nil {
+		c.Outline, _ = backup.DecodeOutline(a.report.Head) // judgeHead reports the error
+	}
+	a.keysFlag = c.keysFlag()
 	a.findings = c.damage(a.report.Damage)
 	for _, text := range a.report.Unreachable {
 		a.unreadable(text)
@@ -173,7 +179,7 @@ func (m *Monitor) archivePart(log result[*Log], r result[archiveState]) Part {
 		findings = append(findings, Finding{Level: Risk, About: "archive", Text: "The log discards old transactions, so a view can't be rebuilt from it."})
 	}
 	if a.Bytes > 0 || a.Age > 0 {
-		findings = append(findings, m.trimming(log, a.Archive, details)...)
+		findings = append(findings, m.trimming(log, &a, details)...)
 	}
 	switch {
 	case a.Archive != "" || len(a.Earlier) > 0:
@@ -187,7 +193,7 @@ func (m *Monitor) archivePart(log result[*Log], r result[archiveState]) Part {
 }
 
 // trimming returns a finding for each reason that holds trimming up.
-func (m *Monitor) trimming(log result[*Log], address, details string) (all []Finding) {
+func (m *Monitor) trimming(log result[*Log], a *archiveState, details string) (all []Finding) {
 	if log.err != nil || log.value.Sight == OnlyMarks {
 		return []Finding{{Level: Unknown, About: "archive", Text: "Only the log's status tells whether trimming keeps up.", Command: details}}
 	}
@@ -206,7 +212,7 @@ func (m *Monitor) trimming(log result[*Log], address, details string) (all []Fin
 		case "archive_unreachable", "archive_damaged", "archive_differs":
 			f.Level = Bad
 			f.Text += " The disks fill meanwhile."
-			f.Command = verifyCommand(address)
+			f.Command = verifyCommand(a.Archive)
 			if reason == "archive_damaged" {
 				f.Runbook = runbook.ArchiveDamaged
 			}
@@ -215,7 +221,7 @@ func (m *Monitor) trimming(log result[*Log], address, details string) (all []Fin
 			f.Text += " The archive does not keep up, so the disks fill."
 			if log.value.Sight == WholeCluster {
 				f.Text += " This must keep running:"
-				f.Command = fmt.Sprintf("waltz backup run %s --follow --prune-after 24h --to %s", m.o.LogFlags, shell.Quote(safeurl.Show(address)))
+				f.Command = fmt.Sprintf("waltz backup run %s --follow --prune-after 24h --to %s", m.o.LogFlags, shell.Quote(safeurl.Show(a.Archive))) + a.keysFlag
 			}
 		}
 		all = append(all, f)

@@ -55,7 +55,7 @@ func (m *Monitor) checkBackup(ctx context.Context, address string) []Finding {
 	damage = slices.DeleteFunc(damage, func(d archive.Damage) bool { return d.Within(lost) })
 	all := slices.Concat(c.damage(damage), c.judge(ctx), m.checkNeeded(ctx, c.Needs))
 	if !c.Packs {
-		all = append(all, Finding{Level: Risk, Text: "It has no packs, so nothing checks or repairs it.", Command: c.run + " --packs"})
+		all = append(all, Finding{Level: Risk, Text: "It has no packs, so nothing checks or repairs it.", Command: c.command(" --packs")})
 	}
 	return all
 }

@@ -86,7 +86,10 @@ func TestABackupWithoutKeysIsAProblemOnlyIfItHadThem(t *testing.T) {
 		c := logCopy{client: w.client}
 		c.Outline, err = backup.ReadOutline(t.Context(), store)
 		require.NoError(t, err)
-		return xslices.Map(c.judge(t.Context()), func(f Finding) Level { return f.Level })
+		return xslices.Map(c.judge(t.Context()), func(f Finding) Level {
+			require.Contains(t, f.Command, "--keys-db")
+			return f.Level
+		})
 	}
 	sealing := &contract.Build{Keys: &contract.Keys{}}
 	earlier := &contract.Build{Kinds: []*contract.Kind{{Fields: []contract.Field{{GoType: "[]personal.Text#0badcafe"}}}}}
@@ -95,8 +98,16 @@ func TestABackupWithoutKeysIsAProblemOnlyIfItHadThem(t *testing.T) {
 	}}
 
 	require.Empty(t, judge(&contract.Build{}, backup.Options{}))
-	require.Equal(t, []Level{Note}, judge(earlier, backup.Options{}))
-	require.Equal(t, []Level{Note}, judge(sealing, backup.Options{}))
+	require.Equal(t, []Level{Risk}, judge(earlier, backup.Options{}))
+	require.Equal(t, []Level{Risk}, judge(sealing, backup.Options{}))
 	require.Empty(t, judge(sealing, withKeys))
 	require.Equal(t, []Level{Warn}, judge(sealing, backup.Options{}))
+}
+
+func TestTheRepairOfABackupKeepsItsKeys(t *testing.T) {
+	c := logCopy{run: "waltz backup run"}
+	require.Equal(t, "waltz backup run --packs --repair", c.damaged("an object is missing").Command)
+
+	c.HasKeys = true
+	require.Equal(t, `waltz backup run --packs --repair --keys-db "$WALTZ_KEYS_DB"`, c.damaged("an object is missing").Command)
 }

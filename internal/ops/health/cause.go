@@ -15,7 +15,8 @@ import (
 type stage int
 
 const (
-	logDown       stage = iota + 1 // it explains findings about anything
+	wentBack      stage = iota + 1 // see setback; it explains only the findings that say so
+	logDown                        // it explains findings about anything
 	partitionDown                  // likewise, but may follow from logDown
 	blocked                        // by its database, a lock or a refused login; it follows from nothing else
 	processDown
@@ -42,6 +43,9 @@ func (f Finding) weight() int {
 }
 
 func (f Finding) explains(other Finding) bool {
+	if f.stage == wentBack {
+		return other.afterSetback && other.Level.Problem() && f.weight() >= other.Level.rank()
+	}
 	if f.stage == 0 || f.stage >= other.stage || other.stage == blocked || !other.Level.Problem() || f.weight() < other.Level.rank() {
 		return false
 	}
@@ -58,7 +62,8 @@ func linkCauses(parts []Part) {
 			all = append(all, &parts[i].Findings[j])
 		}
 	}
-	slices.SortStableFunc(all, func(a, b *Finding) int { return cmp.Compare(a.stage, b.stage) })
+	// A finding without a stage explains nothing, but may follow from a setback. So it comes last.
+	slices.SortStableFunc(all, func(a, b *Finding) int { return cmp.Compare(cmp.Or(a.stage, waiting), cmp.Or(b.stage, waiting)) })
 
 	for i, f := range all {
 		f.CausedBy = ""
@@ -84,6 +89,13 @@ func belowCauses(all []Finding) (sorted []Finding) {
 
 // setStage gives the last finding a stage.
 func setStage(all []Finding, s stage) { all[len(all)-1].stage = s }
+
+// setAfterSetback says that a setback of the log explains the last finding, which in turn explains why its subject
+// has stopped.
+func setAfterSetback(all []Finding) {
+	all[len(all)-1].afterSetback = true
+	setStage(all, blocked)
+}
 
 // databaseStage returns the stage of a fault of a database, which may be that of the log.
 func (o *Options) databaseStage(address string) stage {

@@ -21,6 +21,8 @@ import (
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 func TestConsequencesAreListedBelowTheirCause(t *testing.T) {
@@ -40,6 +42,41 @@ func TestConsequencesAreListedBelowTheirCause(t *testing.T) {
 	require.Regexp(t, `^\nwarn: .*wrong password.*\nrunbook: .*\nso: service shop, version 1: It stands still.\nso: reaction shop/charge: It is late.\n\nbad`, printed)
 	require.Equal(t, 3, v.Problems(), "the dead letter and the sink have other causes")
 	require.Len(t, v.Filter(func(f Finding) bool { return f.Text != login.Text }).Findings(), 4, "no finding goes with its cause")
+}
+
+func TestALossComesFirstAndExplainsOnlyWhatFollowsFromIt(t *testing.T) {
+	early := &setback{what: "has lost transactions", page: runbook.LostTail, guide: runbook.AfterLostTail, since: time.Unix(60, 0), command: "waltz resume"}
+	late := *early
+	late.since = time.Unix(120, 0)
+	seen := []sourceResult{{inspection: result[*Inspection]{value: &Inspection{setbacks: []*setback{&late, early}}}}}
+	v := newVerdict(
+		withSetback(newPart(PartLog, "1 partition", nil), seen),
+		newPart(PartViews, "", []Finding{
+			{Level: Bad, About: "service mail, version 1", Text: "It is ahead. Rebuild it.", stage: blocked, afterSetback: true},
+			{Level: Bad, About: "sink sales", Text: "Its disk is full.", Runbook: runbook.DiskFull},
+		}),
+		newPart(PartServices, "", []Finding{{Level: Bad, About: "service mail", Text: "It is down.", stage: processDown}}),
+		newPart(PartBackup, "", []Finding{{Level: Bad, About: "backup", Text: "It has another history.", Runbook: runbook.SecondWriter, afterSetback: true}}),
+	)
+
+	printed := Paragraphs(v.Findings())
+
+	require.Regexp(t, `^\nbad: log: It has lost.* since 1970-01-01T00:01:00Z.*\n  waltz resume\nrunbook: .*/restoring.md#a-lost-tail\n(so: .*\n){3}\nbad: sink sales`, printed)
+	require.Equal(t, Bad, v.Parts[0].Level)
+	require.Equal(t, 2, v.Problems())
+}
+
+func TestTheTimeOfASetbackIsThatOfATransactionThatHasSurvived(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, embedded.Options{})
+	w.append("kept")
+	kept, err := w.client.Fetch(t.Context(), 0, []waltz.ID{0})
+	require.NoError(t, err)
+	o := Options{Client: w.client, Timeout: 8 * time.Minute}
+
+	require.Equal(t, kept[0].Time, o.keptBefore(t.Context(), kept[0].Time.Add(time.Hour)))
+	require.Less(t, o.keptBefore(t.Context(), kept[0].Time.Add(time.Second)), kept[0].Time, "it may have been appended after the setback")
+	require.Zero(t, o.keptBefore(t.Context(), time.Time{}))
 }
 
 func TestCommandsUseTheVariablesOfTheShell(t *testing.T) {

@@ -44,6 +44,9 @@ func (o *Options) pasteable(f Finding) string {
 	if o.Program != "" && !o.OwnReaction {
 		command = strings.Replace(command, "waltz reaction ", o.Program+" reaction ", 1)
 	}
+	if o.Program != "" && !o.OwnReaction && f.ConcernsService(o.Service) {
+		command = strings.Replace(command, "waltz resume ", o.Program+" resume ", 1)
+	}
 	if rest, is := strings.CutPrefix(command, "PROGRAM"); is && f.subject() == "service "+o.Service {
 		command = o.Program + rest
 	}

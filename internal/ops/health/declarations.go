@@ -105,7 +105,9 @@ func databaseFindings(c *contract.Catalog, s *contract.Service) (all []Finding) 
 			sharesName := other.In.Site == r.In.Site && other.In.Rank < r.In.Rank // as with production's variables on a laptop
 			return r.In.Site == "" || sharesName
 		}
-		if slices.ContainsFunc(c.Protected(r), mayBeStray) {
+		// The instances of a lost database could not sign off, so they stay listed beside its replacement for a while.
+		mayReplace := r.In.Site != "" && time.Since(time.Unix(r.In.Rank, 0)) < contract.ListedMax
+		if slices.ContainsFunc(c.Protected(r), mayBeStray) && !mayReplace {
 			warn(fmt.Sprintf("Beside another database, %s, and may run effects. Stop its instances, or give each database its own WALTZ_SITE", r))
 		} else if r.In.Site != "" || len(s.Databases) > 1 {
 			all = append(all, Finding{Level: Note, Text: fmt.Sprintf("In use: %s.", r), inventory: true})

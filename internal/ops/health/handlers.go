@@ -51,6 +51,7 @@ func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
 	}
 
 	f.Text = fmt.Sprintf("It has stopped before transaction %d (%s). The log output of its process says more. Remove the cause, and start it again.", r.HighWaterMark+1, code)
+	f.afterSetback = v.fit.Verdict == viewfit.Ahead
 	switch {
 	case v.repair != "":
 		f.Text += " This tries again, and says what helps if it fails:"

@@ -33,6 +33,7 @@ type Inspection struct {
 	// ReactionFindings say why reactions could not be checked.
 	ReactionFindings []Finding `json:"reaction_advice"`
 	captureFindings  []Finding
+	setbacks         []*setback // that hold its services
 	fleets           []fleet
 	beats            []heartbeat.Beat // of all processes
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/pglog/identity"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 )
@@ -24,7 +25,15 @@ func (m *Monitor) identityFindings(ctx context.Context, served bool) (all []Find
 	case v.Unconfirmed() && !v.Standby:
 		level := map[identity.Policy]Level{identity.Hold: Bad, identity.Warn: Warn}[v.Record.Policy]
 		result := map[Level]string{Bad: ", so reactions are held", Warn: ", and reactions of edition 1 run all the same"}[level]
-		add(cmp.Or(level, Note), fmt.Sprintf("Its database may be a copy%s: %s. %s the command resume, which lists and ends all holds, or only:", result, v.Doubt, identity.Advice), identity.Command+" "+m.o.LogFlags)
+		text := fmt.Sprintf("Its database may be a copy%s: %s. In staging, add environment=staging to the log's address. ", result, v.Doubt)
+		source := xslices.Find(m.o.Sources(), func(s Source) bool { return s.DB != "" })
+		source.environ = m.o.Environ
+
+		// A loss that an instance has recorded says more, and so explains this finding.
+		all = append(all, Finding{
+			Level: cmp.Or(level, Note), About: "log", Text: text + nextSteps(m.o.keptBefore(ctx, v.Record.Doubted)), Command: m.o.resumeCommand(source),
+			Runbook: runbook.DatabaseCopy, guide: runbook.AfterCopy, stage: wentBack, afterSetback: true,
+		})
 	}
 
 	if hosts := m.logDB.Client().Follower().Primaries(ctx); len(hosts) > 1 {

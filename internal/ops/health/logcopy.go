@@ -32,7 +32,22 @@ type logCopy struct {
 	address string
 	run     string    // the command that copies the log once
 	now     time.Time // by the servers' clock, before the outline was read
+
+	isArchive bool
+	isOnly    bool // no other backup is known
 }
+
+// keysFlag returns the flag without which a backup would lack keys of personal data, after a space, or "".
+func (c *logCopy) keysFlag() string {
+	neverHadKeys := !c.HasKeys && (c.Heartbeat == nil || !c.Heartbeat.Keys)
+	if neverHadKeys && (c.isArchive || !contract.MentionsKeys(c.Declarations)) {
+		return ""
+	}
+	return ` --keys-db "$WALTZ_KEYS_DB"`
+}
+
+// command returns the command that copies the log, with further flags. Each begins with a space.
+func (c *logCopy) command(flags string) string { return c.run + flags + c.keysFlag() }
 
 func (c *logCopy) missing() Finding {
 	text := "There is no backup. Check the address, and mount its folder. Start a backup there only if it never had one."
@@ -41,7 +56,7 @@ func (c *logCopy) missing() Finding {
 
 func (c *logCopy) damaged(what string) Finding {
 	text := fmt.Sprintf("It is damaged: %s. A running backup with packs repairs what the log still has. Otherwise put back a copy of the object.", what)
-	return Finding{Level: Bad, Text: text, Command: c.run + " --packs --repair", Runbook: runbook.ArchiveDamaged}
+	return Finding{Level: Bad, Text: text, Command: c.command(" --packs --repair"), Runbook: runbook.ArchiveDamaged}
 }
 
 // damage returns one finding for all known damage, if there is any.
@@ -70,11 +85,17 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 	for _, f := range beat.Failures {
 		all = append(all, retrying("", f))
 	}
-	// Only a note, unless the operator has asked for keys: they may be in dumps, or in another backup.
-	if !beat.Keys && c.HasKeys {
-		all = add(Warn, c.run+` --keys-db "$WALTZ_KEYS_DB"`, "Its keys of personal data are no longer followed, so it misses new people and erasures.")
-	} else if !beat.Keys && contract.MentionsKeys(c.Declarations) {
+	switch {
+	case beat.Keys:
+	case c.HasKeys:
+		all = add(Warn, c.command(""), "Its keys of personal data are no longer followed, so it misses new people and erasures.")
+	case !contract.MentionsKeys(c.Declarations):
+	case c.isArchive && c.isOnly: // an archive that the log's own processes write can't have keys, so there is no command
+		all = add(Risk, "", "It lacks the keys of personal data. Keep a backup with --keys-db, and name it with --backup.")
+	case c.isArchive:
 		all = add(Note, "", "It lacks the keys of personal data. Keep dumps of them, or a backup with --keys-db.")
+	default:
+		all = add(Risk, c.command(""), "It lacks the keys of personal data, so a restore from it alone loses all such data. Add --keys-db to its command:")
 	}
 	if len(beat.KeyGaps) > 0 {
 		all = add(Bad, verifyCommand(c.address), "It lacks the keys of at least %s, so a restore would lose their personal data. %s.", beat.KeyGaps, backup.KeyGapRemedy)
@@ -91,10 +112,14 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 	switch _, refused := errors.AsType[copyMisfit](err); {
 	case errors.Is(err, errForked):
 		text := fmt.Sprintf("It %v. A second writer, such as a copy of the log, has written there, or the log was set back. "+
-			"Keep both: each may have acknowledged transactions that the other lacks. To continue with this log, give it a new, empty destination.", err)
-		return append(all, Finding{Level: Bad, Text: text, Command: verifyCommand(c.address), Runbook: runbook.SecondWriter})
+			"Keep both: each may have acknowledged transactions that the other lacks. To continue with this log, give it a new, empty destination, with the same flags.", err)
+		all = append(all, Finding{Level: Bad, Text: text, Command: verifyCommand(c.address), Runbook: runbook.SecondWriter})
+		setAfterSetback(all)
+		return all
 	case refused:
-		return add(Bad, verifyCommand(c.address), "It %v. Keep it, and check the address. The runbook says how to continue.", err)
+		all = add(Bad, verifyCommand(c.address), "It %v. Keep it, and check the address. The runbook says how to continue.", err)
+		setAfterSetback(all)
+		return all
 	case err != nil:
 		return add(Unknown, verifyCommand(c.address), "It can't be compared with the log: %v.", err)
 	case age <= cmp.Or(beat.Period, nearingFor)+copyGrace:
@@ -102,10 +127,12 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 	case beat.Nearing && c.now.Sub(beat.At).Abs() <= max(nearingFor, beat.Period):
 		return add(Note, "", "%s, and it is catching up.", lacks)
 	case beat.Period > 0:
-		return add(Warn, c.run+" --follow", "%s. If the backup runs, its log output says why: it may write to another address, or this one is full, "+
+		all = add(Warn, c.command(" --follow"), "%s. If the backup runs, its log output says why: it may write to another address, or this one is full, "+
 			"not writable or slow. Otherwise start it again, as its usual user:", lacks)
+		all[len(all)-1].afterSetback = true // a backup ends when it sees a loss
+		return all
 	case age > nightly || c.Complete() == 0 && c.Heartbeat != nil:
-		return add(Warn, c.run, "%s.", lacks)
+		return add(Warn, c.command(""), "%s.", lacks)
 	case c.Heartbeat == nil:
 		return add(Note, "", "%s. A backup of an earlier release does not tell how often it runs, so it gets %s.", lacks, roughly(nightly))
 	}

@@ -56,7 +56,7 @@ type Options struct {
 	// Service is set if the program of that service asks. Program is its command, quoted for a shell.
 	Service, Program string
 	OwnAddresses     bool // the program may ignore WALTZ_DB and WALTZ_LOG
-	OwnReaction      bool // the program has replaced the command reaction
+	OwnReaction      bool // the program has replaced the command reaction or resume
 
 	now func() time.Time // the clock that ages are measured with
 }
@@ -182,7 +182,7 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 		}
 	}
 	asking.Wait()
-	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen, declared.value.forVerdict()), m.backupPart(backups, archived))
+	v := newVerdict(withSetback(m.logPart(log), seen), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen, declared.value.forVerdict()), m.backupPart(backups, archived))
 	if log.err == nil && log.value.Sight == InDatabase {
 		log.value.nameProcesses(&v.Parts[0], seen)
 	}

@@ -52,7 +52,7 @@ var placeholder = regexp.MustCompile(`"\$(DB|DB_V\d+|FIRST_DB|SECOND_DB|LOG|FILE
 // Paragraphs returns a paragraph for each cause. Only the first finding of a runbook has its address.
 func Paragraphs(all []Finding) string {
 	var text strings.Builder
-	var shown []runbook.Page
+	var shown []string
 	for _, f := range all {
 		if f.CausedBy != "" {
 			if f.Runbook != runbook.Retrying { // the rest is advice for other causes
@@ -66,9 +66,9 @@ func Paragraphs(all []Finding) string {
 		if f.Command != "" {
 			fmt.Fprintf(&text, "  %s\n", f.Command)
 		}
-		if f.Runbook != "" && !slices.Contains(shown, f.Runbook) {
-			shown = append(shown, f.Runbook)
-			fmt.Fprintf(&text, "runbook: %s\n", f.Runbook.URL())
+		if url := f.URL(); url != "" && !slices.Contains(shown, url) {
+			shown = append(shown, url)
+			fmt.Fprintf(&text, "runbook: %s\n", url)
 		}
 	}
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -38,6 +39,9 @@ type Reaction struct {
 	lasts    bool          // its failures are more than a few retries
 	failsNow bool          // a call has failed recently
 	ran      bool          // some lane has had an owner
+
+	awaitsEffects bool   // the command resume has paused it
+	resume        string // that command
 }
 
 // add adds a finding, unless another lane has caused the same one.
@@ -97,7 +101,11 @@ func (r *Reaction) judge(o *Options) {
 		r.add(Bad, fmt.Sprintf("It has %s.%s When the cause is removed, retry all:", counted(r.Dead, "dead-lettered task"), lastError), "waltz reaction retry "+withLog+" --all")
 		lastError = ""
 	}
-	if r.Paused {
+	if r.awaitsEffects {
+		r.add(Warn, "The command resume has paused it until the open effects have finished. To wait for those, and then let it run:", r.resume)
+		r.Findings[len(r.Findings)-1].afterSetback = true
+		r.Findings[len(r.Findings)-1].guide = runbook.Resume
+	} else if r.Paused {
 		r.add(Warn, "An operator has paused it, so its tasks wait."+lastError+" To let them run:", "waltz reaction resume "+withLog)
 	} else if r.Subscription && r.Failing > 0 && r.Last != nil {
 		r.addBlocked(o, lastError)

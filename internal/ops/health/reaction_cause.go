@@ -1,35 +1,45 @@
 package health
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/pglog/identity"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
-// addStopped adds one finding for each cause that stops reactions of the service.
+// addHeld adds a finding if the service waits for the command resume.
+func (t *tally) addHeld(ctx context.Context, all []*Reaction) {
+	held := slices.ContainsFunc(all, func(r *Reaction) bool { return r.AwaitsRelease && !r.Dropped })
+
+	var s *setback
+	switch {
+	case t.losses != nil:
+		s = t.lostTail(ctx, t.losses)
+		t.setbacks = append(t.setbacks, s)
+	case held && t.copied: // the check of the log reports the cause
+		s = &setback{what: "is in a database that may be a copy", page: runbook.DatabaseCopy, guide: runbook.AfterCopy, command: t.o.resumeCommand(t.source)}
+	case held:
+		s = t.restoredLog(ctx)
+		t.setbacks = append(t.setbacks, s)
+	default:
+		return
+	}
+
+	f := s.finding("service "+t.view.Name, "Its reactions are held, because the log "+s.what+".")
+	f.afterSetback = true
+	t.ReactionFindings = append(t.ReactionFindings, f)
+}
+
+// addStopped adds one finding for each other cause that stops reactions of the service.
 func (t *tally) addStopped(all []*Reaction) {
 	add := func(text, command string) {
 		command = fmt.Sprintf("waltz reaction %s %s %s --service %s", command, t.source.dbFlag(), t.o.LogFlags, shell.Quote(t.view.Name))
 		t.ReactionFindings = append(t.ReactionFindings, Finding{Level: Bad, About: "service " + t.view.Name, Text: text, Command: command})
-	}
-	held := slices.ContainsFunc(all, func(r *Reaction) bool { return r.AwaitsRelease && !r.Dropped })
-	const resume = " Then run the command resume, which lists and ends all holds. Or end only this one:"
-	if t.lost {
-		add("The log has lost committed transactions, as after a failover of its database, so any reactions are held. Find out what callers and providers were told."+resume, "release")
-		t.ReactionFindings[len(t.ReactionFindings)-1].Runbook = runbook.LostTail
-	} else if held && t.copied {
-		t.ReactionFindings = append(t.ReactionFindings, Finding{
-			Level: Bad, About: "service " + t.view.Name, Runbook: runbook.DatabaseCopy, Command: identity.Command + " " + t.o.LogFlags,
-			Text: "Its reactions are held, because the log's database may be a copy. If this is production, compare the open tasks with what providers have done." + resume,
-		})
-	} else if held {
-		add("The log was restored, so its reactions are held. Unless this is a trial, compare the open tasks with what providers have done."+resume, "release")
 	}
 	byCause := map[string][]string{}
 	deliberate := map[string]bool{} // the instances lack the reaction, or hold it

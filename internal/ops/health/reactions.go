@@ -45,6 +45,7 @@ func (in *inspector) addReactions(ctx context.Context, name string) error {
 			in.Reactions = append(in.Reactions, *t.byName[name])
 			all = append(all, t.byName[name])
 		}
+		t.addHeld(ctx, all)
 		t.addStopped(all)
 		return err
 	})
@@ -72,14 +73,14 @@ type tally struct {
 	versions []*reaction.Index
 	byName   map[string]*Reaction
 	settled  map[reaction.Lane]waltz.ID
-	lost     bool             // the log has lost its tail, and no operator has accepted that
+	losses   []string         // the lost tails that no operator has accepted
 	copied   bool             // reactions are held in a copy of the database
 	beats    []heartbeat.Beat // of the instances that run, in all versions
 }
 
 func (t *tally) reaction(name string) *Reaction {
 	if t.byName[name] == nil {
-		t.byName[name] = &Reaction{Service: t.view.Name, Name: name, db: t.source.dbFlag(), viewpoint: t.viewpoint}
+		t.byName[name] = &Reaction{Service: t.view.Name, Name: name, db: t.source.dbFlag(), resume: t.o.resumeCommand(t.source), viewpoint: t.viewpoint}
 	}
 	return t.byName[name]
 }
@@ -91,7 +92,7 @@ func (t *tally) count(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.lost = losses.Open() != nil
+	t.losses = losses.Open()
 	names, err := x.Names(ctx, x.Set().First())
 	if err != nil || len(names) == 0 {
 		return err
@@ -102,7 +103,7 @@ func (t *tally) count(ctx context.Context) error {
 	hold, holdErr := x.Hold(ctx, []string{t.view.rows[0].LogID}, x.Set()...)
 	for _, name := range names {
 		if name != reaction.StableMarker {
-			t.reaction(name).AwaitsRelease = t.lost || t.copied || holdErr == nil && hold.Applies()
+			t.reaction(name).AwaitsRelease = t.losses != nil || t.copied || holdErr == nil && hold.Applies()
 			t.reaction(name).Dropped = releases.Ignores(name) || slices.Contains(t.o.Dropped, t.view.Name+"/"+name)
 		}
 	}
@@ -111,6 +112,7 @@ func (t *tally) count(ctx context.Context) error {
 		holdErr = cmp.Or(holdErr, err)
 		for name, r := range t.byName {
 			r.Paused = r.Paused || switches[name].Paused
+			r.awaitsEffects = r.awaitsEffects || switches[name].ForEffects
 		}
 	}
 	deadErr := t.countDead(ctx)

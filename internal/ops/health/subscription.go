@@ -33,6 +33,7 @@ func (t *tally) noteSubscriptions(lanes []backlog.State) {
 func (r *Reaction) judgeReceiver() {
 	if r.AwaitsRelease {
 		r.add(Warn, reaction.ReceiverWarning, "")
+		r.Findings[len(r.Findings)-1].afterSetback = true
 	}
 	if r.filled < r.past {
 		r.add(Note, fmt.Sprintf("It is delivering the past, and has passed %d of %d transactions.", r.filled, r.past), "")

@@ -49,21 +49,28 @@ type Finding struct {
 	// CausedBy is the Text of the problem from which this one follows, or "".
 	CausedBy string `json:"caused_by,omitempty"`
 
-	stage     stage
+	stage        stage
+	afterSetback bool   // a setback of the log explains it, if there is one
+	guide        string // the address of a page that comes before the runbook, or ""
+
 	inventory bool // it is a note that only describes copies, so the verdict folds all such notes into one
+}
+
+// URL returns the address at which the reader begins, or "".
+func (f Finding) URL() string {
+	if f.guide != "" || f.Runbook == "" {
+		return f.guide
+	}
+	return f.Runbook.URL()
 }
 
 // MarshalJSON adds the address of the runbook.
 func (f Finding) MarshalJSON() ([]byte, error) {
 	type fields Finding
-	var url string
-	if f.Runbook != "" {
-		url = f.Runbook.URL()
-	}
 	return json.Marshal(struct {
 		fields
 		URL string `json:"runbook_url,omitempty"`
-	}{fields(f), url})
+	}{fields(f), f.URL()})
 }
 
 // String returns the finding as one line, without its command.
@@ -159,9 +166,13 @@ func (v Verdict) Findings() (all []Finding) {
 		all[i].About = strings.Join(subjects[f], "; ")
 	}
 	pages := runbook.All()
-	slices.SortStableFunc(all, func(a, b Finding) int {
-		return cmp.Or(b.weight()-a.weight(), slices.Index(pages, a.Runbook)-slices.Index(pages, b.Runbook))
-	})
+	place := func(f Finding) int {
+		if f.stage == wentBack {
+			return -1
+		}
+		return slices.Index(pages, f.Runbook)
+	}
+	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Or(b.weight()-a.weight(), place(a)-place(b)) })
 	return belowCauses(all)
 }
 

@@ -22,8 +22,12 @@ type Plan struct {
 	// OtherErasers are the services that a promotion may let destroy keys, too. Only their programs know whose.
 	OtherErasers []string `json:"other_erasers"`
 	Receivers    []string `json:"receivers"` // subscriptions, as SERVICE/NAME
+	// Timers are paused before the first step, each until a call for its service has waited for the effects.
+	Timers []string `json:"timers"` // as SERVICE/NAME
 
 	NotChecked []string `json:"not_checked"`
+
+	toPause []reaction.Lane // of Timers
 }
 
 // What can be held, in the order of the steps.
@@ -32,6 +36,7 @@ const (
 	heldArchive   = "archive"
 	heldKeys      = "keys"
 	heldReactions = "reactions"
+	heldTimers    = "timers"
 )
 
 // Hold is one reason why something waits. It has either a Step or a Remedy.
@@ -81,8 +86,11 @@ func (p *Plan) String() string {
 	if p.MoreTasks {
 		follows = append(follows, "further tasks run, which were not counted")
 	}
+	if len(p.Timers) > 0 {
+		follows = append(follows, "these timers are paused first, each until resume has waited for the effects of its service: "+strings.Join(p.Timers, ", "))
+	}
 	if len(p.OtherServices) > 0 {
-		follows = append(follows, "the promotion also lets the reactions of "+strings.Join(p.OtherServices, ", ")+" run: check their open tasks first")
+		follows = append(follows, "the promotion also lets the reactions of "+strings.Join(p.OtherServices, ", ")+" run, except for timers: check their open tasks first")
 	}
 	if n := len(p.Erased); n > 0 {
 		shown := fmt.Sprintf("%q", p.Erased[:min(n, peopleShown)])

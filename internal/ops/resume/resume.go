@@ -7,6 +7,10 @@
 // while the former production writes an archive that this process can read, and otherwise the plan says that nothing
 // checks. Without a promotion, the next two steps refuse while the former production runs, so they come before the
 // release, which can't be undone.
+//
+// A timer that is overdue needs no network call, so it would overtake the effect whose result had cancelled it before
+// the log went back. So the timers are paused before all steps, and the last step waits for the effects. The log says
+// which pauses are the command's own: see Switch in package reaction.
 package resume
 
 import (
@@ -22,6 +26,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/internal/text/prompt"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -39,17 +44,28 @@ keys of personal data, and releases the reactions, as far as each is needed. It 
 the first step that it can't do. You can repeat it, also after a kill. Only the service's
 own executable can adopt the keys.
 
+Timers stay paused until the open effects have finished, so that no deadline overtakes a
+payment. If the effects need more than two minutes, run the command again. With several
+services, first run it for each with --keep-timers-paused, and then for each without.
+
 The exit code is 1 while anything stays held, also without a confirmation.`
 
 // YesUsage describes the flag --yes.
 const YesUsage = "end the holds without asking; without it, the command asks at a terminal, and otherwise only lists"
 
-// Command is one call. Only DB, Service, Keys, NoticeMax and Stdin may be missing.
+// KeepTimersUsage describes the flag --keep-timers-paused.
+const KeepTimersUsage = "leave the timers paused for a later resume, so that the effects of other services can finish first"
+
+// Command is one call. Only DB, Service, Keys, the durations and Stdin may be missing.
 type Command struct {
 	DB      string // the address of the services' database
 	Service string // "" for all of that database
 	Keys    *Keys
 	Yes     bool
+	// KeepTimersPaused ends the call when the open effects have finished. The paused timers then don't count as held.
+	KeepTimersPaused bool
+	// EffectsMax limits the wait for the open effects. The default is 2 minutes.
+	EffectsMax time.Duration
 	// NoticeMax limits each wait for the instances. The default is 45 seconds: an instance tries its archive every 5,
 	// and then watches the last writer for up to 30.
 	NoticeMax time.Duration
@@ -99,6 +115,10 @@ func (c *Command) Run(ctx context.Context) error {
 	if len(result.StillHeld) > 0 {
 		return errors.New("something stays held: remove its cause, and run resume again")
 	}
+	if c.KeepTimersPaused {
+		c.printf("only timers may still be held: when you have done this for every service, run resume for each without --keep-timers-paused\n")
+		return nil
+	}
 	c.printf("nothing is held\n")
 	return nil
 }
@@ -109,6 +129,13 @@ func (c *Command) carryOut(ctx context.Context, r *Result) error {
 	}
 	if !c.Yes && !c.confirmed(ctx) {
 		return errors.New("nothing was changed: if this is production, and you have checked the open tasks, run resume again with --yes")
+	}
+
+	if len(r.toPause) > 0 {
+		pause := c.logStep(func(ctx context.Context, log *waltz.Client) error { return tasks.PauseForEffects(ctx, log, r.toPause) })
+		if err := pause(ctx); err != nil {
+			return fmt.Errorf("pause the timers: %w; no later step was done, so remove the cause, and run resume again", err)
+		}
 	}
 
 	for i, h := range r.Held {

@@ -79,18 +79,26 @@ func (s *surveyor) addService(ctx context.Context, serving *servicedb.Version, v
 	}
 	s.addInstances(serving.Service, slices.DeleteFunc(instances.Beats, func(b heartbeat.Beat) bool { return !b.Alive() }))
 
-	letters, err := servicedb.OpenLetters(limited, s.DB)
+	return s.onTasks(ctx, s.log, serving.Service, func(set *tasks.Set) error { return s.addReactions(ctx, set, serving.Service) })
+}
+
+// onTasks opens the tasks of a service, calls do, and closes them.
+func (c *Command) onTasks(ctx context.Context, log *waltz.Client, service string, do func(*tasks.Set) error) error {
+	limited, cancel := c.Limit(ctx)
+	defer cancel()
+
+	letters, err := servicedb.OpenLetters(limited, c.DB)
 	if err != nil {
 		return err
 	}
-	rows, err := letters.Rows(limited, serving.Service)
+	rows, err := letters.Rows(limited, service)
 	if err := errors.Join(err, letters.Close()); err != nil {
 		return err
 	}
 
-	o := tasks.Options{Partition: -1, ID: waltz.None, Limit: s.Limit, Notes: s.Stderr}
-	o.LogID = func() (string, error) { return s.log.LogID(), nil }
-	return tasks.With(ctx, letters, rows, o, func(set *tasks.Set) error { return s.addReactions(ctx, set, serving.Service) })
+	o := tasks.Options{Partition: -1, ID: waltz.None, Limit: c.Limit, Notes: c.Stderr}
+	o.LogID = func() (string, error) { return log.LogID(), nil }
+	return tasks.With(ctx, letters, rows, o, do)
 }
 
 // addInstances adds the holds that only the running instances of a service know.
@@ -98,6 +106,7 @@ func (s *surveyor) addInstances(service string, alive []heartbeat.Beat) {
 	holds := func(b heartbeat.Beat) bool { return b.Held && len(b.Reactions) > 0 }
 	runs := func(b heartbeat.Beat) bool { return !b.Held }
 	if slices.ContainsFunc(alive, holds) && !slices.ContainsFunc(alive, runs) {
+		s.instancesHold = true
 		s.add(Hold{
 			What: heldReactions, Service: service, Why: "all running instances hold them",
 			Remedy: "restart the instances without --hold-reactions, WALTZ_HOLD_REACTIONS and Options.HoldReactions, and with WALTZ_SITE if their database has a site",
@@ -142,7 +151,17 @@ func (s *surveyor) addReactions(ctx context.Context, set *tasks.Set, service str
 		s.add(Hold{What: heldReactions, Service: service, Why: "an operator has paused " + name, Remedy: remedy})
 	}
 
-	if resumes := releases || s.promotes; !resumes || !s.countsTasks {
+	resumes := releases || s.promotes
+	if resumes {
+		for _, l := range standing.Timers {
+			s.Timers = xslices.AppendNew(s.Timers, service+"/"+l.Reaction)
+			s.toPause = append(s.toPause, l)
+			s.timersWait = s.timersWait || !slices.Contains(standing.Paused, l.Reaction)
+		}
+	}
+	s.timersWait = s.timersWait || len(standing.Waiting) > 0
+
+	if !resumes || !s.countsTasks {
 		return nil
 	}
 	s.Receivers = append(s.Receivers, xslices.Map(standing.Subscriptions, func(name string) string { return service + "/" + name })...)

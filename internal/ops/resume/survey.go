@@ -25,6 +25,10 @@ type surveyor struct {
 	catalog  *contract.Catalog
 	promotes bool     // the log's database may be a copy
 	checked  []string // services
+
+	timersWait    bool // a checked service has timers that the command pauses, or has paused
+	instancesHold bool // the instances of a checked service run no reactions, whatever the command does
+
 	// formerArchive shows whether the former production runs. It is nil unless there is a promotion, and this
 	// process can read an archive that the log does not write.
 	formerArchive backup.Store
@@ -36,7 +40,7 @@ func (c *Command) survey(ctx context.Context, countsTasks bool) (*Plan, error) {
 	s := &surveyor{Command: c, countsTasks: countsTasks, show: func(string) {}}
 	s.Plan = &Plan{
 		Held: []Hold{}, Tasks: []OpenTasks{}, OtherServices: []string{}, Erased: []string{}, OtherErasers: []string{},
-		Receivers: []string{}, NotChecked: []string{},
+		Receivers: []string{}, Timers: []string{}, NotChecked: []string{},
 	}
 	if countsTasks {
 		var stop func()
@@ -61,14 +65,16 @@ func (c *Command) survey(ctx context.Context, countsTasks bool) (*Plan, error) {
 		return nil, err
 	}
 	s.addOtherServices()
+	s.addTimers()
 	if s.promotes && s.formerArchive == nil {
 		s.NotChecked = append(s.NotChecked, "whether the former production still runs, so stop it before you confirm")
 	}
-	if goesBack := slices.ContainsFunc(s.Held, Hold.automatic); goesBack && s.Keys != nil {
+	goesBack := slices.ContainsFunc(s.Held, func(h Hold) bool { return h.automatic() && h.What != heldTimers })
+	if goesBack && s.Keys != nil {
 		s.NotChecked = append(s.NotChecked, "whether the log has lost erasures, so erase everybody on your own list again before you admit live traffic")
 	}
 
-	order := []string{heldDatabase, heldArchive, heldKeys, heldReactions}
+	order := []string{heldDatabase, heldArchive, heldKeys, heldReactions, heldTimers}
 	slices.SortStableFunc(s.Held, func(a, b Hold) int { return slices.Index(order, a.What) - slices.Index(order, b.What) })
 	return s.Plan, nil
 }
@@ -103,6 +109,9 @@ func (s *surveyor) addLog(ctx context.Context) error {
 	}
 	if s.promotes = verdict.Unconfirmed(); s.promotes {
 		s.add(Hold{What: heldDatabase, Why: "it may be a copy: " + string(verdict.Doubt), Step: stepPromote, end: s.promote})
+		if verdict.Record.Policy == identity.Hold { // otherwise they run already
+			s.addTimersOfLog()
+		}
 	}
 	return nil
 }

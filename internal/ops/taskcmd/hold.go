@@ -11,7 +11,6 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/tasks"
 	dbidentity "github.com/waltz-log/waltz/internal/pglog/identity"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
-	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -33,7 +32,8 @@ PostgreSQL's own tools, reactions wait for "waltz log promote".
 
 Running instances continue at once. The release can't be undone. It applies only to this
 log, so the reactions wait again after the next restore or loss. "waltz resume" includes
-this command, and also finds all other holds.`,
+this command, and also finds all other holds. Prefer it: here, a timer that is overdue may
+fire before the effect whose result had cancelled it.`,
 		Example: `  waltz reaction release --db postgres://app@localhost/app --log waltz://127.0.0.1:7171`,
 		run:     (*Call).release,
 		define: func(cmd *Call, f *flag.FlagSet) {
@@ -99,8 +99,8 @@ func (cmd *Call) warnOfReceivers(ctx context.Context, t *tasks.Set, c *waltz.Cli
 // warnOfHeld names the command for services whose reactions wait for their release.
 func warnOfHeld(cmd *Call, services []string) {
 	for _, service := range services {
-		warnf(cmd, "the log was restored or has lost transactions, so the reactions of %s are held; the command resume lists and ends all holds; to end only this one: waltz reaction release%s",
-			service, shell.Flag("service", service))
+		warnf(cmd, "the log was restored or has lost transactions, so the reactions of %s are held; when you have checked the open tasks, run %s",
+			service, reaction.ResumeCommand)
 	}
 }
 

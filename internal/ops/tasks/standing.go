@@ -19,7 +19,12 @@ type Standing struct {
 	Restored   bool              // the reactions wait for their release after a restore
 	Losses     []string          // the lost tails that nobody has accepted
 
-	Reactions, Subscriptions, Paused []string
+	Reactions, Subscriptions []string
+	Paused                   []string // by an operator
+
+	Timers []reaction.Lane // see [reaction.IsTimer]
+	// Waiting has the lanes that the command resume has paused, each with the record of its pause.
+	Waiting map[reaction.Lane]waltz.ID
 }
 
 // StandingOf reads the standing of a service, as far as its database has applied the log. Unlike [Set.Held], it needs
@@ -48,6 +53,7 @@ func (t *Set) StandingOf(ctx context.Context, c *waltz.Client, service string) (
 		return s, err
 	}
 
+	s.Waiting = map[reaction.Lane]waltz.ID{}
 	releases := backlog.Releases(ctx, x, service)
 	for _, p := range x.Set() {
 		lanes, err := x.Lanes(ctx, p)
@@ -66,7 +72,7 @@ func (t *Set) StandingOf(ctx context.Context, c *waltz.Client, service string) (
 				return s, err
 			}
 			hold.Note(service, l, &claim, logIDs...)
-			s.add(l.Reaction, claim.Subscribed(), switches[l.Reaction].Paused)
+			s.add(l, &claim, switches[l.Reaction])
 		}
 	}
 
@@ -76,13 +82,19 @@ func (t *Set) StandingOf(ctx context.Context, c *waltz.Client, service string) (
 	return s, nil
 }
 
-func (s *Standing) add(name string, subscribed, paused bool) {
-	s.Reactions = xslices.AppendNew(s.Reactions, name)
-	if subscribed {
-		s.Subscriptions = xslices.AppendNew(s.Subscriptions, name)
+func (s *Standing) add(l reaction.Lane, claim *reaction.Claim, last reaction.Switch) {
+	s.Reactions = xslices.AppendNew(s.Reactions, l.Reaction)
+	if claim.Subscribed() {
+		s.Subscriptions = xslices.AppendNew(s.Subscriptions, l.Reaction)
 	}
-	if paused {
-		s.Paused = xslices.AppendNew(s.Paused, name)
+	if reaction.IsTimer(claim.Source, claim.FollowUp && claim.Pace.DelayMS > 0) {
+		s.Timers = append(s.Timers, l)
+	}
+
+	if last.ForEffects {
+		s.Waiting[l] = last.ID
+	} else if last.Paused {
+		s.Paused = xslices.AppendNew(s.Paused, l.Reaction)
 	}
 }
 

@@ -156,6 +156,9 @@ func (k *Keeper) Check(ctx context.Context, w Witness) (Verdict, error) {
 			if v.Doubt == "" && relist {
 				v.listEndpoint()
 			}
+			if v.Doubt != "" && v.Record.Doubted.IsZero() {
+				v.Record.Doubted = began.UTC()
+			}
 			return ctx.Err()
 		})
 		if err != nil {

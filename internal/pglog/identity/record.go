@@ -73,6 +73,8 @@ type Record struct {
 	Promoted  time.Time `json:"promoted,omitzero"`  // when an operator has last chosen a database
 	MovesTo   string    `json:"moves_to,omitempty"` // the next other database at this endpoint is production
 	MovesBy   time.Time `json:"moves_by,omitzero"`  // when that announcement expires
+	// Doubted is when a process has first taken this database for a copy. What a recovery has lost was committed before.
+	Doubted time.Time `json:"doubted,omitzero"`
 }
 
 // Doubt says why a database may be a copy. It is empty for production.
@@ -130,6 +132,7 @@ func (r Record) judge(f Facts) Verdict {
 // accept makes the record describe this database.
 func (v *Verdict) accept() {
 	v.Doubt = ""
+	v.Record.Doubted = time.Time{}
 	if v.Record.Run != v.Run || len(v.Record.Endpoints) < endpointsMax { // otherwise see relistAfter
 		v.listEndpoint()
 	}

@@ -54,6 +54,9 @@ type Stray struct {
 // removed three of them later, so it counts for at most a minute.
 const answerMax = 40 * time.Second
 
+// ListedMax is how long a killed instance stays listed once an instance on another database runs, with some slack.
+const ListedMax = answerMax + 3*RenewEvery
+
 // NextRank returns the rank of a new database. The time orders it even if the catalog has lost the others.
 func (s *Service) NextRank(now time.Time) int64 {
 	rank := now.Unix()

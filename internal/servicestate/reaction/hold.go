@@ -60,10 +60,8 @@ func (h Hold) Applies() bool { return !h.Released && (h.Recorded || h.Inherited 
 const ReceiverWarning = "A subscription's receiver may have events that the log has lost. A request that was sent again reaches it twice, " +
 	"unless it deduplicates by service.StableKeyOf. To correct a copy such as an index, fill an empty one: give the subscription a new name, and FromBeginning."
 
-// ReleaseCommand returns the command that ends a hold, without addresses.
-func ReleaseCommand(service string) string {
-	return "waltz reaction release --service " + service
-}
+// ResumeCommand ends all holds, after it has listed them and asked. It lacks the addresses.
+const ResumeCommand = "waltz resume"
 
 // serviceKeys begins the keys of records that belong to no lane. Earlier releases reserve these keys, too.
 func serviceKeys(service string, step Step, of string) string {
@@ -102,6 +100,8 @@ func (x *Index) Hold(ctx context.Context, logIDs []string, partitions ...txn.Par
 type Switch struct {
 	ID     txn.ID
 	Paused bool
+	// ForEffects means that only the command resume has paused the lane, until the open effects have finished.
+	ForEffects bool
 }
 
 // switchInfix is between the service and the reaction in the key of a switch.
@@ -112,19 +112,32 @@ func (r *Record) SwitchKey(at time.Time) string {
 	return fmt.Sprintf("%s%s:%s:%016x", askPrefix+r.Service+switchInfix, r.Reaction, r.Step, max(0, at.UnixNano()))
 }
 
+// ForEffectsSuffix follows the key of a pause that the command resume has made. Earlier releases see an ordinary pause.
+const ForEffectsSuffix = ":resume"
+
 // Switches returns the last switch of each reaction that has one in a partition.
 func (x *Index) Switches(ctx context.Context, p txn.Partition) (map[string]Switch, error) {
 	prefixes, err := x.prefixes(ctx, p, askPrefix, switchInfix)
 	last := map[string]Switch{}
+	byResume := map[string]txn.ID{}
 	for i := 0; i < len(prefixes) && err == nil; i++ {
 		keys := viewstate.KeyRange{Numbers: x.numbers[p], From: prefixes[i], To: prefixes[i] + beyond}
 		err = x.store.Keys(ctx, keys, func(key string, id txn.ID) {
 			_, rest, _ := strings.Cut(key, switchInfix)
 			name, step, _ := strings.Cut(rest, ":")
-			if id >= last[name].ID {
+			if strings.HasSuffix(step, ForEffectsSuffix) {
+				byResume[name] = max(byResume[name], id)
+			} else if id >= last[name].ID {
 				last[name] = Switch{ID: id, Paused: strings.HasPrefix(step, string(Paused))}
 			}
 		})
+	}
+
+	// The command resume can't see the switches of services in other databases, so its pause may follow an operator's.
+	for name, id := range byResume {
+		if id >= last[name].ID {
+			last[name] = Switch{ID: id, Paused: true, ForEffects: !last[name].Paused}
+		}
 	}
 	return last, err
 }

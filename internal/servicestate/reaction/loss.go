@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
-// Losses has the lost tails of the log that a service's instances have recorded, by name, and
+// Losses has the lost tails of the log that were recorded for a service, by name, and
 // whether an operator has accepted each. Until then, the reactions wait.
 //
 // An acceptance names its loss. So the order of the records does not matter, and an instance that
@@ -21,6 +22,12 @@ type Losses map[string]bool
 // LossKey returns the idempotency key of a record with the step Lost or Accepted.
 func LossKey(service string, step Step, name string, at time.Time) string {
 	return fmt.Sprintf("%s%s:%016x", lossKeys(service, step), name, max(0, at.UnixNano()))
+}
+
+// LostKey returns the idempotency key of a record with the step Lost. Unlike earlier releases, it adds when the
+// instance has noticed the loss, which may be long before it can record that.
+func LostKey(service, name string, at, noticed time.Time) string {
+	return fmt.Sprintf("%s:%016x", LossKey(service, Lost, name, at), max(0, noticed.UnixNano()))
 }
 
 func lossKeys(service string, step Step) string { return serviceKeys(service, step, "tail") }
@@ -48,10 +55,7 @@ func (l Losses) Open() (names []string) {
 
 // Losses returns the losses that any partition has recorded.
 func (x *Index) Losses(ctx context.Context) (Losses, error) {
-	var keys viewstate.KeyRange
-	for _, p := range x.Set() {
-		keys.Numbers = append(keys.Numbers, x.numbers[p]...)
-	}
+	keys := viewstate.KeyRange{Numbers: x.all}
 	all := Losses{}
 	for _, step := range []Step{Lost, Accepted} {
 		keys.From = lossKeys(x.service, step)
@@ -62,4 +66,22 @@ func (x *Index) Losses(ctx context.Context) (Losses, error) {
 		}
 	}
 	return all, nil
+}
+
+// FirstNoticed returns when an instance has first noticed one of some losses, or the zero time.
+func (x *Index) FirstNoticed(ctx context.Context, names []string) (first time.Time, _ error) {
+	note := func(key string, _ txn.ID) {
+		nanos, err := strconv.ParseInt(key[strings.LastIndexByte(key, ':')+1:], 16, 64)
+		if at := time.Unix(0, nanos); err == nil && (first.IsZero() || at.Before(first)) {
+			first = at
+		}
+	}
+
+	for _, name := range names {
+		prefix := lossKeys(x.service, Lost) + name + ":"
+		if err := x.store.Keys(ctx, viewstate.KeyRange{Numbers: x.all, From: prefix, To: prefix + beyond}, note); err != nil {
+			return time.Time{}, err
+		}
+	}
+	return first, nil
 }

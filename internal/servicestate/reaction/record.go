@@ -15,6 +15,7 @@
 //	waltz.ask:SERVICE::released:LOG:TIME                     an operator has ended that wait; in each partition
 //	waltz.ask:SERVICE::described:REACTION:NUMBER             the field that has the subjects of tasks; in the first partition of a set
 //	waltz.ask:SERVICE::switch:REACTION:STEP:TIME             an operator has paused or resumed a reaction; in each partition
+//	waltz.ask:SERVICE::switch:REACTION:paused:TIME:resume    the command resume has paused a timer; in each partition
 //	waltz.ask:SERVICE::adopted:REACTION:FIRST                the reaction has moved here, and its keys name the service FIRST; in each partition
 //
 // PARTITION, ID and STAMP are those of the cause. ID, NUMBER, ROUND, TIME and NEXT have 16 hexadecimal digits. The outcome of a follow-up can

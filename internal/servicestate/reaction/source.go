@@ -16,6 +16,12 @@ const (
 	FanOutSource       = "the rows of "   // TABLE.INDEX follows
 )
 
+// IsTimer reports whether a reaction decides because a time has come: a timer in a column, a schedule, or a follow-up
+// with a delay. Such a decision may depend on what effects have committed until then.
+func IsTimer(source string, delayedFollowUp bool) bool {
+	return delayedFollowUp || source == ScheduleSource || strings.HasPrefix(source, TimerSource)
+}
+
 // Fits returns an error unless a reaction with a cause's header and a source may continue the lane.
 //
 // A fan-out may continue with another index of its table, because its records name only rows, and

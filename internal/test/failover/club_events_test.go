@@ -21,7 +21,7 @@ var eventsFlag = flag.Int("events", testrun.Size(4, 14, 50), "number of restores
 
 const (
 	statusWell = `"well": ?true`
-	statusHeld = `(?s)may be a copy, so reactions are held.*waltz log promote`
+	statusHeld = `(?s)may be a copy, so reactions are held.*waltz resume`
 )
 
 func TestOnlyProductionCallsTheProvider(t *testing.T) {

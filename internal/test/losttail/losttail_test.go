@@ -145,11 +145,15 @@ type seat struct{ Buyer string }
 var seats = service.NewTable[string, seat]("seats")
 
 func (s site) open(name string, db service.Database, events ...service.Event) *service.Service {
-	o := service.Options{Name: name, Log: s.url + "&partitions=2", Schemes: []waltz.Scheme{pglog.Scheme}, Database: db, Logger: s.logger(), ReactionLease: time.Second}
-	sold := service.Apply("sold", func(w *service.Writes, v sale) { seats.Put(w, v.Seat, seat{v.Buyer}) }, seats)
-	opened, err := service.Open(s.Context(), o, append(events, sold)...)
+	opened, err := s.tryOpen(name, db, events...)
 	require.NoError(s, err)
 	return opened
+}
+
+func (s site) tryOpen(name string, db service.Database, events ...service.Event) (*service.Service, error) {
+	o := service.Options{Name: name, Log: s.url + "&partitions=2", Schemes: []waltz.Scheme{pglog.Scheme}, Database: db, Logger: s.logger(), ReactionLease: time.Second}
+	sold := service.Apply("sold", func(w *service.Writes, v sale) { seats.Put(w, v.Seat, seat{v.Buyer}) }, seats)
+	return service.Open(s.Context(), o, append(events, sold)...)
 }
 
 // sell repeats a request until it has an answer, as a caller does.
@@ -209,10 +213,47 @@ func TestAServiceContinuesAndHoldsItsReactions(t *testing.T) {
 	later := s.open("shop", postgres.At(s.url), mail)
 	s.start(later.Run)
 	s.await("the hold", func() bool { return later.Stats().Reactions[0].AwaitsRelease })
-	problem := status.Turns(runbook.LostTail, "lost committed transactions")
+	problem := status.Turns(runbook.LostTail, "^log: It has lost committed transactions.* since 2")
 	require.False(t, hasMail("cyd"))
+	problem.Command += " --yes"
 	status.Repairs(problem, "DB="+s.url, "LOG="+s.url)
 	s.await("the effect", func() bool { return hasMail("cyd") })
+}
+
+func TestServicesThatWereStoppedDuringALossAreHeldOrRefused(t *testing.T) {
+	s := newSite(t)
+	effect := func(name string) service.Event {
+		return service.Effect(name, func(context.Context, string, sale) (any, error) { return nil, nil })
+	}
+	sellOnce := func(at *service.Service, v sale) {
+		ctx, stop := context.WithCancel(t.Context())
+		ended := s.start(func(context.Context) error { return at.Run(ctx) })
+		require.Equal(t, service.CodeOK, s.sell(at, v))
+		s.await("the claim", func() bool { return at.Stats().Reactions[0].Outcomes > 0 })
+		require.NoError(t, at.CatchUp(ctx))
+		stop()
+		require.NoError(t, ended())
+	}
+	witness := s.open("shop", postgres.At(s.url), effect("mail"))
+	s.start(witness.Run)
+	fitting := sqlite.At("sqlite://" + filepath.Join(t.TempDir(), "fitting.db"))
+	ahead := sqlite.At("sqlite://" + filepath.Join(t.TempDir(), "ahead.db"))
+	sellOnce(s.open("fines", fitting, effect("fine")), sale{"1", "ann"})
+
+	s.pair.StopReplication(t)
+	sellOnce(s.open("gifts", ahead, effect("gift")), sale{"2", "bob"})
+	require.NoError(t, witness.CatchUp(t.Context()))
+	s.failOver()
+	for i := range 40 { // the log uses the lost IDs again
+		require.Equal(t, service.CodeOK, s.sell(witness, sale{fmt.Sprint("row ", i), fmt.Sprint("buyer ", i)}))
+	}
+	require.EqualValues(t, 1, witness.Stats().Losses)
+
+	later := s.open("fines", fitting, effect("fine"))
+	s.start(later.Run)
+	s.await("the hold", func() bool { return later.Stats().Reactions[0].AwaitsRelease })
+	_, err := s.tryOpen("gifts", ahead, effect("gift"))
+	require.ErrorIs(t, err, applier.ErrDiverged)
 }
 
 // The source's slot may have passed the lost change. Then only a new copy has it.

@@ -43,6 +43,14 @@ func All() []Page {
 }
 
 // URL returns the address of the page.
-func (p Page) URL() string {
-	return "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/" + string(p) + ".md"
-}
+func (p Page) URL() string { return manual + "runbooks/" + string(p) + ".md" }
+
+const manual = "https://github.com/waltz-log/waltz/blob/main/docs/"
+
+// The addresses at which an operator begins when the log has gone back, or may have.
+const (
+	AfterLostTail = manual + "operating/restoring.md#a-lost-tail"
+	AfterCopy     = manual + "operating/restoring.md#a-possible-copy"
+	AfterRestore  = manual + "operating/restoring.md#a-restored-log"
+	Resume        = manual + "operating/restoring.md#resume"
+)

@@ -55,11 +55,11 @@ type Advice struct {
 	DB, Log, Postgres string // flags, each after a space
 	SinkDB, SinkLog   string // likewise, for commands with File, which may have addresses of its own
 	PartitionSet      string // likewise, for the commands that apply a log
-	Program           string // stands for "waltz" in the commands for reactions, if it is set
+	Program           string // stands for "waltz" in resume and the commands for reactions, if it is set
 }
 
 // mention matches a command. Messages also speak about the status, so that needs a verb.
-var mention = regexp.MustCompile(`waltz (sink|source|dead|reaction|service|migrate|log) [a-z-]+|(run|see) waltz status`)
+var mention = regexp.MustCompile(`waltz (sink|source|dead|reaction|service|migrate|log) [a-z-]+|waltz resume\b|(run|see) waltz status`)
 
 // settled matches what follows a command that needs nothing more.
 var settled = regexp.MustCompile(`^( --help| needs --| '?/| \S+\.ya?ml|[^;,\n]* --(db|log) )`)
@@ -73,7 +73,7 @@ func (a *Advice) Complete(text string) string {
 		text = text[at[1]:]
 
 		_, name, _ := strings.Cut(command, "waltz ")
-		if a.Program != "" && strings.HasPrefix(name, "reaction ") {
+		if inProgram := strings.HasPrefix(name, "reaction ") || name == "resume"; a.Program != "" && inProgram {
 			command = Quote(a.Program) + " " + name
 		}
 		out.WriteString(command)
@@ -91,7 +91,7 @@ func (a *Advice) arguments(name string) string {
 		return a.DB
 	case "log promote", "log unseal":
 		return a.Log
-	case "status", "service status", "service fence", "service verify",
+	case "status", "resume", "service status", "service fence", "service verify",
 		"reaction list", "reaction retry", "reaction discard", "reaction release", "reaction resume":
 		return a.DB + a.Log
 	}

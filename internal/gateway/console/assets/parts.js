@@ -6,7 +6,7 @@ import { here, param } from "./route.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 /** @typedef {"ok" | "warn" | "bad" | "note" | "plain" | "unknown" | "absent"} Level */
-/** @typedef {{level: Level, about?: string, text: string, command?: string, runbook?: string, runbook_url?: string}} Advice */
+/** @typedef {{level: Level, about?: string, text: string, command?: string, runbook?: string, runbook_url?: string, caused_by?: string}} Advice */
 
 /** @param {Level} level @param {string} text */
 export const badge = (level, text) => h(`span.badge.${level}`, null, text);
@@ -45,11 +45,26 @@ export function failed(failure, stale = false) {
 }
 
 /** @param {Advice} a */
-export function advice(a) {
+export const advice = (a) => explained(a, []);
+
+/** Shows a finding, and beneath it the findings that follow from it. @param {Advice} a @param {Advice[]} consequences */
+export function explained(a, consequences) {
+  const page = /([\w-]+)\.md/.exec(a.runbook_url ?? "")?.[1];
+  const runbook = a.runbook_url && h("p.hint", null, h("a", { href: a.runbook_url, target: "_blank", rel: "noreferrer" }, `Runbook: ${page}`));
+
+  // As in waltz status, the rest of a consequence is advice for other causes, unless it is the error of a job.
+  const brief = (/** @type {Advice} */ c) => (c.runbook === "retrying" ? c : { ...c, text: c.text.split(/(?<=\.) /)[0] });
+  const beneath = consequences.length > 0 && h("div.consequences", null,
+    h("p.hint", null, "As a result:"),
+    h("ul", null, consequences.map((c) => h("li", null, statement(brief(c))))));
+  return h(`div.advice.${a.level}`, null, h("p", null, statement(a)), a.command && command(a.command), runbook, beneath);
+}
+
+/** @param {Advice} a */
+function statement(a) {
   const subject = !!a.about && a.text.startsWith(a.about + " ");
   const text = visible(subject ? a.text.slice(a.about?.length) : a.text);
-  const runbook = a.runbook_url && h("p.hint", null, h("a", { href: a.runbook_url, target: "_blank", rel: "noreferrer" }, `Runbook: ${a.runbook}`));
-  return h(`div.advice.${a.level}`, null, h("p", null, a.about && h("b", null, sentence(visible(a.about)), !subject && ": "), text), a.command && command(a.command), runbook);
+  return [a.about && h("b", null, sentence(visible(a.about)), !subject && ": "), text];
 }
 
 /** Shows a command, with a button that copies it. @param {string} text */
@@ -57,7 +72,7 @@ export function command(text) {
   const version = /"\$DB_V(\d+)"/.exec(text)?.[1];
   return [
     h("div.command", null, h("code", null, visible(text).split(/( )/).map((word) => (word === " " ? word : h("span", null, word)))), copy(text)),
-    text.includes('"$DB"') && h("p.hint", null, "Set DB to the address of this view's database, with its user and password."),
+    text.includes('"$DB"') && h("p.hint", null, "Set DB to the address of the service's or view's database, with its user and password."),
     version && h("p.hint", null, `Set DB_V${version} to the address of the database or schema that ends in _v${version}, with its user and password. On PostgreSQL, name the schema in the parameter search_path.`),
     text.includes('"$FILE"') && h("p.hint", null, "Set FILE to the path of this sink's file."),
     text.includes('"$LOG"') && h("p.hint", null, "Set LOG to the address of the log."),

@@ -3,7 +3,7 @@
 import { h } from "./dom.js";
 import { counted, number, sentence, visible } from "./format.js";
 import { poll } from "./net.js";
-import { advice, badge, failed, levels, loading, problems } from "./parts.js";
+import { advice, badge, explained, failed, levels, loading, problems } from "./parts.js";
 import { here, param } from "./route.js";
 
 /** @typedef {import("./parts.js").Level} Level */
@@ -53,7 +53,8 @@ export function verdict(log, logFailure) {
   if (!last) return trouble ? failed(trouble) : h("section.card", null, loading());
   const [title, text] = failure ? ["Not known", "There is no new answer."] : headline(last, log);
   const level = failure ? "unknown" : last.level;
-  const findings = last.findings ?? [];
+  const findings = (last.findings ?? []).filter((f) => !f.caused_by);
+  const consequences = (/** @type {import("./parts.js").Advice} */ cause) => (last?.findings ?? []).filter((f) => f.caused_by === cause.text);
   return [
     h("div", { hidden: !trouble }, trouble && failed(trouble, true)),
     h(`section.card.verdict.${level}`, null,
@@ -63,7 +64,7 @@ export function verdict(log, logFailure) {
         log && total(log)),
       h("dl.parts", null, last.parts.map(part)),
       findings.length > 0 && h("div.advices", null,
-        findings.slice(0, findingsMax).map(withoutRepeat).map(advice),
+        findings.slice(0, findingsMax).map(withoutRepeat).map((f) => explained(f, consequences(f))),
         findings.length > findingsMax && h("p.hint", null, `${counted(findings.length - findingsMax, "more finding")}: see the page Views, or run waltz status.`)),
       last.risks.length > 0 && risks(last.risks)),
   ];

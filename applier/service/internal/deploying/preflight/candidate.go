@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -94,8 +95,9 @@ func (c *Candidate) Contract() *contract.Build {
 	b := peers.Describe(c.Name, c.Program, c.Metadata.Release(c.Terms), c.Log.Partitions(), c.Decoding.BlockUnknownKinds, c.Extension.Keys)
 	b.Partitions = c.Set
 	for _, r := range c.Reactions {
+		isTimer := reaction.IsTimer(r.Source, r.Delay > 0 && !r.Effect)
 		for _, h := range r.Headers() {
-			b.Reactions = append(b.Reactions, contract.Reaction{Name: r.Name, Kind: h, First: cmp.Or(r.MovedFrom, c.Name)})
+			b.Reactions = append(b.Reactions, contract.Reaction{Name: r.Name, Kind: h, First: cmp.Or(r.MovedFrom, c.Name), Timer: isTimer})
 		}
 	}
 	return b

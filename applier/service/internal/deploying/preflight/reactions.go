@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -35,6 +36,9 @@ func checkRecordedReactions(ctx context.Context, f *inspection) error {
 		return nil
 	}
 	err := f.soon(ctx, func(ctx context.Context) error { return compareReactions(ctx, f) })
+	if errors.Is(f.found.Err(), records.ErrForeign) { // tables with lost transactions point to IDs that the log has used again
+		return checkSite(ctx, f)
+	}
 	if err != nil && !f.patient && ctx.Err() == nil { // a claim that can't be read must not prevent a restart
 		return fmt.Errorf("%w: %w", errUnfinished, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/pglog/identity"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // copyGuard keeps tasks from running in a copy of the log's database.
@@ -71,6 +72,6 @@ func (g *copyGuard) notify(v identity.Verdict) {
 			report = r.Logger.Warn
 			result = "and only Options.Edition 2 would hold its reactions. "
 		}
-		report("the database may be a copy, "+result+identity.Advice+" the command", "reason", v.Doubt, "command", identity.Command)
+		report("the database may be a copy, "+result+identity.Advice+" the command", "reason", v.Doubt, "command", reaction.ResumeCommand)
 	}
 }

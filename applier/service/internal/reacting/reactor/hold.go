@@ -32,7 +32,7 @@ func (r *Reactor) learn(change func(*restoreHold)) {
 	lost := h.losses.Open() != nil
 	if lost && !r.pause.has(byLoss) {
 		r.Logger.Error("the log has lost transactions, so no effect, timer or follow-up runs: compare the open tasks "+
-			"with what providers have done, and then release the reactions: the command resume ends all holds, and this one only theirs", "command", reaction.ReleaseCommand(r.Service))
+			"with what providers have done, and then run the command", "command", reaction.ResumeCommand)
 	}
 	r.pause.set(byLoss, lost)
 }
@@ -131,10 +131,10 @@ func (r *Reactor) warnOfRestore() {
 	switch {
 	case applies && r.HoldRestored:
 		r.Logger.Error("the log was restored, so no effect, timer or follow-up runs: unless this is a trial, compare the open tasks "+
-			"with what providers have done, and then release the reactions: the command resume ends all holds, and this one only theirs", "command", reaction.ReleaseCommand(r.Service))
+			"with what providers have done, and then run the command", "command", reaction.ResumeCommand)
 	case applies && !r.Held && parallel.Closed(r.hold.complete):
 		r.Logger.Warn("the log was restored, and its open tasks run now, although providers may have done them: " +
-			"with Options.Edition 2, reactions wait for waltz reaction release")
+			"with Options.Edition 2, reactions wait for the command resume")
 	}
 }
 

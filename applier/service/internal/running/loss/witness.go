@@ -11,6 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
+	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/pglog/identity"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -23,6 +27,7 @@ type Witness struct {
 	earlier int           // the client's losses from before the instance
 	notedAt atomic.Int64  // Unix time of the first Note, in microseconds
 	noted   chan struct{} // closed when notedAt is set
+	knownAt atomic.Int64  // Unix time at which Err has first returned an error, in microseconds
 }
 
 // New returns the witness of a client's first instance.
@@ -45,6 +50,7 @@ func (w *Witness) Err() error {
 		return nil
 	}
 	if all, _ := w.log.Losses(); len(all) > w.earlier || w.notedAt.Load() != 0 {
+		w.knownAt.CompareAndSwap(0, time.Now().UnixMicro())
 		return errLost
 	}
 	return nil
@@ -81,8 +87,8 @@ func (w *Witness) name(confirmed []waltz.Loss) string {
 	return fmt.Sprintf("%d-%d", l.Partition, l.Stamp)
 }
 
-// Record appends a record of a known loss to each partition, which holds the service's reactions. It
-// returns the witness for the next instance, which also notices if these records are lost.
+// Record appends a record of a known loss to each partition, which holds the service's reactions, and does the same
+// for all other services. It returns the witness for the next instance, which also notices if these records are lost.
 func (w *Witness) Record(ctx context.Context, service string, partitions []waltz.Partition) (*Witness, error) {
 	if err := w.Ask(ctx, partitions); err != nil {
 		return nil, err
@@ -90,17 +96,53 @@ func (w *Witness) Record(ctx context.Context, service string, partitions []waltz
 	all, _ := w.log.Losses()
 	next := New(w.log)
 	next.earlier = len(all)
-	key := reaction.LossKey(service, reaction.Lost, w.name(all[w.earlier:]), time.Now())
+	name := w.name(all[w.earlier:])
+
+	if err := w.hold(ctx, service, name, partitions); err != nil {
+		return nil, err
+	}
+	if err := w.holdOthers(ctx, service, name, partitions); err != nil {
+		return nil, err
+	}
+	return next, nil
+}
+
+// holdOthers records a loss for the other services of the log. One that was not running has no witness of its own.
+func (w *Witness) holdOthers(ctx context.Context, own, name string, partitions []waltz.Partition) error {
+	catalog, err := contract.Load(ctx, w.log)
+	if peers.Unusable(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+
+	if identity.Of(w.log) != nil { // in PostgreSQL, all partitions go back together
+		partitions = partset.All(w.log.Partitions())
+	}
+	for _, s := range catalog.Services {
+		if s.Name == own || s.Retired {
+			continue
+		}
+		if err := w.hold(ctx, s.Name, name, partitions); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hold appends the records of a loss for one service.
+func (w *Witness) hold(ctx context.Context, service, name string, partitions []waltz.Partition) error {
+	key := reaction.LostKey(service, name, time.Now(), time.UnixMicro(w.knownAt.Load()))
 	record := reaction.Record{Step: reaction.Lost, Service: service}
 	for _, p := range partitions {
 		end, err := w.log.Bounds(ctx, p)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		tx := waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: key, Unseen: end.HighWaterMark + 1, Stamp: end.Stamp}
 		if _, err := w.log.Append(ctx, p, tx); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return next, nil
+	return nil
 }

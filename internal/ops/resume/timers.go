@@ -1,0 +1,121 @@
+package resume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/ops/tasks"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// chainMax is how many reactions may follow each other before the timers run: a payment's result may cause a
+// follow-up, and only that may cancel the timer.
+const chainMax = 8
+
+// addTimersOfLog adds the timers of all services to those that are paused, because a promotion lets all of them run.
+func (s *surveyor) addTimersOfLog() {
+	for _, b := range s.catalog.Others("") {
+		for _, r := range b.Reactions {
+			// Earlier releases don't say which reactions are timers, but those in columns and schedules have no kind.
+			isTimer := r.Timer || r.Kind == reaction.NoHeader
+			if !isTimer || !b.Served {
+				continue
+			}
+
+			s.Timers = xslices.AppendNew(s.Timers, b.Service+"/"+r.Name)
+			for _, p := range partset.All(s.log.Partitions()) {
+				s.toPause = append(s.toPause, reaction.Lane{Service: r.First, Reaction: r.Name, Partition: p})
+			}
+		}
+	}
+}
+
+// addTimers adds the last step, which lets the timers of the checked services run.
+func (s *surveyor) addTimers() {
+	h := Hold{What: heldTimers, Why: "they must not fire before the open effects have finished"}
+	switch {
+	case s.KeepTimersPaused && !s.countsTasks: // the step is done, and has left the timers as it should
+		return
+	case !s.timersWait && !s.KeepTimersPaused, len(s.checked) == 0:
+		return
+	case s.instancesHold:
+		h.Remedy = "run resume again when the instances run their reactions"
+	case s.KeepTimersPaused:
+		h.Step = "wait for the open effects"
+		h.end = s.awaitEffects
+	default:
+		h.Step = "wait for the open effects, and then let the timers run"
+		h.end = s.releaseTimers
+	}
+	s.add(h)
+
+	reactsUnseen := func(b *contract.Build) bool { return len(b.Reactions) > 0 && !slices.Contains(s.checked, b.Service) }
+	if !s.KeepTimersPaused && slices.ContainsFunc(s.catalog.Others(""), reactsUnseen) {
+		s.NotChecked = append(s.NotChecked, "whether the effects of other services have finished, so confirm only if you have run resume --keep-timers-paused for each service")
+	}
+}
+
+// awaitEffects waits for the open effects of the checked services, and for the reactions to their results.
+func (s *surveyor) awaitEffects(ctx context.Context) error {
+	limit := cmp.Or(s.EffectsMax, 2*time.Minute)
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+
+	last := "looking for open effects"
+	show, stop := s.Progress(ctx, last)
+	defer stop()
+	waits := xslices.Map(s.checked, func(service string) *tasks.EffectsWait {
+		return &tasks.EffectsWait{Service: service, Status: func(line string) {
+			last = line
+			show(line)
+		}}
+	})
+
+	err := s.onLog(ctx, func(log *waltz.Client) error {
+		for _, w := range slices.Repeat(waits, chainMax) {
+			if err := s.onTasks(limited, log, w.Service, func(set *tasks.Set) error { return w.Await(limited, set, log) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		return nil
+	}
+
+	if errors.Is(limited.Err(), context.DeadlineExceeded) {
+		err = fmt.Errorf("still %s after %v", last, limit)
+	}
+	return fmt.Errorf("%w, so the timers stay paused: see %s", err, s.Complete("waltz reaction list"))
+}
+
+// releaseTimers waits for the effects, and lifts the pauses that are still this command's own.
+func (s *surveyor) releaseTimers(ctx context.Context) error {
+	if err := s.awaitEffects(ctx); err != nil {
+		return err
+	}
+
+	return s.logStep(func(ctx context.Context, log *waltz.Client) error {
+		var lanes []reaction.Lane
+		for _, service := range s.checked {
+			err := s.onTasks(ctx, log, service, func(set *tasks.Set) error {
+				standing, err := set.StandingOf(ctx, log, service)
+				lanes = slices.AppendSeq(lanes, maps.Keys(standing.Waiting))
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return tasks.Unpause(ctx, log, lanes)
+	})(ctx)
+}

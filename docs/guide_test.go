@@ -82,6 +82,8 @@ func pages(t *testing.T) []string {
 //	<!-- as NAME until URL --> the shell block runs until it is stopped, and URL answers
 //	<!-- stop NAME -->         no block: Ctrl-C for that
 //	<!-- save FILE -->         no block: the README's complete program is saved as FILE
+//	<!-- take TEXT from RE --> no block: from here on, TEXT stands for what RE's group matches in the last output
+//	<!-- charged NAME... -->   no block: the provider of examples/billing has charged just these customers, each once
 //	<!-- fails -->             the shell block ends with an error
 //	<!-- run in FOLDER -->     this shell block and those after it start in FOLDER
 //	<!-- on DATABASE -->       the SQL block is run there as who may do everything
@@ -98,7 +100,7 @@ type event struct {
 
 func (e event) String() string { return fmt.Sprintf("%s:%d", e.page, e.line) }
 
-var eventPattern = regexp.MustCompile("(?ms)^(?:<!-- ([^\n]*) -->\n)?```(\\w*)\n(.*?)^```$|^<!-- ((?:stop|save) [^\n]*) -->$")
+var eventPattern = regexp.MustCompile("(?ms)^(?:<!-- ([^\n]*) -->\n)?```(\\w*)\n(.*?)^```$|^<!-- ((?:stop|save|take|charged) [^\n]*) -->$")
 
 func events(t *testing.T, page string) (all []event) {
 	t.Helper()
@@ -226,6 +228,7 @@ type reader struct {
 	replaced []string // what the page says, and what stands for it here, in turns
 	running  map[string]*exec.Cmd
 	printed  string
+	logged   string              // by the processes that were stopped
 	urls     map[string]string   // of databases, by kind
 	env      []string            // on top of the usual environment
 	adapt    func(string) string // changes a shell block before it is run
@@ -328,7 +331,25 @@ func (r *reader) follow(e event) {
 		r.query(e, text, e.directive[1])
 	case len(e.directive) == 2 && e.directive[0] == "save":
 		r.save(e.directive[1])
+	case len(e.directive) == 4 && e.directive[0] == "take":
+		found := regexp.MustCompile(e.directive[3]).FindStringSubmatch(r.printed)
+		require.Len(r, found, 2, "%s:\n%s", e, r.printed)
+		r.replaced = append(r.replaced, e.directive[1], found[1])
+	case len(e.directive) > 0 && e.directive[0] == "charged":
+		require.ElementsMatch(r, e.directive[1:], r.charges(), "%s:\n%s", e, r.logged)
 	}
+}
+
+// chargeLine matches what the provider of examples/billing logs for each call.
+var chargeLine = regexp.MustCompile(`charged key=(\S+) customer=(\w+)`)
+
+// charges returns the customer of each charge. Like a real provider, it ignores a call with a key that it knows.
+func (r *reader) charges() []string {
+	byKey := map[string]string{}
+	for _, call := range chargeLine.FindAllStringSubmatch(r.logged, -1) {
+		byKey[call[1]] = call[2]
+	}
+	return slices.Collect(maps.Values(byKey))
 }
 
 // save writes the README's complete program to a file.
@@ -486,6 +507,7 @@ func (r *reader) stop(name string) {
 	select {
 	case err := <-ended:
 		require.NoError(r, err, "%s:\n%s", name, c.Stderr)
+		r.logged += fmt.Sprint(c.Stderr)
 	case <-time.After(30 * time.Second):
 		_ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL)
 		<-ended

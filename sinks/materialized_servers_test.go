@@ -2,6 +2,8 @@ package sinks
 
 import (
 	"fmt"
+	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,7 +32,11 @@ derived:
 		return jsonTransaction(stockRow{"id": id, "day": date, "at": date + "T12:00:00Z"})
 	}
 
-	s := startJudged(t, servers.MariaDB(t).NewDatabase(t), file, 1)
+	address, err := url.Parse(servers.MariaDB(t).NewDatabase(t))
+	require.NoError(t, err)
+	address.RawQuery = strings.TrimPrefix(address.RawQuery+"&sql_mode=TRADITIONAL", "&") // it implies the modes that are the default
+
+	s := startJudged(t, address.String(), file, 1)
 	s.apply([]waltz.Transaction{sale(1, 1), sale(2, 1), sale(3, 2)})
 	s.edit(file+added, func() {})
 	s.apply([]waltz.Transaction{sale(2, 3), sale(4, 3)})

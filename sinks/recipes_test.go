@@ -70,10 +70,10 @@ views:
       missing: d.note == null && d.tags == null
 tests:
   - name: recipes
-    given: [{ data: { shipped: 1998-01-05, due: 2026-01-31, discount: 0.10, price: 2.70, flag: A, order-id: 7, at: 1500, city: Ústí } }]
+    given: [{ data: { shipped: 1998-01-05, due: 2026-01-31, discount: 0.10, price: 2.70, flag: A, order-id: 7, at: 1500, city: ΒΌΛΟΣ } }]
     expect:
       totals: [{ flag: A, year: 1998, net: 2.43, tax: 0.51 }]
-      recipes: [{ id: 7, type: OTHER, half: 3.5, rounded: 3, later: 2026-03-02, longer: true, today: true, moment: "1970-01-01T00:00:01.5Z", cities: ústíÚSTÍ, missing: true }]
+      recipes: [{ id: 7, type: OTHER, half: 3.5, rounded: 3, later: 2026-03-02, longer: true, today: true, moment: "1970-01-01T00:00:01.5Z", cities: βόλοςΒΌΛΟΣ, missing: true }]
 `)
 	})
 }

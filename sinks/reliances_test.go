@@ -143,42 +143,62 @@ func TestAReportEqualsItsSelectOnAnOrdinaryTableOrIsWarnedOf(t *testing.T) {
 		ofEachSale("at + id * interval '1 hour'"),
 		"SELECT max(at) - min(at) AS x FROM sale",
 		"SELECT count(*) AS x FROM sale GROUP BY folded",
-		"SELECT id AS x FROM sale ORDER BY at, city LIMIT 2",
+		"SELECT id AS x FROM sale ORDER BY at LIMIT 2",
+		ofEachSale("upper(md5(city))"),
+		ofEachSale("substring(city FROM 1 FOR 2)"),
+		salesWhere("at > '2026-03-01T00:00:00Z' AND at < timestamptz '2026-04-01 00:00+02' AND city ~ '^[a-z]'"),
+		salesWhere("(at, id) > ('2026-03-01 00:00 UTC', 0)"),
 		salesWhere("folded LIKE 'mün%'"),
 		salesWhere("city ILIKE 'brno'"),
 	}
 	other := map[string]bool{
-		ofEachSale("date_trunc('day', at, 'Europe/Prague')::date"):                   true,
-		ofEachSale("to_char(date_trunc('month', at, 'Europe/Prague'), 'YYYY-MM')"):   true,
-		ofEachSale("date_trunc('day', at)"):                                          true,
-		ofEachSale("date_trunc('month', due)"):                                       true,
-		ofEachSale("extract(year FROM at)"):                                          true,
-		ofEachSale("date_part('hour', at)"):                                          true,
-		ofEachSale("date(at)"):                                                       true,
-		ofEachSale("at::text"):                                                       true,
-		ofEachSale("'at ' || at"):                                                    true,
-		ofEachSale("jsonb_build_object('at', at)"):                                   true,
-		ofEachSale("at + interval '1 day'"):                                          true,
-		ofEachSale("at + interval '1 month'"):                                        true,
-		ofEachSale("at - due"):                                                       true,
-		ofEachSale("due AT TIME ZONE 'UTC'"):                                         true,
-		ofEachSale("CASE WHEN id = 0 THEN due ELSE at END"):                          true,
-		salesWhere("at < '2026-04-01'"):                                              true,
-		salesWhere("at < due"):                                                       true,
-		salesWhere("at BETWEEN timestamp '2026-03-01' AND timestamptz '2026-04-01'"): true,
-		salesWhere("due < current_date"):                                             false,
-		salesWhere("at < (SELECT max(due) FROM sale)"):                               true,
+		ofEachSale("upper((SELECT o.city FROM sale o WHERE o.id = sale.id))"):                             true,
+		ofEachSale(`regexp_replace(city, '\W', '', 'g')`):                                                 true,
+		ofEachSale("regexp_replace(city, 'ü', 'ue', 'gi')"):                                               true,
+		ofEachSale("(due || ' 00:15')::timestamptz"):                                                      true,
+		ofEachSale("date_trunc('month', due) - date_trunc('month', due - 40)"):                            true,
+		ofEachSale("at + interval '1 00:00:00'"):                                                          true,
+		salesWhere("city ILIKE 'mü%' ESCAPE '!'"):                                                         true,
+		salesWhere("(city, id) < ('b', 0)"):                                                               true,
+		salesWhere("at < 'April 1, 2026'"):                                                                true,
+		salesWhere("at <@ tstzrange('2026-04-01', '2026-04-02')"):                                         true,
+		"SELECT upper(string_agg(city, ',' ORDER BY id)) AS x FROM sale":                                  true,
+		"SELECT string_agg(DISTINCT city, ',') AS x FROM sale":                                            true,
+		"SELECT upper(w) AS x FROM sale, unnest(string_to_array(city, ' ')) AS w":                         true,
+		"SELECT w::date AS x FROM sale, unnest(ARRAY[at]) AS w":                                           true,
+		"SELECT (array_agg(at ORDER BY id))[2]::date AS x FROM sale":                                      true,
+		"SELECT city AS x FROM sale GROUP BY city ORDER BY count(*), city LIMIT 1":                        true,
+		ofEachSale("date_trunc('day', at, 'Europe/Prague')::date"):                                        true,
+		ofEachSale("to_char(date_trunc('month', at, 'Europe/Prague'), 'YYYY-MM')"):                        true,
+		ofEachSale("date_trunc('day', at)"):                                                               true,
+		ofEachSale("date_trunc('month', due)"):                                                            true,
+		ofEachSale("extract(year FROM at)"):                                                               true,
+		ofEachSale("date_part('hour', at)"):                                                               true,
+		ofEachSale("date(at)"):                                                                            true,
+		ofEachSale("at::text"):                                                                            true,
+		ofEachSale("'at ' || at"):                                                                         true,
+		ofEachSale("jsonb_build_object('at', at)"):                                                        true,
+		ofEachSale("at + interval '1 day'"):                                                               true,
+		ofEachSale("at + interval '1 month'"):                                                             true,
+		ofEachSale("at - due"):                                                                            true,
+		ofEachSale("due AT TIME ZONE 'UTC'"):                                                              true,
+		ofEachSale("CASE WHEN id = 0 THEN due ELSE at END"):                                               true,
+		salesWhere("at < '2026-04-01'"):                                                                   true,
+		salesWhere("at < due"):                                                                            true,
+		salesWhere("at BETWEEN timestamp '2026-03-01' AND timestamptz '2026-04-01'"):                      true,
+		salesWhere("due < current_date"):                                                                  false,
+		salesWhere("at < (SELECT max(due) FROM sale)"):                                                    true,
 		"SELECT id AS x FROM sale s WHERE EXISTS (SELECT FROM sale o WHERE o.id = s.id AND o.due > s.at)": true,
 		"SELECT m::date AS x FROM (SELECT id, max(at) AS m FROM sale GROUP BY id) AS g":                   true,
 		"SELECT at AS x FROM sale UNION SELECT due FROM sale":                                             true,
 		"SELECT count(*) AS x FROM sale GROUP BY upper(city)":                                             true,
-		ofEachSale("initcap(city)"):                         true,
-		salesWhere("city ILIKE 'münchen'"):                  true,
-		salesWhere("city ~* 'ü'"):                           true,
-		salesWhere("city < 'b'"):                            true,
-		"SELECT min(city) AS x FROM sale":                   true,
-		"SELECT id AS x FROM sale ORDER BY city LIMIT 1":    true,
-		ofEachSale("id * 10 + rank() OVER (ORDER BY city)"): true,
+		ofEachSale("initcap(city)"):                                                                       true,
+		salesWhere("city ILIKE 'münchen'"):                                                                true,
+		salesWhere("city ~* 'ü'"):                                                                         true,
+		salesWhere("city < 'b'"):                                                                          true,
+		"SELECT min(city) AS x FROM sale":                                                                 true,
+		"SELECT id AS x FROM sale ORDER BY city LIMIT 1":                                                  true,
+		ofEachSale("id * 10 + rank() OVER (ORDER BY city)"):                                               true,
 	}
 
 	a.compare(same, other, func() []string {
@@ -212,7 +232,7 @@ func loadZone(t *testing.T, db, name string, id int) {
 }
 
 // The test changes the server's time zone, so it has a server of its own.
-func TestReportsAndTheTimeZonesOfMySQL(t *testing.T) {
+func TestReportsAndTheTimeZonesAndCollationOfMySQL(t *testing.T) {
 	testrun.Long(t)
 	testrun.Also(testrun.OnMySQL)
 	t.Parallel()
@@ -238,20 +258,33 @@ func TestReportsAndTheTimeZonesOfMySQL(t *testing.T) {
 		ofEachSale("timestampdiff(SECOND, '1970-01-01', at)"),
 		ofEachSale("timestampadd(SECOND, id, CAST('1970-01-01' AS datetime))"),
 		ofEachSale("upper(city)"),
+		"SELECT count(*) AS x FROM sale GROUP BY folded",
+		"SELECT count(*) AS x FROM sale GROUP BY lower(city)",
 	}
 	other := map[string]bool{
-		salesWhere("at > now() - INTERVAL 2 HOUR"): true,
-		ofEachSale("unix_timestamp(at)"):           true,
-		ofEachSale("from_unixtime(id)"):            true,
+		"SELECT count(*) AS x FROM sale GROUP BY city":          true,
+		"SELECT count(DISTINCT city) AS x FROM sale":            true,
+		"SELECT id AS x FROM sale ORDER BY city LIMIT 1":        true,
+		"SELECT a.id AS x FROM sale a JOIN sale b USING (city)": true,
+		salesWhere("city = 'brno'"):                             true,
+		salesWhere("city LIKE 'mü%'"):                           true,
+		salesWhere("at > now() - INTERVAL 2 HOUR"):              true,
+		ofEachSale("unix_timestamp(at)"):                        true,
+		ofEachSale("from_unixtime(id)"):                         true,
 	}
-	newAnalyst(t, server.NewDatabase(t)).compare(same, other, func() []string { return []string{"SET time_zone = @@global.time_zone"} })
+	a = newAnalyst(t, server.NewDatabase(t))
+	a.compare(same, other, func() []string {
+		const ordinary = "CREATE TABLE ordinary (id bigint, city varchar(20), folded varchar(20), at datetime(6)) DEFAULT CHARSET utf8mb4 AS SELECT id, city, folded, at FROM sale"
+		require.NoError(t, sqldb.Exec(t.Context(), a.db, ordinary, "DROP VIEW sale", "RENAME TABLE ordinary TO sale"))
+		return []string{"SET time_zone = @@global.time_zone"}
+	})
 }
 
 func TestLintWarnsOfSQLitesOtherFormatOfTimes(t *testing.T) {
 	t.Parallel()
 	a := newAnalyst(t, "sqlite://"+t.TempDir()+"/s.db")
 	isWarning := func(m Mistake) bool { return m.Code == "SINK063" }
-	for _, condition := range []string{"at > datetime('now', '-1 hour')", "current_timestamp >= at", "at < '2026-03-15 13:00'", "at BETWEEN datetime(due) AND '2027'"} {
+	for _, condition := range []string{"at > datetime('now', '-1 hour')", "current_timestamp >= at", "at < '2026-03-15 13:00'", "at > strftime('%Y-%m-%d %H:%M', due)", "at BETWEEN datetime(due) AND '2027'"} {
 		require.True(t, slices.ContainsFunc(a.file(salesWhere(condition)).Warnings(), isWarning), condition)
 	}
 

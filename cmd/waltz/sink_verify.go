@@ -173,7 +173,7 @@ func doubtsOf(c *sinks.Verified) (all []string) {
 
 func describeUnseen(name sinks.UnseenName) string {
 	if name.Field == "" {
-		return fmt.Sprintf("no event has had the kind %q: unless it is rare, compare its name with waltz log kinds", name.Kind)
+		return fmt.Sprintf("the sink has read no event of the kind %q: unless that is rare, or lies before the file's start, compare its name with waltz log kinds", name.Kind)
 	}
 
 	subject := "no event"

@@ -20,8 +20,8 @@ type compiler struct {
 	problems   []Problem
 	buildsJSON bool
 
-	reliances []Reliance
-	times     map[*column]timeType // see [compiler.timeOf]
+	reliances    []Reliance
+	columnTraits map[*column]traits
 
 	paddedSums []*column // counters that may have zeros which their values don't have
 	trims      bool      // the view would show those, so they are removed

@@ -67,7 +67,7 @@ func (c *compiler) parameter(o *correlation, arg *expr) *expr {
 		number = len(o.args)
 		o.args = append(o.args, arg)
 	}
-	return &expr{place: arg.place, kind: parameter, outer: o, number: number, typ: c.typeOf(arg), time: c.timeOf(arg)}
+	return &expr{place: arg.place, kind: parameter, outer: o, number: number, typ: c.typeOf(arg), traits: c.traitsIn([]*expr{arg})}
 }
 
 // given returns an expression with the arguments instead of the parameters.

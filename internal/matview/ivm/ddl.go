@@ -64,7 +64,7 @@ func (w *writer) lenient(t *table) string {
 		settings = append(settings, "innodb_strict_mode = 0")
 	}
 	if w.mayGetZeroDates(t) {
-		settings = append(settings, "sql_mode = REPLACE(@@sql_mode, 'NO_ZERO_DATE', '')")
+		settings = append(settings, "sql_mode = REPLACE(REPLACE(@@sql_mode, 'TRADITIONAL', ''), 'NO_ZERO_DATE', '')") // the first implies the second
 	}
 
 	if len(settings) == 0 {

@@ -47,7 +47,7 @@ type expr struct {
 	sub    *subquery
 	number int
 	outer  *correlation // of a parameter
-	time   timeType     // of a parameter
+	traits traits       // of a parameter
 	whole  bool         // a function's only column, which the name of its table means, too
 	like   *like        // it is the null of that column's type
 

@@ -143,7 +143,7 @@ func (c *compiler) isTable(view string) bool {
 func (c *compiler) table(at place, from *Table) *table {
 	t := &table{place: at, form: base, name: from.Name, label: from.Label, named: from.Named}
 	for _, col := range from.Columns {
-		t.columns = append(t.columns, &column{name: col.Name, typ: c.columnType(col.Type), declared: col.Type.Kind, native: col.Type.Native, total: col.Total})
+		t.columns = append(t.columns, &column{name: col.Name, typ: c.columnType(col.Type), declared: col.Type.Kind, native: col.Type.Native, total: col.Total, oneCase: col.OneCase})
 	}
 	byName := func(name string) *column { return find(t.columns, func(c *column) bool { return c.name == name }) }
 	t.key = mapped(from.Key, byName)
@@ -260,6 +260,7 @@ func (c *compiler) using(at place, f *sqltree.From, left, right []field) (fields
 			}
 			pair[i], side[slices.Index(side, found[0])].merged = found[0].expr, true
 		}
+		c.checkReliances(equal(placed(pair[0], at), pair[1]))
 		merged := field{name: name, expr: c.mergedColumn(f.Join, pair[0], pair[1])}
 		if conditions = append(conditions, equal(pair[0], pair[1])); c.Dialect == sqldialect.SQLite { // it leaves the column in its place
 			i := slices.IndexFunc(left, func(l field) bool { return l.merged && l.expr == pair[0] })

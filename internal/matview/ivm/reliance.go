@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -24,7 +25,9 @@ type Reliance struct {
 const ZoneMark = "{zone}"
 
 func (c *compiler) rely(at place, unless, text string) {
-	c.reliances = union(c.reliances, Reliance{Report: c.viewName, View: at.view, At: at.at, Text: text, Unless: unless})
+	if !c.isTable(at.view) {
+		c.reliances = union(c.reliances, Reliance{Report: c.viewName, View: at.view, At: at.at, Text: text, Unless: unless})
+	}
 }
 
 // checkReliances notes the reliances of an expression whose arguments are bound and checked.
@@ -35,69 +38,52 @@ func (c *compiler) checkReliances(e *expr) {
 		c.checkLetters(e)
 	case sqldialect.MySQL:
 		c.checkZoneOfMySQL(e)
+		c.checkLettersOfMySQL(e)
 	default:
 		c.checkTimeFormat(e)
 	}
 }
 
-// Conditions under which the collation C gives what the database's own collation does.
-const (
-	foldsOnlyASCII = `lower('Ä') <> 'ä'`
-	sortsLikeC     = `'B' < 'a' AND 'a b' < 'aa'`
-)
+// traits are what the checks know about a value that has passed through a step, a subquery or a function that returns rows.
+type traits struct {
+	time     timeType
+	isString bool // see [compiler.readsString]
+}
 
-// checkLetters notes the functions and operators of PostgreSQL that fold or sort the strings of the sink's tables.
-func (c *compiler) checkLetters(e *expr) {
-	if len(e.args) == 0 {
-		return
-	}
-	written := strings.ToLower(strings.Join(e.text, " "))
-	ignoresCase := e.kind == sqltree.Operator && (strings.Contains(written, "ilike") || strings.Contains(written, "~*"))
-	folds := e.kind == sqltree.Function && slices.Contains([]string{"lower", "upper", "initcap", "casefold"}, e.name)
-	compares := slices.Contains([]string{"<", "<=", ">", ">=", "between", "min", "max", "least", "greatest"}, e.name)
+// traitsIn returns the traits of a value that is any of some expressions.
+func (c *compiler) traitsIn(all []*expr) traits {
+	return traits{time: c.largestTime(all), isString: slices.ContainsFunc(all, c.readsString)}
+}
 
-	switch {
-	case !slices.ContainsFunc(e.operands(), c.hasCollationC):
-	case folds:
-		c.relyOnASCII(e.place, e.name, "")
-	case ignoresCase && !isASCII(e.args[len(e.args)-1]):
-		c.relyOnASCII(e.place, "this comparison", ", and match it with a pattern in lower case")
-	case compares:
-		c.relyOnByteOrder(e.place)
+// traitsOf returns the traits of a column.
+func (c *compiler) traitsOf(e *expr) traits {
+	t, known := c.columnTraits[e.column]
+	if known {
+		return t
 	}
-	if e.call != nil {
-		c.checkOrder(e.order())
+
+	t = c.traitsIn(e.item.table.sources(e.column))
+	t.time = max(t.time, map[schema.Kind]timeType{schema.Date: day, schema.Timestamp: zoned}[e.column.declared])
+	t.isString = t.isString || c.isStoredString(e.column)
+	c.setTraits(t, e.column)
+	return t
+}
+
+func (c *compiler) setTraits(t traits, columns ...*column) {
+	if c.columnTraits == nil {
+		c.columnTraits = map[*column]traits{}
+	}
+	for _, col := range columns {
+		c.columnTraits[col] = t
 	}
 }
 
-func (c *compiler) hasCollationC(e *expr) bool { return c.sortsBytewise(e, map[*column]bool{}) }
-
-// isASCII reports whether an expression is a constant that has only ASCII characters.
-func isASCII(e *expr) bool {
-	beyond := func(r rune) bool { return r > 127 || r == '&' } // as in U&'\00FC'
-	return e.kind == sqltree.Constant && !strings.ContainsFunc(e.text[0], beyond)
-}
-
-func (c *compiler) relyOnASCII(at place, what, more string) {
-	remedy := "store a column that a rule fills with lower(d.field) or upper(d.field)"
-	if c.Service {
-		remedy = "store a column that the apply function fills with strings.ToLower or strings.ToUpper"
+// values returns the arguments of which the result of an expression is made.
+func (e *expr) values() []*expr {
+	if e.call != nil && e.call.within {
+		return sorted(e.order())
 	}
-	c.rely(at, foldsOnlyASCII, what+" knows only the letters A to Z here, unlike on an ordinary table of this database, so Ü and ü stay apart: "+remedy+more)
-}
-
-// checkOrder notes an order that decides about a result. Its later keys only break ties.
-func (c *compiler) checkOrder(keys []sortKey) {
-	if c.Dialect == sqldialect.PostgreSQL && len(keys) > 0 && c.hasCollationC(keys[0].expr) {
-		c.relyOnByteOrder(keys[0].place)
-	}
-}
-
-func (c *compiler) relyOnByteOrder(at place) {
-	if !c.Service { // its author has chosen that order, by leaving out the tag human
-		c.rely(at, sortsLikeC, `strings sort byte by byte here, unlike on an ordinary table of this database, so "Z" comes before "a": `+
-			`if that matters, sort by a column that a rule fills with lower(d.field), or sort when you read the report, with COLLATE "default"`)
-	}
+	return e.operands()
 }
 
 // checkTimeFormat warns of a comparison between SQLite's two formats of a time. A sink stores times with a T, which
@@ -118,5 +104,8 @@ func hasSpaceInTime(e *expr) bool {
 	case clock:
 		return strings.HasPrefix(e.text[0], "datetime(")
 	}
-	return e.kind == sqltree.Function && e.name == "datetime"
+	if e.name == "strftime" && len(e.args) > 0 {
+		return strings.Contains(strings.Join(e.args[0].text, ""), "%d %H")
+	}
+	return e.kind == sqltree.Function && e.name == "datetime" || slices.ContainsFunc(e.chosenFrom(), hasSpaceInTime)
 }

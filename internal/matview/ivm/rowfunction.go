@@ -164,6 +164,7 @@ func (c *compiler) elementType(array *expr) typ {
 func (c *compiler) series(at place, call *expr, t typ) *query {
 	from := &table{place: at, form: series, name: (&expr{text: call.text, args: call.args}).sql(nil)}
 	from.key = []*column{from.newColumn("", nil, column{typ: t})}
+	c.setTraits(c.traitsIn([]*expr{call}), from.key...)
 	b, it := over(from)
 	return c.stored(&query{place: at, block: b, outs: it.cols(from.key)})
 }
@@ -190,6 +191,7 @@ func (c *compiler) expanded(at place, calls []*expr, results []result, f *sqltre
 		r.typ.null = r.typ.null || len(calls) > 1 // the shorter ones are filled up
 		t.newColumn(r.name, nil, column{typ: r.typ})
 	}
+	c.setTraits(c.traitsIn(calls), t.columns...)
 	if c.Dialect == sqldialect.SQLite {
 		t.key = only(t.columns, func(c *column) bool { return c.name == "id" })
 	} else {

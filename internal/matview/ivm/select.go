@@ -92,14 +92,10 @@ func (c *compiler) clauses(tree *sqltree.Select, env *environment, outer *correl
 	names.grouped = s.groupBy
 	s.having = conjuncts(c.bind(tree.Having, names))
 	c.checkRoundingOfKeys(s.groupBy, slices.Concat(s.exprs(), s.having))
+	c.checkCollationOf(s)
 	c.restoreSubtypes(s)
 	c.groupingSets(s)
 	s.order = only(s.order, func(k sortKey) bool { return !k.constant() })
-	if tree.Limit >= 0 || tree.Offset > 0 {
-		c.checkOrder(s.order)
-	} else if len(s.distinctOn) > 0 {
-		c.checkOrder(s.order[min(len(s.distinctOn), len(s.order)):])
-	}
 	s.inheritOrder()
 	c.expand(s)
 	return s

@@ -18,7 +18,7 @@ type subquery struct {
 	tested int         // number of args on the left side
 	names  [][2]string // of the other args
 	typ    typ
-	time   timeType
+	traits traits
 	guard  *guard // while it is planned; may be nil
 }
 
@@ -38,10 +38,11 @@ func (c *compiler) bindSubquery(e *expr, tree *sqltree.Select, s *scope) {
 		c.warnOfRounding(origin)
 	}
 	e.sub = &subquery{tree: tree, env: s.environment, tested: len(e.args), names: o.names, typ: typ{null: true}}
-	if e.name == "scalar" {
-		e.sub.time = c.largestTime(outs)
-	} else if c.Dialect == sqldialect.PostgreSQL && len(e.args) == len(outs) {
+	if e.name == "scalar" || e.name == "array" {
+		e.sub.traits = c.traitsIn(outs)
+	} else if len(e.args) == len(outs) { // IN, ANY or ALL
 		c.checkZonesOfColumns(&query{outs: e.args}, &query{outs: outs})
+		c.checkEquality(e.args...)
 	}
 	e.args = append(e.args, o.args...)
 	if e.name != "scalar" && e.name != "array" {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // setOperation plans UNION, INTERSECT, EXCEPT or VALUES, apart from DISTINCT.
@@ -18,8 +17,9 @@ func (c *compiler) setOperation(at place, tree *sqltree.Select, env *environment
 			q.order = nil
 		}
 	}
-	if c.Dialect == sqldialect.PostgreSQL {
-		c.checkZonesOfColumns(branches...)
+	c.checkZonesOfColumns(branches...)
+	if tree.Distinct || tree.Op != sqltree.Union {
+		c.checkEquality(branches[0].outs...)
 	}
 	return c.combined(branches, func(branches []*query) *query {
 		q := c.union(at, branches)

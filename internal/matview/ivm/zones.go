@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
-	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // This file finds the expressions that read the session's time zone.
@@ -36,22 +36,23 @@ const (
 )
 
 var (
-	timeWithSpace   = regexp.MustCompile(`^'\d{4}-\d\d-\d\d \d`)
-	timeWithoutZone = regexp.MustCompile(`^'\s*\d+[-/.]?\d+[-/.]?\d+(?:[ T][\d:.]+)?\s*'$`)
-	monthsOrYears   = regexp.MustCompile(`(?i)mon|year|decade|centur|millenn|\d\s*y\b`)
-	daysOrWeeks     = regexp.MustCompile(`(?i)day|week|\d\s*[dw]\b|'P\d`)
-	belowDays       = regexp.MustCompile(`(?i)hour|min|sec|\d\s*(?:[hms]|hrs?|ms)\b|\d:\d`)
+	timeWithSpace = regexp.MustCompile(`^'\d{4}-\d\d-\d\d \d`)
+	hasYear       = regexp.MustCompile(`^'.*(?:\b\d{4}\b|\b\d{8}\b)`)
+	hasZone       = regexp.MustCompile(`(?i)\d:\d\d(?:\.\d+)?(?: *[ap]m)? *(?:z\b|[+-]\d)|[a-z]/[a-z]|\b(?:utc|gmt|[a-z]{1,3}[sde]t)\b`)
+	monthsOrYears = regexp.MustCompile(`(?i)mon|year|decade|centur|millenn|\d\s*y\b`)
+	daysOrWeeks   = regexp.MustCompile(`(?i)day|week|\d\s*[dw]\b|'P\d|\d +\d+:`)
+	belowDays     = regexp.MustCompile(`(?i)hour|min|sec|\d\s*(?:[hms]|hrs?|ms)\b|\d:\d`)
 )
 
 // timeOf returns the type of a time, and follows columns into their steps.
 func (c *compiler) timeOf(e *expr) timeType {
 	switch e.kind {
 	case sqltree.Column:
-		return c.timeOfColumn(e)
+		return c.traitsOf(e).time
 	case sqltree.Subquery:
-		return e.sub.time
+		return e.sub.traits.time
 	case parameter:
-		return e.time
+		return e.traits.time
 	case clock:
 		return map[string]timeType{"timestamptz": zoned, "timestamp": local, "date": day}[castTarget(e.text[0])]
 	case sqltree.Cast:
@@ -62,6 +63,8 @@ func (c *compiler) timeOf(e *expr) timeType {
 		}
 	case sqltree.Operator:
 		return c.timeOfSum(e)
+	case sqltree.Other: // an array, one of its elements, or a row
+		return c.largestTime(e.args)
 	}
 	if chosen := e.chosenFrom(); chosen != nil {
 		return c.largestTime(chosen)
@@ -75,19 +78,6 @@ func castTarget(cast string) string {
 	return name
 }
 
-func (c *compiler) timeOfColumn(e *expr) timeType {
-	t, known := c.times[e.column]
-	if known {
-		return t
-	}
-	t = max(map[schema.Kind]timeType{schema.Date: day, schema.Timestamp: zoned}[e.column.declared], c.largestTime(e.item.table.sources(e.column)))
-	if c.times == nil {
-		c.times = map[*column]timeType{}
-	}
-	c.times[e.column] = t
-	return t
-}
-
 func (c *compiler) largestTime(all []*expr) (largest timeType) {
 	for _, e := range all {
 		largest = max(largest, c.timeOf(e))
@@ -96,10 +86,14 @@ func (c *compiler) largestTime(all []*expr) (largest timeType) {
 }
 
 func (c *compiler) timeOfCast(e *expr) timeType {
-	if e.name != "timestamptz" {
-		return map[string]timeType{"date": day, "timestamp": local}[e.name]
+	name := strings.TrimSuffix(e.name, "[]")
+	if name != "timestamptz" && name != "tstzrange" {
+		return map[string]timeType{"date": day, "timestamp": local}[name]
 	}
-	if c.isLocal(e.args[0]) {
+
+	from := e.args[0]
+	mayLackZone := from.kind != sqltree.Constant && c.typeOf(from).kind == text
+	if mayLackZone || c.isLocal(from) {
 		return floating
 	}
 	return zoned
@@ -108,7 +102,9 @@ func (c *compiler) timeOfCast(e *expr) timeType {
 // isLocal reports whether an expression is a time that has no zone of its own.
 func (c *compiler) isLocal(e *expr) bool {
 	if e.kind == sqltree.Constant {
-		return timeWithoutZone.MatchString(e.text[0])
+		written := e.text[0]
+		isInterval := monthsOrYears.MatchString(written) || daysOrWeeks.MatchString(written) && !strings.Contains(written, ":")
+		return hasYear.MatchString(written) && !hasZone.MatchString(written) && !isInterval
 	}
 	t := c.timeOf(e)
 	return t != noTime && t != zoned
@@ -141,6 +137,13 @@ func (c *compiler) timeOfFunction(e *expr) timeType {
 			return floating
 		}
 		return zoned
+	case "array_agg", "unnest", "percentile_disc", "mode":
+		return c.largestTime(e.values())
+	case "tstzrange":
+		if slices.ContainsFunc(e.args, c.isLocal) {
+			return floating
+		}
+		return zoned
 	case "timezone":
 		if c.largestTime(e.args) == local {
 			return zoned
@@ -166,7 +169,7 @@ const (
 )
 
 // printsTimes are the functions and operators that turn a time into a string or JSON, with the session's offset.
-var printsTimes = strings.Fields("|| concat concat_ws format quote_literal to_json to_jsonb json_agg jsonb_agg json_object_agg jsonb_object_agg " +
+var printsTimes = strings.Fields("|| array_to_string concat concat_ws format quote_literal row_to_json to_json to_jsonb json_agg jsonb_agg json_object_agg jsonb_object_agg " +
 	"json_build_array json_build_object jsonb_build_array jsonb_build_object")
 
 // checkZone notes an expression of PostgreSQL that reads the session's time zone.
@@ -178,7 +181,7 @@ func (c *compiler) checkZone(e *expr) {
 
 	operands := e.operands()
 	if e.kind == sqltree.Case {
-		operands = e.results()
+		operands = only(e.args, func(arg *expr) bool { return c.typeOf(arg).kind != boolean })
 	}
 	largest := c.largestTime(operands)
 	prints := slices.Contains(printsTimes, e.name) || e.kind == sqltree.Cast && c.typeOf(e).kind == text
@@ -190,8 +193,9 @@ func (c *compiler) checkZone(e *expr) {
 		}
 	case largest >= floating && prints:
 		c.rely(e.place, isUTC, otherZone+atTimeZone)
-	case largest == floating && fieldOf(e) == "epoch":
+	case largest == floating && (fieldOf(e) == "epoch" || e.is("-") && c.timeOf(e) == noTime):
 		c.rely(e.place, isUTC, otherZone+giveZone)
+	case e.name == "row": // its values are not converted to one type
 	case largest == zoned && slices.ContainsFunc(operands, c.isLocal):
 		c.rely(e.place, isUTC, otherZone+giveZone)
 	case largest == zoned:
@@ -207,7 +211,7 @@ func (c *compiler) checkUseOfZoned(e *expr) {
 	case field == "minute", field == "hour" && e.name == "date_trunc":
 		c.rely(e.place, hasWholeHours, otherZone+atTimeZone)
 	case slices.Contains([]string{"date_trunc", "extract", "date_part", "to_char", "age", "date"}, e.name),
-		e.kind == sqltree.Cast && e.name != "timestamptz":
+		e.kind == sqltree.Cast && c.timeOf(e) != zoned:
 		c.rely(e.place, isUTC, otherZone+atTimeZone)
 	case (e.is("+") || e.is("-") || e.name == "generate_series") && c.timeOf(e) == zoned:
 		c.checkShift(e)
@@ -251,6 +255,9 @@ func (c *compiler) checkShift(e *expr) {
 // checkZonesOfColumns notes the outputs of a query that PostgreSQL gives the session's zone. They come from several branches
 // if the query is a set operation.
 func (c *compiler) checkZonesOfColumns(branches ...*query) {
+	if c.Dialect != sqldialect.PostgreSQL {
+		return
+	}
 	for i := range branches[0].outs {
 		column := mapped(branches, func(q *query) *expr { return q.outs[i] })
 		for _, out := range column {
@@ -265,7 +272,7 @@ func (c *compiler) checkZonesOfColumns(branches ...*query) {
 func (c *compiler) checkZonesOfResult(q *query) {
 	for _, out := range q.outs {
 		if c.timeOf(out) == floating {
-			c.rely(out.place, isUTC, otherZone+"PostgreSQL gives this value a zone, so cast it to date or timestamp")
+			c.rely(out.place, isUTC, otherZone+"PostgreSQL gives this value that zone unless its text names one, so cast it to date or timestamp")
 		}
 	}
 }
@@ -282,7 +289,8 @@ func (c *compiler) checkZoneOfMySQL(e *expr) {
 
 	switch e.name {
 	case "now", "current_timestamp", "localtime", "localtimestamp", "curtime", "current_time", "curdate", "current_date":
-		c.rely(e.place, readersHaveUTC, otherZone+"the tables have UTC, too, so write utc_timestamp() or utc_date()")
+		c.rely(e.place, readersHaveUTC, otherZone+"the tables have UTC, too, so write utc_timestamp(), "+
+			"and convert_tz around that if you compare it with a local day")
 	case "unix_timestamp":
 		if len(e.args) > 0 {
 			c.rely(e.place, readersHaveUTC, otherZone+"write timestampdiff(SECOND, '1970-01-01', at)")
@@ -297,10 +305,13 @@ func (c *compiler) checkZoneOfMySQL(e *expr) {
 }
 
 func (c *compiler) relyOnZoneTables(zone *expr) {
-	const (
-		knows  = "convert_tz('2026-01-01', '+00:00', %s) IS NOT NULL"
-		remedy = "load the server's tables of time zones with mysql_tzinfo_to_sql or mariadb-tzinfo-to-sql, or store the local day in a column"
-	)
+	const knows = "convert_tz('2026-01-01', '+00:00', %s) IS NOT NULL"
+	refill := "run waltz sink rebuild --refill"
+	if c.Service {
+		refill = "raise Version"
+	}
+	remedy := "load the server's tables of time zones with mysql_tzinfo_to_sql or mariadb-tzinfo-to-sql, and if the report exists already, " + refill
+
 	if zone.kind != sqltree.Constant {
 		c.rely(zone.place, fmt.Sprintf(knows, "'UTC'"), "the server knows no names of time zones, so convert_tz gives null for them: "+remedy)
 		return

@@ -32,8 +32,11 @@ func Failing(ctx context.Context, db *sql.DB, d sqldialect.Dialect, plan *ivm.Pl
 	for _, r := range plan.Reliances {
 		answer, asked := holds[r.Unless]
 		if !asked {
-			// A database that can't answer, as with an encoding that lacks a letter, is no reason to stop a report.
 			err := db.QueryRowContext(ctx, "SELECT coalesce("+r.Unless+", false)").Scan(&answer)
+			if err != nil && r.Null {
+				return nil, fmt.Errorf("look up the time zone of the report %s: %w", r.Report, err)
+			}
+			// A question that fails, as with an encoding that lacks a letter, only costs a warning.
 			answer = answer || err != nil
 			holds[r.Unless] = answer
 		}

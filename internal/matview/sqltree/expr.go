@@ -146,7 +146,7 @@ func (r *reader) describe(e *Expr, n *ast.Node) {
 			e.Name += "[]"
 		}
 	case *ast.Node_CollateClause:
-		refuse(int(n.CollateClause.Location), "COLLATE can't be kept, as Waltz compares texts byte by byte: use lower()")
+		refuse(int(n.CollateClause.Location), "COLLATE can't be kept, as Waltz compares texts byte by byte: store a column in lower case, or write COLLATE when you read the report")
 	case *ast.Node_GroupingSet:
 		refuse(e.At, "grouping sets can't be kept: write a SELECT for each, with UNION ALL")
 	case *ast.Node_ParamRef:

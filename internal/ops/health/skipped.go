@@ -35,13 +35,14 @@ func (in *inspector) judgeSkipped(ctx context.Context, v *View, db viewdb.DB) er
 	}
 
 	remedy := "If the tables need such events, add a rule, and rebuild them. Otherwise list the kinds in source.ignore."
-	if in.edition == edition.First {
+	isFirstEdition := in.edition == edition.First // nothing in such a file could end a warning
+	if isFirstEdition {
 		remedy += " That needs edition: 2."
 	}
 
 	var old []string
 	for _, first := range all {
-		if first.Time.UnixMilli() <= shown.Created {
+		if first.Time.UnixMilli() <= shown.Created || isFirstEdition {
 			old = append(old, fmt.Sprintf("%q", first.Kind))
 			continue
 		}

@@ -27,7 +27,8 @@ type Plan struct {
 
 	NotChecked []string `json:"not_checked"`
 
-	toPause []reaction.Lane // of Timers
+	toPause        []reaction.Lane // of Timers
+	timersOfOthers []string        // those of Timers whose services this call does not check
 }
 
 // What can be held, in the order of the steps.

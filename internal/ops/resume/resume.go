@@ -21,6 +21,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -117,6 +118,10 @@ func (c *Command) Run(ctx context.Context) error {
 	}
 	if c.KeepTimersPaused {
 		c.printf("only timers may still be held: when you have done this for every service, run resume for each without --keep-timers-paused\n")
+		return nil
+	}
+	if others := plan.timersOfOthers; len(others) > 0 {
+		c.printf("nothing is held here, but these timers stay paused until you run resume for their services: %s\n", strings.Join(others, ", "))
 		return nil
 	}
 	c.printf("nothing is held\n")

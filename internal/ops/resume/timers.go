@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/partset"
@@ -41,6 +42,10 @@ func (s *surveyor) addTimersOfLog() {
 
 // addTimers adds the last step, which lets the timers of the checked services run.
 func (s *surveyor) addTimers() {
+	s.timersOfOthers = slices.DeleteFunc(slices.Clone(s.Timers), func(timer string) bool {
+		return slices.ContainsFunc(s.checked, func(service string) bool { return strings.HasPrefix(timer, service+"/") })
+	})
+
 	h := Hold{What: heldTimers, Why: "they must not fire before the open effects have finished"}
 	switch {
 	case s.KeepTimersPaused && !s.countsTasks: // the step is done, and has left the timers as it should

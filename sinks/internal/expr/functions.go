@@ -3,7 +3,6 @@ package expr
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"cel.dev/cel-go/cel"
@@ -12,6 +11,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"github.com/cockroachdb/apd/v3"
+	"golang.org/x/text/cases"
+	"golang.org/x/text/language"
 )
 
 // Function describes a function for the reference page.
@@ -27,8 +28,8 @@ func Functions() []Function {
 		{"hour", "a time without its minutes", `hour(tx.time)`},
 		{"year", "the year of a date, as a number", `year(d.booked_on)`},
 		{"timestamp", "the time that a string means, or the beginning of a date in UTC", `timestamp(d.booked_on)`},
-		{"lower", "a string in lower case, letter by letter, in any alphabet", `lower(d.city)`},
-		{"upper", "a string in upper case, letter by letter, so ß stays", `upper(d.city)`},
+		{"lower", "a string in lower case, in any alphabet", `lower(d.city)`},
+		{"upper", "a string in upper case, in which ß becomes SS", `upper(d.city)`},
 		{"coalesce", "the first of its values that is not null", `coalesce(d.type, "OTHER")`},
 		{"round", "a decimal with so many digits after the point, by default none; halves go away from zero", `round(d.net * 0.19, 2)`},
 		{"abs", "a number without its sign", `abs(d.amount)`},
@@ -90,9 +91,9 @@ func (c *compiler) ownFunction(x ast.Expr, name string, args []*node) *node {
 	}
 	switch a := args[0]; name + " " + a.cel.TypeName() {
 	case "lower string":
-		return strict1(static{cel: types.StringType}, a, func(v ref.Val) ref.Val { return types.String(strings.ToLower(string(v.(types.String)))) })
+		return strict1(static{cel: types.StringType}, a, func(v ref.Val) ref.Val { return types.String(cases.Lower(language.Und).String(string(v.(types.String)))) })
 	case "upper string":
-		return strict1(static{cel: types.StringType}, a, func(v ref.Val) ref.Val { return types.String(strings.ToUpper(string(v.(types.String)))) })
+		return strict1(static{cel: types.StringType}, a, func(v ref.Val) ref.Val { return types.String(cases.Upper(language.Und).String(string(v.(types.String)))) })
 	case "year date":
 		return strict1(static{cel: types.IntType}, a, func(v ref.Val) ref.Val { return types.Int(v.(Date).time().Year()) })
 	case "timestamp date":

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,7 +35,8 @@ type lane struct {
 	postponed waltz.ID      // the last claim if the partition has begun without it; otherwise None
 
 	operator pauseSwitch
-	switched waltz.ID // the last record that has set operator; it belongs to the partition
+	switched waltz.ID   // the last record that has set operator
+	switchMu sync.Mutex // guards switched
 
 	window
 	delivery

@@ -95,9 +95,12 @@ func (l *lane) takeOver(ctx context.Context, anyway bool) error {
 	stuck := l.first()
 	err := l.catchUp(ctx)
 	if err == nil {
-		err = l.sweep(ctx, 0)
+		err = l.readSwitch(ctx)
 	}
-	if err != nil || !anyway && stuck != l.first() {
+	if err != nil || l.paused() {
+		return err
+	}
+	if err = l.sweep(ctx, 0); err != nil || !anyway && stuck != l.first() {
 		return err
 	}
 	was := l.claim

@@ -24,7 +24,9 @@ func (r *Reactor) SetPaused(paused bool) { r.pause.set(byHost, paused) }
 
 // noteSwitch pauses or resumes the lane. The partition calls it, at its start and then from its feed.
 func (l *lane) noteSwitch(s reaction.Switch) {
-	if s.ID < l.switched { // at the start, the index may be ahead of the feed
+	l.switchMu.Lock()
+	defer l.switchMu.Unlock()
+	if s.ID < l.switched { // the index may be ahead of the feed
 		return
 	}
 
@@ -33,6 +35,18 @@ func (l *lane) noteSwitch(s reaction.Switch) {
 	}
 	l.switched = s.ID
 	l.operator.set(byOperator, s.Paused)
+}
+
+// readSwitch takes the last switch from the index. The command resume pauses the timers, and then ends the hold of
+// all lanes. An instance can learn of that end while the feed of this partition has not brought the pause yet.
+func (l *lane) readSwitch(ctx context.Context) error {
+	return l.r.index(ctx, func(ctx context.Context, x *reaction.Index) error {
+		switches, err := x.Switches(ctx, l.Partition)
+		if err == nil {
+			l.noteSwitch(switches[l.Name])
+		}
+		return err
+	})
 }
 
 // paused reports whether an operator has paused the lane.

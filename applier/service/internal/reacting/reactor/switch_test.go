@@ -67,3 +67,19 @@ func TestTaskWaitsAsLongAsItAsks(t *testing.T) {
 
 	require.Greater(t, repeated.Load().Sub(*failed.Load()), wait*9/10)
 }
+
+func TestALaneIsNotTakenBeforeItsFeedHasBroughtAPause(t *testing.T) {
+	log := waltztest.New(t, 1).Client()
+	in := newInstance(t, log, nil, nil).start()
+
+	// The index reads the key, and the feed reads the data. So only the index has this pause.
+	pause := &reaction.Record{Step: reaction.Paused, Service: "test", Reaction: "mail"}
+	_, _, err := in.Commit(t.Context(), 0, pause.SwitchKey(time.Now()), &reaction.Record{Step: reaction.Paused, Service: "test", Reaction: "other"})
+	require.NoError(t, err)
+	cause(t, log)
+
+	soon(t, "the reaction is paused, or has run", func() bool { return in.Stats()[0].Held || in.calls.Load() > 0 })
+	require.Zero(t, in.calls.Load())
+	in.operate(reaction.Resumed, time.Now())
+	awaitRecords(t, log, reaction.Done, 1)
+}

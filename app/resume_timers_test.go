@@ -176,3 +176,25 @@ func TestAPromotionLeavesTheTimersOfOtherDatabasesPaused(t *testing.T) {
 	require.Contains(t, call("GET", url+"/ticket", ""), `"ordered paid"`)
 	require.EqualValues(t, 1, charges.Load())
 }
+
+func TestTimersWaitForTheEffectsOfAServiceThatWasForgotten(t *testing.T) {
+	t.Parallel()
+	ordersDB := "sqlite://" + filepath.Join(t.TempDir(), "orders.db")
+	payments := func(log string) *program {
+		return boxOffice("payments", log, log, ticketPayment(func(context.Context) error { return nil })...)
+	}
+	orders := func(log string) *program { return boxOffice("orders", log, ordersDB, ticketDeadlines()...) }
+	log := dumpWithOverdueTicket(t, payments, orders)
+	url, _, _ := serving(t, orders(log))
+
+	impatient := waltzResume(log, t.Output())
+	impatient.DB = ordersDB
+	impatient.Yes = true
+	impatient.EffectsMax = time.Second
+	require.ErrorContains(t, impatient.Run(t.Context()), "so the timers stay paused")
+
+	serving(t, payments(log))
+	exits(t, 0, orders(log), "resume", "--yes")
+	awaitNoOpenTask(t, func() *program { return orders(log) })
+	require.Contains(t, call("GET", url+"/ticket", ""), `"ordered paid"`)
+}

@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/tasks"
-	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -56,21 +55,32 @@ func (s *surveyor) addTimers() {
 		h.Remedy = "run resume again when the instances run their reactions"
 	case s.KeepTimersPaused:
 		h.Step = "wait for the open effects"
-		h.end = s.awaitEffects
+		h.end = func(ctx context.Context) error { return s.awaitEffects(ctx, nil) }
 	default:
 		h.Step = "wait for the open effects, and then let the timers run"
 		h.end = s.releaseTimers
 	}
 	s.add(h)
-
-	reactsUnseen := func(b *contract.Build) bool { return len(b.Reactions) > 0 && !slices.Contains(s.checked, b.Service) }
-	if !s.KeepTimersPaused && slices.ContainsFunc(s.catalog.Others(""), reactsUnseen) {
-		s.NotChecked = append(s.NotChecked, "whether the effects of other services have finished, so confirm only if you have run resume --keep-timers-paused for each service")
-	}
 }
 
-// awaitEffects waits for the open effects of the checked services, and for the reactions to their results.
-func (s *surveyor) awaitEffects(ctx context.Context) error {
+// effectsOfOthers returns, for each service that this call does not check, the reactions that timers must not overtake.
+func (s *surveyor) effectsOfOthers() map[string][]string {
+	effects := map[string][]string{}
+	for _, b := range s.catalog.Others("") {
+		if !b.Served || slices.Contains(s.checked, b.Service) || s.catalog.Entry(b.Service).Retired {
+			continue
+		}
+		for _, r := range b.Reactions {
+			if !r.Timer && r.Kind != reaction.NoHeader {
+				effects[b.Service] = xslices.AppendNew(effects[b.Service], r.Name)
+			}
+		}
+	}
+	return effects
+}
+
+// awaitEffects waits for the open effects of the checked services and of some others, and for the reactions to their results.
+func (s *surveyor) awaitEffects(ctx context.Context, others map[string][]string) error {
 	limit := cmp.Or(s.EffectsMax, 2*time.Minute)
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -78,8 +88,9 @@ func (s *surveyor) awaitEffects(ctx context.Context) error {
 	last := "looking for open effects"
 	show, stop := s.Progress(ctx, last)
 	defer stop()
-	waits := xslices.Map(s.checked, func(service string) *tasks.EffectsWait {
-		return &tasks.EffectsWait{Service: service, Status: func(line string) {
+	services := slices.Concat(s.checked, slices.Sorted(maps.Keys(others)))
+	waits := xslices.Map(services, func(service string) *tasks.EffectsWait {
+		return &tasks.EffectsWait{Service: service, Declared: others[service], Status: func(line string) {
 			last = line
 			show(line)
 		}}
@@ -87,7 +98,7 @@ func (s *surveyor) awaitEffects(ctx context.Context) error {
 
 	err := s.onLog(ctx, func(log *waltz.Client) error {
 		for _, w := range slices.Repeat(waits, chainMax) {
-			if err := s.onTasks(limited, log, w.Service, func(set *tasks.Set) error { return w.Await(limited, set, log) }); err != nil {
+			if err := s.awaitOne(limited, log, w); err != nil {
 				return err
 			}
 		}
@@ -103,9 +114,21 @@ func (s *surveyor) awaitEffects(ctx context.Context) error {
 	return fmt.Errorf("%w, so the timers stay paused: see %s", err, s.Complete("waltz reaction list"))
 }
 
-// releaseTimers waits for the effects, and lifts the pauses that are still this command's own.
+// awaitOne waits for the effects of one service. Those of another database are read from the view of a checked service.
+func (s *surveyor) awaitOne(ctx context.Context, log *waltz.Client, w *tasks.EffectsWait) error {
+	if slices.Contains(s.checked, w.Service) {
+		return s.onTasks(ctx, log, w.Service, func(set *tasks.Set) error { return w.Await(ctx, set, log) })
+	}
+	return s.onTasks(ctx, log, s.checked[0], func(set *tasks.Set) error {
+		set.SeeThrough(w.Service, s.checked[0])
+		return w.Await(ctx, set, log)
+	})
+}
+
+// releaseTimers waits for the effects of all services, because one's payment may cancel another's timer. Then it
+// lifts the pauses that are still this command's own.
 func (s *surveyor) releaseTimers(ctx context.Context) error {
-	if err := s.awaitEffects(ctx); err != nil {
+	if err := s.awaitEffects(ctx, s.effectsOfOthers()); err != nil {
 		return err
 	}
 

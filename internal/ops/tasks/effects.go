@@ -44,6 +44,8 @@ func switchLanes(ctx context.Context, c *waltz.Client, lanes []reaction.Lane, st
 type EffectsWait struct {
 	Service string
 	Status  func(line string) // is told for which reaction the wait is
+	// Declared, if not nil, has the reactions that count. Only a service's own database knows those that it has dropped.
+	Declared []string
 
 	counter backlog.Counter
 }
@@ -57,6 +59,9 @@ func (w *EffectsWait) Await(ctx context.Context, t *Set, c *waltz.Client) error 
 	standing, err := t.StandingOf(ctx, c, w.Service)
 	if err != nil {
 		return err
+	}
+	if w.Declared != nil {
+		standing.Reactions = w.Declared
 	}
 	atStart, err := t.index(ctx, w.Service)
 	if err != nil {
@@ -88,6 +93,9 @@ func (w *EffectsWait) Await(ctx context.Context, t *Set, c *waltz.Client) error 
 		name := w.Service + "/" + lanes[i].Reaction
 		if slices.Contains(standing.Paused, lanes[i].Reaction) {
 			return fmt.Errorf("%s has open tasks, and an operator has paused it", name)
+		}
+		if standing.Restored || len(standing.Losses) > 0 {
+			return fmt.Errorf("%s has open tasks, and is still held: run resume for %s, and then here again", name, w.Service)
 		}
 
 		w.Status("waiting for the open tasks of " + name)

@@ -43,6 +43,8 @@ type Set struct {
 	versions  map[string][]viewdb.DB        // the databases of each service, the one with the most transactions first
 	adoptions map[string]reaction.Adoptions // by service
 
+	seenThrough map[string]string // see [Set.SeeThrough]
+
 	sources map[[2]string]subjectSource // by service and reaction
 	matched map[reaction.Task]bool      // have Options.Subject
 	unknown []Unknown
@@ -98,8 +100,16 @@ func (t *Set) Lane(service, name string, p waltz.Partition) reaction.Lane {
 
 // index returns the index of the version of a service that has the most transactions.
 func (t *Set) index(ctx context.Context, service string) (*reaction.Index, error) {
-	db := t.versions[service][0]
-	return reaction.OpenIndex(ctx, sqltable.Standard(db.Pool), db.Dialect, service)
+	viewer := cmp.Or(t.seenThrough[service], service)
+	db := t.versions[viewer][0]
+	x, err := reaction.OpenIndex(ctx, sqltable.Standard(db.Pool), db.Dialect, viewer)
+	return x.Of(service), err
+}
+
+// SeeThrough lets [EffectsWait] find the tasks of a service whose database is not at hand, in the view of one that is.
+func (t *Set) SeeThrough(service, viewer string) {
+	t.seenThrough = map[string]string{service: viewer}
+	t.logs[service] = t.logs[viewer]
 }
 
 // KeepFollowers leaves out the services that follow another log, and says so. It fails if none is left.

@@ -45,7 +45,14 @@ func OpenIndex(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, servi
 	return x, err
 }
 
-// Service returns the service whose view has the index.
+// Of returns an index of another service's records, whose keys the view stores, too. It knows only the view's partitions.
+func (x *Index) Of(service string) *Index {
+	other := *x
+	other.service = service
+	return &other
+}
+
+// Service returns the service whose records the index finds.
 func (x *Index) Service() string { return x.service }
 
 // Set returns the partitions that the view has.

@@ -1,7 +1,7 @@
 # The Debian package. scripts/dist.sh sets the variables.
 name: waltz
 arch: ${ARCH}
-version: ${VERSION}
+version: ${VERSION} # nfpm writes -dev as ~dev, which dpkg sorts before the release
 section: database
 maintainer: The Waltz authors
 homepage: https://github.com/waltz-log/waltz

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/lab/process"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
@@ -64,14 +65,20 @@ func TestPackageHasLicenses(t *testing.T) {
 
 func TestBuiltPackageInstallsAndUpgrades(t *testing.T) { installs(t, made(t, platform+".deb")[0]) }
 
+// Otherwise apt would take the upgrade from a -dev build to its release for a downgrade.
+func TestThePackageOfADevBuildSortsBeforeItsRelease(t *testing.T) {
+	got := run(t, ".", "dpkg-deb", "--field", made(t, platform+".deb")[0], "Version")
+
+	require.Equal(t, strings.Replace(version.Number, "-dev", "~dev", 1), strings.TrimSpace(got))
+}
+
 func TestArchive(t *testing.T) {
 	archive, dir := made(t, platform+".tar.gz")[0], t.TempDir()
 	run(t, dir, "tar", "-xf", archive, "--strip-components=1")
 	require.FileExists(t, filepath.Join(dir, "LICENSE"))
 	hasLicenses(t, filepath.Join(dir, "THIRD_PARTY_LICENSES"), filepath.Join(dir, "waltz"), filepath.Join(dir, "ledger"))
-	version := strings.Split(filepath.Base(archive), "_")[1]
-	require.Regexp(t, `^\d+\.\d+\.\d+`, version)
-	require.Contains(t, run(t, dir, "./waltz", "version"), version)
+	require.Equal(t, "waltz_"+version.Number+"_"+platform+".tar.gz", filepath.Base(archive))
+	require.Contains(t, run(t, dir, "./waltz", "version"), "v"+version.Number+"\n")
 	run(t, dir, "./ledger", "demo", "--transfers", "200")
 }
 

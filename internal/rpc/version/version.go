@@ -13,8 +13,10 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Number is the version number of this release. CHANGELOG.md has a section for it, and scripts/dist.sh reads it.
-const Number = "0.9.0"
+// Number is the version number of this build. Between releases, it is the next one with the suffix
+// -dev. A commit of main without the suffix is released: see docs/internals/releasing.md.
+// CHANGELOG.md has a section for the number, and scripts/dist.sh and scripts/release.sh read it.
+const Number = "0.9.0-dev"
 
 // The versions of the protocol. Raise Protocol whenever a peer must not be sent something new unless
 // it understands it, such as a reason for a refusal.
@@ -33,7 +35,7 @@ const Header = "waltz-protocol-max"
 // Version describes a process. It is zero if the process has not answered.
 type Version struct {
 	Protocol int    `json:"protocol,omitempty"` // the highest version that it speaks
-	Release  string `json:"release,omitempty"`  // such as v0.5.0, or a pseudo-version before that; empty with protocol 1
+	Release  string `json:"release,omitempty"`  // such as v0.5.0 or v0.9.0-dev, or a pseudo-version before 0.5.0; empty with protocol 1
 }
 
 // Own returns the version of this process.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/rpc/version"
 )
 
 // The index numbers the pages that a service's author reads before production. Words are counted
@@ -35,8 +37,30 @@ func TestTheChangelogHasThreeListsForEachVersion(t *testing.T) {
 	heading := regexp.MustCompile(`(?m)^#{1,3} .*`)
 	for _, text := range versions {
 		number, lists, _ := strings.Cut(text, "\n")
-		require.Regexp(t, `^\d+\.\d+\.\d+$`, number)
 		require.Equal(t, []string{"### Do this", "### Corrected results", "### New"}, heading.FindAllString(lists, -1), number)
+	}
+}
+
+// The first section belongs to this build, and only that one may lack a date.
+func TestTheChangelogDatesEachRelease(t *testing.T) {
+	headings := regexp.MustCompile(`(?m)^## .*`).FindAllString(readFile(t, "../CHANGELOG.md"), -1)
+	require.NotEmpty(t, headings)
+
+	number := regexp.QuoteMeta(strings.TrimSuffix(version.Number, "-dev"))
+	require.Regexp(t, `^## `+number+` \((unreleased|\d{4}-\d\d-\d\d)\)$`, headings[0])
+	for _, heading := range headings[1:] {
+		require.Regexp(t, `^## \d+\.\d+\.\d+ \(\d{4}-\d\d-\d\d\)$`, heading)
+	}
+}
+
+// These lines also become the notes of the release on GitHub.
+func TestTheChangelogBeginsEachVersionWithASummary(t *testing.T) {
+	versions := strings.Split(readFile(t, "../CHANGELOG.md"), "\n## ")[1:]
+	require.NotEmpty(t, versions)
+
+	for _, text := range versions {
+		opening, _, _ := strings.Cut(text, "\n### ")
+		require.Regexp(t, `(?s)\n\*\*What it brings:\*\* .+\n\*\*Who must act:\*\* .+\n\*\*Rollback:\*\* .+`, opening)
 	}
 }
 

@@ -48,6 +48,16 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run ${{ matrix.part }}
 
+  # This does nothing while the version has the suffix -dev.
+  release:
+    needs: ci
+    if: github.event_name == 'push' && !github.event.repository.fork
+    permissions:
+      contents: write
+    uses: ./.github/workflows/release.yml
+    secrets:
+      RELEASE_TOKEN: ${{ secrets.RELEASE_TOKEN }}
+
   parts:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest

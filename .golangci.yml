@@ -75,6 +75,10 @@ linters:
       - path: examples/payments/books/kinds\.go
         linters: [revive]
         text: comment on exported type
+      # The README's program only defers its calls of Close, to stay short.
+      - path: examples/credit/main\.go
+        linters: [errcheck]
+        text: Close
       - path: (cmd|examples|bench|scripts|internal/test/compat)/
         linters: [forbidigo]
       - path: _test\.go

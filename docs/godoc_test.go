@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestListings compares the README with the same file.
-func TestGoDocBeginsWithTheProgramOfTheREADME(t *testing.T) {
+// TestListings compares the tutorial with the same file.
+func TestGoDocBeginsWithTheProgramOfTheTutorial(t *testing.T) {
 	const source, clause = "../examples/seats/main.go", "package main\n"
 	_, program, found := strings.Cut(readFile(t, source), clause)
 	require.True(t, found)

@@ -81,7 +81,7 @@ func pages(t *testing.T) []string {
 //	<!-- from FILE -->         the block is a region of FILE, as it is
 //	<!-- as NAME until URL --> the shell block runs until it is stopped, and URL answers
 //	<!-- stop NAME -->         no block: Ctrl-C for that
-//	<!-- save FILE -->         no block: the README's complete program is saved as FILE
+//	<!-- save FILE -->         no block: the page's complete program is saved as FILE
 //	<!-- take TEXT from RE --> no block: from here on, TEXT stands for what RE's group matches in the last output
 //	<!-- charged NAME... -->   no block: the provider of examples/billing has charged just these customers, each once
 //	<!-- fails -->             the shell block ends with an error
@@ -330,7 +330,7 @@ func (r *reader) follow(e event) {
 	case len(e.directive) == 2 && e.directive[0] == "on":
 		r.query(e, text, e.directive[1])
 	case len(e.directive) == 2 && e.directive[0] == "save":
-		r.save(e.directive[1])
+		r.save(e.page, e.directive[1])
 	case len(e.directive) == 4 && e.directive[0] == "take":
 		found := regexp.MustCompile(e.directive[3]).FindStringSubmatch(r.printed)
 		require.Len(r, found, 2, "%s:\n%s", e, r.printed)
@@ -352,11 +352,11 @@ func (r *reader) charges() []string {
 	return slices.Collect(maps.Values(byKey))
 }
 
-// save writes the README's complete program to a file.
-func (r *reader) save(name string) {
-	all := events(r.T, readme)
+// save writes a page's complete program to a file.
+func (r *reader) save(page, name string) {
+	all := events(r.T, page)
 	at := slices.IndexFunc(all, func(e event) bool { return e.language == "go" && strings.Contains(e.text, "\npackage main\n") })
-	require.NotEqual(r, -1, at, "the README has no complete program")
+	require.NotEqual(r, -1, at, "%s has no complete program", page)
 	require.NoError(r, os.WriteFile(filepath.Join(r.dir(), name), []byte(all[at].text), 0o600))
 }
 

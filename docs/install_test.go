@@ -27,9 +27,9 @@ func TestInstall(t *testing.T) {
 	command, err := buildinfo.ReadFile(filepath.Join(r.tools, "waltz"))
 	require.NoError(t, err)
 	require.NotEmpty(t, command.Main.Sum, "only a module that was fetched has a checksum")
-	service, err := buildinfo.ReadFile(filepath.Join(r.folder, "seats", "seats"))
+	program, err := buildinfo.ReadFile(filepath.Join(r.folder, "credit", "credit"))
 	require.NoError(t, err)
-	require.Contains(t, service.Deps, &command.Main)
+	require.Contains(t, program.Deps, &command.Main)
 }
 
 // useRepository lets the go command find the module in a Git repository of the work tree's files.

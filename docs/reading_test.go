@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The index numbers the pages that a service's author reads before production. Words are counted
+// The index numbers the pages to read before production, for contexts, sinks and services. Words are counted
 // as by wc -w, with listings and with the index itself.
 func TestTheReadingBeforeProductionIsShort(t *testing.T) {
 	const wordsMax = 20_000
@@ -18,7 +18,8 @@ func TestTheReadingBeforeProductionIsShort(t *testing.T) {
 		page := item[1]
 		words[page] = len(strings.Fields(readFile(t, page)))
 	}
-	for _, page := range []string{readme, "services/deploys.md", "production/checklist.md"} {
+	tutorials := []string{"low-level/tutorial.md", "sinks/tutorial.md", "tutorial.md"}
+	for _, page := range append(tutorials, readme, "services/deploys.md", "production/checklist.md") {
 		require.Contains(t, words, page)
 	}
 	sum := 0

@@ -91,7 +91,7 @@ func TestSeats(t *testing.T) {
 	require.NoError(t, stopped.Wait())
 }
 
-// The README promises a whole service on one screen.
+// The README promises a whole service in 40 lines.
 func TestFortyLines(t *testing.T) {
 	source, err := os.ReadFile("main.go")
 	require.NoError(t, err)

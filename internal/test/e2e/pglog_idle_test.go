@@ -39,7 +39,7 @@ func (m *meter) take(instances int, period time.Duration) (statements, answered,
 	return rate(&m.statements), rate(&m.answered) * gigabytesAMonth, rate(&m.asked) * gigabytesAMonth
 }
 
-// startMetered starts instances of the README's service, and books a seat for each partition at each.
+// startMetered starts instances of examples/seats, and books a seat for each partition at each.
 func startMetered(t testing.TB, address string, instances, partitions int) *meter {
 	m := newMeter(t, fmt.Sprint(address, "&partitions=", partitions))
 	for n := range instances {

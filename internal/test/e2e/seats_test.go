@@ -13,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
-// seatsOn starts the README's service with nothing but two variables.
+// seatsOn starts examples/seats with nothing but two variables.
 func seatsOn(t testing.TB, log, db string) *instance {
 	i := example(t, "seats")
 	i.env = []string{"WALTZ_LOG=" + log, "WALTZ_DB=" + db}

@@ -23,9 +23,9 @@ func TestArm64(t *testing.T) {
 	arm := build(t, "linux", "arm64", programs...)
 	arm.emulator = []string{"qemu-aarch64"}
 
-	t.Run("readme", func(t *testing.T) {
-		dir := readmeFolder(t)
-		followReadme(t, arm, dir, "file://"+dir+"/seats-data/log", "dev")
+	t.Run("seats", func(t *testing.T) {
+		dir := folder(t, "customers.yaml", customersSink)
+		sellSeats(t, arm, dir, "file://"+dir+"/seats-data/log", "dev")
 		require.Contains(t, arm.run(t, dir, "seats", "history", "seats", "A1", "--dir", "seats-data"), "the table agrees with this history")
 	})
 	for _, pair := range [][2]platform{{amd, arm}, {arm, amd}} {

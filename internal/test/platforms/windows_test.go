@@ -59,12 +59,12 @@ func TestWindows(t *testing.T) {
 		require.Contains(t, windows.run(t, dir, "seats", "history", "seats", "A1", "--dir", "seats-data"), "the table agrees with this history")
 		windows.run(t, dir, "seats", "verify", "--dir", "seats-data")
 	})
-	t.Run("readme", func(t *testing.T) {
+	t.Run("seats", func(t *testing.T) {
 		// Wine has no Unix sockets, so the sink reaches the service's log over TCP.
-		dir := readmeFolder(t)
+		dir := folder(t, "customers.yaml", customersSink)
 		address := dbtest.FreeAddress(t)
 		log := "file:///Z:" + dir + "/log?listen=" + address
-		followReadme(t, windows, dir, "waltz://"+address, "--log", log, "--db", "sqlite:///Z:"+dir+"/seats.db")
+		sellSeats(t, windows, dir, "waltz://"+address, "--log", log, "--db", "sqlite:///Z:"+dir+"/seats.db")
 	})
 	t.Run("demo", func(t *testing.T) {
 		dir := t.TempDir()

@@ -3,25 +3,31 @@
 package platforms
 
 import (
-	"os"
-	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// readmeFolder returns a new folder with the README's sink file.
-func readmeFolder(t *testing.T) string {
-	readme, err := os.ReadFile("../../../README.md")
-	require.NoError(t, err)
-	found := regexp.MustCompile(`(?s)cat > customers.yaml <<'END'\n(.*?\n)END\n`).FindSubmatch(readme)
-	require.NotNil(t, found, "the README has no sink file")
-	return folder(t, "customers.yaml", string(found[1]))
-}
+// customersSink ranks the customers of examples/seats.
+const customersSink = `edition: 2
+sink: customers
+source:
+  kinds:
+    booked: { Seat: text, Customer: int64 }
+target: sqlite://customers.db
+views:
+  - table: booking
+    key: { seat: d.Seat }
+    set: { customer: d.Customer }
+derived:
+  - view: best
+    materialized: true
+    sql: SELECT customer, count(*) AS seats FROM booking GROUP BY customer ORDER BY seats DESC LIMIT 10
+`
 
-// followReadme runs the README's service and its sink in a folder. It kills both, and starts them again.
+// sellSeats runs examples/seats and a sink in a folder with customers.yaml. It kills both, and starts them again.
 // log is the address at which the sink finds the log, and serviceArgs start the service.
-func followReadme(t *testing.T, p platform, dir, log string, serviceArgs ...string) {
+func sellSeats(t *testing.T, p platform, dir, log string, serviceArgs ...string) {
 	const report = "/v1/reports/customers/best"
 	start := func() (seats, sink server) {
 		seats = p.serve(t, dir, "/readyz", "seats", append(serviceArgs, "--listen")...)

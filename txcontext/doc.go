@@ -1,6 +1,7 @@
-// Package txcontext appends transactions that depend on the view, with optimistic concurrency
-// control. Most programs start with package [applier/service],
-// which is built on it and chooses the locks itself.
+// Package txcontext lets your code decide on SQL tables and append the result to a Waltz log, with
+// optimistic concurrency control. The log refuses a decision whose rows have changed meanwhile, and
+// the package then repeats it. The tables, which are called the view, come from package applier.
+// If you prefer derived locks and tables to your own SQL, see package [applier/service].
 //
 // You write a transaction context, which is a function that reads the view, decides, and builds a
 // transaction or declines. A [Runner] executes it:
@@ -26,7 +27,8 @@
 // until the transaction is committed, the function declines or fails, or no time or
 // attempts are left.
 //
-// The view comes from package applier. The [tutorial] explains both step by step.
+// The package's example is a whole program with a runner and an applier. The [tutorial] explains
+// both step by step.
 //
 // # What one attempt does
 //

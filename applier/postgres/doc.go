@@ -1,6 +1,10 @@
-// Package postgres applies a log to a PostgreSQL database. It uses pgx, without database/sql. Most
-// programs start with package [applier/service], and need only [At] from here. For handlers of your
-// own, [Open] opens a view: package applier shows how to do that, and how to write a handler.
+// Package postgres applies a Waltz log to your tables in PostgreSQL, exactly once. [Open] opens a view
+// with your handlers, whose snapshots transaction contexts can read. [Verify] compares its tables
+// with the log. The package uses pgx, without database/sql. A program with package [applier/service]
+// needs only [At] from here.
+//
+// The package's example migrates a database, decides on it, and verifies it. Package applier has the
+// rules for handlers.
 //
 // # Writing in a handler
 //

@@ -1,45 +1,60 @@
 package main
 
 import (
+	"fmt"
 	"os"
-	"strings"
-	"testing"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
-// The tests in docs also build the program as the README says, and run its sink.
-func TestTheLimitHoldsAfterARestartAndARebuild(t *testing.T) {
-	t.Chdir(t.TempDir())
-	allDeclined := []string{"declined", "declined", "declined"}
+// The limit holds in a race, after a restart, and after the loss of the database. The tests in docs
+// also build the program as the README says, and run its sink.
+func Example() {
+	leave := enterEmptyFolder()
+	defer leave()
 
-	require.ElementsMatch(t, []string{"committed", "committed", "declined"}, outcomes(t))
-	require.Equal(t, 80, owed(t))
+	main()
+	fmt.Println("after the race:", owed())
 
-	require.Equal(t, allDeclined, outcomes(t))
-	require.Equal(t, 80, owed(t), "a restart must not apply a charge again")
+	main()
+	fmt.Println("after a restart:", owed())
 
-	require.NoError(t, os.Remove("credit.db"))
-	require.Equal(t, allDeclined, outcomes(t))
-	require.Equal(t, 80, owed(t), "the table must come back from the log")
+	exitOn(os.Remove("credit.db"))
+	main()
+	fmt.Println("after a rebuild:", owed())
+	// Unordered output:
+	// committed
+	// committed
+	// declined
+	// after the race: 80
+	// declined
+	// declined
+	// declined
+	// after a restart: 80
+	// declined
+	// declined
+	// declined
+	// after a rebuild: 80
 }
 
-// outcomes runs the program in the current folder, and returns the words that it prints.
-func outcomes(t *testing.T) []string {
-	t.Helper()
-	return strings.Fields(testrun.Printed(t, main))
+func enterEmptyFolder() (leave func()) {
+	former, err := os.Getwd()
+	exitOn(err)
+	dir, err := os.MkdirTemp("", "credit")
+	exitOn(err)
+	exitOn(os.Chdir(dir))
+
+	return func() {
+		exitOn(os.Chdir(former))
+		exitOn(os.RemoveAll(dir))
+	}
 }
 
-func owed(t *testing.T) int {
-	t.Helper()
+func owed() (dollars int) {
 	db, err := sqlite.OpenDB("credit.db")
-	require.NoError(t, err)
+	exitOn(err)
 	defer db.Close()
 
-	var dollars int
-	require.NoError(t, db.QueryRowContext(t.Context(), "SELECT sum(dollars) FROM charges").Scan(&dollars))
+	exitOn(db.QueryRow("SELECT sum(dollars) FROM charges").Scan(&dollars))
 	return dollars
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/serve"
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/examples/ledger/service"
 	"github.com/waltz-log/waltz/examples/ledger/view"
@@ -56,7 +57,7 @@ func auditView(ctx context.Context, client *waltz.Client, db view.Database, r *R
 	if err != nil {
 		return fmt.Errorf("open scratch view: %w", err)
 	}
-	err = service.While(ctx, func(ctx context.Context) error {
+	err = serve.While(ctx, func(ctx context.Context) error {
 		// Replay most of the log before the comparison begins. The database must keep the
 		// compared state until the end, so this time should be short.
 		if marks, letters, ok, err := lookAtState(ctx, client, db); err == nil && ok {

@@ -8,8 +8,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/pressly/goose/v3"
-
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/migrations"
@@ -19,7 +17,6 @@ import (
 type kind struct {
 	name      string // of the folder of its migrations
 	framework migrations.Dialect
-	goose     goose.Dialect
 	form      string // of its addresses, for people
 	isURL     func(address string) bool
 	check     func(address string) error // returns an error if the address is malformed

@@ -10,7 +10,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/pressly/goose/v3"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/postgres"
@@ -21,7 +20,7 @@ import (
 
 func postgresKind() *kind {
 	return &kind{
-		name: "postgres", framework: migrations.Postgres, goose: goose.DialectPostgres,
+		name: "postgres", framework: migrations.Postgres,
 		form: "postgres://user:password@host:port/database", isURL: postgres.IsURL,
 		check:   func(address string) error { return openable(postgres.OpenDB(address)) },
 		prepare: func(string) error { return nil },
@@ -99,13 +98,13 @@ func (r pgRows) Close() error {
 
 const (
 	pgEntry = `INSERT INTO entry (partition_no, id, kind, type, booked_on, amount_minor, from_account, to_account, allow_overdraft)
-SELECT $1::integer, * FROM unnest($2::bigint[], $3::text[], $4::text[], $5::text[], $6::bigint[], $7::bigint[], $8::bigint[], $9::smallint[])`
+SELECT * FROM unnest($1::integer[], $2::bigint[], $3::text[], $4::text[], $5::text[], $6::bigint[], $7::bigint[], $8::bigint[], $9::smallint[])`
 
 	pgPosting = `INSERT INTO posting (account_id, id, booked_on, amount_minor)
 SELECT * FROM unnest($1::bigint[], $2::bigint[], $3::text[], $4::bigint[])`
 
 	pgAccount = `INSERT INTO account AS a (account_id, partition_no, opened_on, closed_on, balance_minor, transactions)
-SELECT n, $1::integer, o, nullif(c, ''), b, t FROM unnest($2::bigint[], $3::text[], $4::text[], $5::bigint[], $6::bigint[]) AS u (n, o, c, b, t)
+SELECT n, p, o, nullif(c, ''), b, t FROM unnest($1::bigint[], $2::integer[], $3::text[], $4::text[], $5::bigint[], $6::bigint[]) AS u (n, p, o, c, b, t)
 ON CONFLICT (account_id) DO UPDATE SET
     opened_on     = least(a.opened_on, excluded.opened_on),
     closed_on     = coalesce(excluded.closed_on, a.closed_on),
@@ -133,62 +132,74 @@ func writePostgres(ctx context.Context, tx *postgres.Tx, records []waltz.Record[
 	if err := queuePostings(ctx, tx, b.postings); err != nil {
 		return err
 	}
-	if err := queueAccounts(ctx, tx, records[0].Partition, b.sortedAccounts()); err != nil {
+	if err := queueAccounts(ctx, tx, b.sortedAccounts()); err != nil {
 		return err
 	}
 	return queueCrossings(ctx, tx, b.sortedCrossings())
 }
 
 func queueEntries(ctx context.Context, tx *postgres.Tx, records []waltz.Record[ledger.Entry]) error {
-	n := len(records)
-	ids, kinds, types, days := make([]int64, n), make([]string, n), make([]string, n), make([]string, n)
-	amounts, from, to, overdraft := make([]int64, n), make([]int64, n), make([]int64, n), make([]int16, n)
+	type row struct {
+		Partition, ID         int64
+		Kind, Type, BookedOn  string
+		AmountMinor, From, To int64
+		AllowOverdraft        int64
+	}
+	rows := make([]row, len(records))
 	for i := range records {
-		e := &records[i].Value
-		ids[i], kinds[i], types[i], days[i] = int64(records[i].ID), string(e.Kind), e.Type, string(e.BookedOn)
-		amounts[i], from[i], to[i], overdraft[i] = e.AmountMinor, int64(e.From), int64(e.To), int16(flag(e.AllowOverdraft))
+		r, e := &records[i].Committed, &records[i].Value
+		rows[i] = row{int64(r.Partition), int64(r.ID), string(e.Kind), e.Type, string(e.BookedOn), e.AmountMinor, int64(e.From), int64(e.To), flag(e.AllowOverdraft)}
 	}
-	return tx.Queue(ctx, pgEntry, int32(records[0].Partition), ids, kinds, types, days, amounts, from, to, overdraft)
+	return queueRows(ctx, tx, pgEntry, rows)
 }
 
-func queuePostings(ctx context.Context, tx *postgres.Tx, rows []postingRow) error {
-	n := len(rows)
-	if n == 0 {
-		return nil
+func queuePostings(ctx context.Context, tx *postgres.Tx, postings []postingRow) error {
+	type row struct {
+		Account, ID int64
+		BookedOn    string
+		AmountMinor int64
 	}
-	accounts, ids, days, amounts := make([]int64, n), make([]int64, n), make([]string, n), make([]int64, n)
-	for i, p := range rows {
-		accounts[i], ids[i], days[i], amounts[i] = int64(p.account), int64(p.id), string(p.bookedOn), p.amountMinor
+	rows := make([]row, len(postings))
+	for i, p := range postings {
+		rows[i] = row{int64(p.account), int64(p.id), string(p.bookedOn), p.amountMinor}
 	}
-	return tx.Queue(ctx, pgPosting, accounts, ids, days, amounts)
+	return queueRows(ctx, tx, pgPosting, rows)
 }
 
-func queueAccounts(ctx context.Context, tx *postgres.Tx, p waltz.Partition, rows []*accountChange) error {
-	n := len(rows)
-	if n == 0 {
-		return nil
+func queueAccounts(ctx context.Context, tx *postgres.Tx, accounts []*accountChange) error {
+	type row struct {
+		Account, Partition         int64
+		OpenedOn, ClosedOn         string
+		BalanceMinor, Transactions int64
 	}
-	accounts, opened, closed := make([]int64, n), make([]string, n), make([]string, n)
-	balances, transactions := make([]int64, n), make([]int64, n)
-	for i, a := range rows {
-		accounts[i], opened[i], closed[i] = int64(a.account), string(a.openedOn), string(a.closedOn)
-		balances[i], transactions[i] = a.balanceMinor, a.transactions
+	rows := make([]row, len(accounts))
+	for i, a := range accounts {
+		rows[i] = row{int64(a.account), int64(a.partition), string(a.openedOn), string(a.closedOn), a.balanceMinor, a.transactions}
 	}
-	return tx.Queue(ctx, pgAccount, int32(p), accounts, opened, closed, balances, transactions)
+	return queueRows(ctx, tx, pgAccount, rows)
 }
 
-func queueCrossings(ctx context.Context, tx *postgres.Tx, rows []*crossingChange) error {
-	n := len(rows)
-	if n == 0 {
+func queueCrossings(ctx context.Context, tx *postgres.Tx, crossings []*crossingChange) error {
+	type row struct {
+		Partition, ID, From, To, AmountMinor int64
+		BookedOn, Type                       string
+		Sent, Credited, Refused, Returned    int64
+		Reason                               string
+	}
+	rows := make([]row, len(crossings))
+	for i, c := range crossings {
+		rows[i] = row{
+			int64(c.Partition), int64(c.ID), int64(c.From), int64(c.To), c.AmountMinor, string(c.BookedOn), c.Type,
+			c.sent, c.credited, c.refused, c.returned, c.reason,
+		}
+	}
+	return queueRows(ctx, tx, pgCrossing, rows)
+}
+
+// queueRows queues a statement that takes one array for each field of the rows, unless there is no row.
+func queueRows[Row any](ctx context.Context, tx *postgres.Tx, statement string, rows []Row) error {
+	if len(rows) == 0 {
 		return nil
 	}
-	partitions, ids, from, to, amounts := make([]int32, n), make([]int64, n), make([]int64, n), make([]int64, n), make([]int64, n)
-	days, types, reasons := make([]string, n), make([]string, n), make([]string, n)
-	sent, credited, refused, returned := make([]int16, n), make([]int16, n), make([]int16, n), make([]int16, n)
-	for i, c := range rows {
-		partitions[i], ids[i], from[i], to[i], amounts[i] = int32(c.Partition), int64(c.ID), int64(c.From), int64(c.To), c.AmountMinor
-		days[i], types[i], reasons[i] = string(c.BookedOn), c.Type, c.reason
-		sent[i], credited[i], refused[i], returned[i] = int16(c.sent), int16(c.credited), int16(c.refused), int16(c.returned)
-	}
-	return tx.Queue(ctx, pgCrossing, partitions, ids, from, to, amounts, days, types, sent, credited, refused, returned, reasons)
+	return tx.Queue(ctx, statement, postgres.Arrays(rows)...)
 }

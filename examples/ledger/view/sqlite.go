@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/pressly/goose/v3"
 	sqlite3 "modernc.org/sqlite"
 
 	"github.com/waltz-log/waltz/applier"
@@ -22,7 +21,7 @@ import (
 
 func sqliteKind() *kind {
 	return &kind{
-		name: "sqlite", framework: migrations.SQLite, goose: goose.DialectSQLite3,
+		name: "sqlite", framework: migrations.SQLite,
 		form: "sqlite://file", isURL: sqlite.IsURL,
 		check:   func(address string) error { _, err := sqlite.Path(address); return err },
 		prepare: makeFolder, exists: fileExists,

@@ -70,7 +70,12 @@ func (v native[Tx, S]) HasPending(ctx context.Context) (bool, error) {
 		}
 		return false, err
 	}
-	return v.kind.hasPending(ctx, v.db)
+
+	err = v.kind.program().Check(ctx, v.db)
+	if errors.Is(err, migrations.ErrPending) {
+		return true, nil
+	}
+	return false, err
 }
 
 func (v native[Tx, S]) Close() error { return errors.Join(v.Applier.Close(), v.db.Close()) }

@@ -6,14 +6,17 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/examples/ledger/view"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -316,6 +319,31 @@ func TestManyOpenAtOnce(t *testing.T) {
 		require.NoError(t, errors.Join(errs...))
 		require.NoError(t, db.Exists(t.Context()))
 	})
+}
+
+// An instance starts beside one that is migrating, or that was killed while it had the lock.
+func TestAViewThatIsUpToDateOpensWithoutTheLockOfMigrations(t *testing.T) {
+	address := sqliteAddress(t)
+	open(t, address)
+	db, err := sqlite.OpenDB(address)
+	require.NoError(t, err)
+	defer db.Close()
+	other, err := migrations.New(db, migrations.SQLite, migrations.Options{})
+	require.NoError(t, err)
+	database, err := view.ParseDatabase(address)
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+
+	err = other.While(ctx, func(ctx context.Context) error {
+		v, err := database.Open(ctx, newLog(), applier.Options{})
+		if err != nil {
+			return err
+		}
+		return v.Close()
+	})
+
+	require.NoError(t, err)
 }
 
 func TestParseDatabase(t *testing.T) {

@@ -48,6 +48,7 @@ var tables = []string{
 type view interface {
 	verify.View
 	Discard(ctx context.Context, p waltz.Partition, id waltz.ID, reason string) (bool, error)
+	Retry(ctx context.Context, p waltz.Partition, first, last waltz.ID) (applier.Retried, error)
 }
 
 // bank is a program with a live view.

@@ -40,6 +40,22 @@ func TestVerifyNamesTheRowsThatDiffer(t *testing.T) {
 	})
 }
 
+func TestVerifyNoticesATimeThatDiffersByAMicrosecond(t *testing.T) {
+	onEachSystem(t, func(t *testing.T, b *bank) {
+		column := map[string]string{"sqlite": "datetime", "postgresql": "timestamptz", "mariadb": "datetime(6)"}[b.system]
+		create := "CREATE TABLE visits (id bigint PRIMARY KEY, seen " + column + ")"
+		const insert = "INSERT INTO visits VALUES (1, '2026-01-31 12:00:00.000001'), (2, '2026-01-31 12:00:00.000001')"
+		b.later = "-- +goose Up\n" + create + ";\n" + insert + ";\n"
+		b.commit(b.start(), moved, move{1, 10})
+		b.exec(create, insert, "UPDATE visits SET seen = '2026-01-31 12:00:00.000002' WHERE id = 2")
+
+		result := b.verify()
+
+		require.ErrorIs(t, result.Err(), verify.ErrDiffers)
+		require.Regexp(t, `WRONG  visits: 0 missing, 0 surplus, 1 different\s+row \(id=2\) has seen=\S.*\.000002\S* instead of \S.*\.000001`, result.String())
+	})
+}
+
 func TestVerifyFindsATableThatWasCreatedAgain(t *testing.T) {
 	b := newBank(t, "sqlite")
 	b.commit(b.start(), moved, move{1, 10})
@@ -217,6 +233,24 @@ func TestVerifyNoticesAHandlerThatIsDeployedMeanwhile(t *testing.T) {
 	_, err := b.tryVerify(verify.Options{Scratch: b.newScratch(), Migrate: deploy})
 
 	require.ErrorContains(t, err, "verify with that release")
+}
+
+// The replay has left the letter out, so a comparison would blame the live tables for its rows.
+func TestVerifyNoticesADeadLetterThatIsRetriedMeanwhile(t *testing.T) {
+	b := newBank(t, "sqlite")
+	b.options.Policy = applier.PolicyDeadLetter
+	live := b.start()
+	b.commit(live, moved, move{1, 10}, move{1, 999_995}, move{1, -10})
+	retry := func(ctx context.Context, db *sql.DB) error {
+		retried, err := live.Retry(ctx, 1, 1, 1)
+		require.NoError(t, err)
+		require.EqualValues(t, 1, retried.Applied)
+		return b.migrate(ctx, db)
+	}
+
+	_, err := b.tryVerify(verify.Options{Scratch: b.newScratch(), Migrate: retry, Omit: []string{"moves.run"}})
+
+	require.ErrorContains(t, err, "its dead letters or handlers have changed during the replay")
 }
 
 func TestNoViewContinuesInAScratchDatabase(t *testing.T) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -60,38 +61,91 @@ func (l *ledger) url() string { return "http://" + l.listen }
 
 // retries returns how often the present run has executed a transaction context again.
 func (l *ledger) retries(ctx context.Context) (int, error) {
+	const metric = "ledger_retries_total"
+	n, found, err := l.counter(ctx, metric)
+	if err == nil && !found {
+		return 0, fmt.Errorf("the %s has no metric %s", l.name, metric)
+	}
+	return n, err
+}
+
+// conflicts returns how many transactions of the present run the log has refused because of a lock.
+func (l *ledger) conflicts(ctx context.Context) (int, error) {
+	n, _, err := l.counter(ctx, `waltz_client_appends_total{outcome="conflict"}`) // it appears with the first conflict
+	return n, err
+}
+
+func (l *ledger) counter(ctx context.Context, series string) (n int, found bool, _ error) {
 	metrics, err := l.get(ctx, "/metrics")
+	if err != nil {
+		return 0, false, err
+	}
+
+	for line := range strings.SplitSeq(metrics, "\n") {
+		if value, found := strings.CutPrefix(line, series+" "); found {
+			n, err := strconv.Atoi(value)
+			return n, true, err
+		}
+	}
+	return 0, false, nil
+}
+
+// openAccount opens an account, and returns its partition.
+func (l *ledger) openAccount(ctx context.Context, account int, depositMinor int64) (partition int, _ error) {
+	a, err := l.send(ctx, http.MethodPut, fmt.Sprint("/v1/accounts/", account), "", fmt.Sprintf(`{"deposit_minor":%d}`, depositMinor))
 	if err != nil {
 		return 0, err
 	}
-
-	const metric = "ledger_retries_total"
-	for line := range strings.SplitSeq(metrics, "\n") {
-		if value, found := strings.CutPrefix(line, metric+" "); found {
-			return strconv.Atoi(value)
-		}
+	if a.status != http.StatusCreated {
+		return 0, fmt.Errorf("open account %d: %v", account, a)
 	}
-	return 0, fmt.Errorf("the %s has no metric %s", l.name, metric)
+
+	var opened struct{ Partition int }
+	err = json.Unmarshal([]byte(a.body), &opened)
+	return opened.Partition, err
 }
 
 // get returns the body of an answer. Any status but 200 is an error.
 func (l *ledger) get(ctx context.Context, path string) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, l.url()+path, nil)
+	a, err := l.send(ctx, http.MethodGet, path, "", "")
 	if err != nil {
 		return "", err
 	}
+	if a.status != http.StatusOK {
+		return "", fmt.Errorf("GET %s%s: %v", l.url(), path, a)
+	}
+	return a.body, nil
+}
+
+// answer is a ledger's answer to an HTTP request.
+type answer struct {
+	status int
+	body   string
+}
+
+func (a answer) statusLine() string { return fmt.Sprint(a.status, " ", http.StatusText(a.status)) }
+
+func (a answer) String() string { return a.statusLine() + ": " + strings.TrimSpace(a.body) }
+
+// send sends a request. The idempotency key and the body of JSON may be empty.
+func (l *ledger) send(ctx context.Context, method, path, key, body string) (answer, error) {
+	request, err := http.NewRequestWithContext(ctx, method, l.url()+path, strings.NewReader(body))
+	if err != nil {
+		return answer{}, err
+	}
+	if body != "" {
+		request.Header.Set("Content-Type", "application/json")
+	}
+	if key != "" {
+		request.Header.Set("Idempotency-Key", key)
+	}
+
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return "", err
+		return answer{}, err
 	}
 	defer response.Body.Close()
 
-	body, err := io.ReadAll(response.Body)
-	if err != nil {
-		return "", err
-	}
-	if response.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("GET %s: %s: %s", request.URL, response.Status, body)
-	}
-	return string(body), nil
+	text, err := io.ReadAll(response.Body)
+	return answer{response.StatusCode, string(text)}, err
 }

@@ -107,7 +107,18 @@ func (d *demo) loseServer(ctx context.Context) error {
 	}
 	d.say("  After %.1f s, %s has taken over.", pause.Seconds(), successor.Name)
 
-	return d.finishLoad(ctx, load, false)
+	if err := d.finishLoad(ctx, load, false); err != nil {
+		return err
+	}
+
+	if err := victim.Start(); err != nil {
+		return err
+	}
+	if err := victim.Await(ctx); err != nil {
+		return err
+	}
+	d.say("  Started %s again.", victim.Name)
+	return nil
 }
 
 // owner returns the server that owns partition 0.

@@ -1,6 +1,6 @@
 // Command democluster is make demo-cluster. It runs the ledger on a cluster, with its tables in
-// PostgreSQL and in MariaDB, and with sinks. Under load, it kills an applier and a server. Then it
-// shows that all tables agree with the log.
+// PostgreSQL and in MariaDB, and with sinks. The two ledgers race for an overdraft, which the log
+// prevents. Under load, it kills an applier and a server. Then it shows that all tables agree with the log.
 //
 // It runs in the root of the repository, where it finds the sink files. All processes listen on
 // free ports of 127.0.0.1, and keep their data in temporary folders. The command ends the
@@ -23,6 +23,11 @@ import (
 
 // stepMax limits each step of the demo. It is enough for a busy machine.
 const stepMax = 2 * time.Minute
+
+const nextSteps = `Write your own transaction context and handler:   docs/low-level/tutorial.md
+Build tables from a YAML file, without Go:        docs/sinks/tutorial.md
+Start a cluster that keeps running:               make cluster
+`
 
 func main() {
 	bin := flag.String("bin", "bin", "folder with the programs waltz and ledger")
@@ -60,6 +65,9 @@ func run(ctx context.Context, bin string, out io.Writer) error {
 		return err
 	}
 	d.say("All processes have ended, and their folders are removed. Every check has passed.")
+
+	d.chapter("Next", "")
+	fmt.Fprint(out, nextSteps)
 	return nil
 }
 
@@ -67,8 +75,8 @@ func run(ctx context.Context, bin string, out io.Writer) error {
 func (d *demo) play(ctx context.Context) error {
 	steps := []func(context.Context) error{
 		d.startLog, d.startDatabases, d.startLedgers, d.startSinks,
-		d.runCalmly, d.loseApplier, d.loseServer,
-		d.showConflicts, d.showMarks, d.showReports, d.audit,
+		d.raceForOverdraft, d.runCalmly, d.loseApplier, d.loseServer,
+		d.showConflicts, d.showMarks, d.showReports, d.audit, d.showStatus,
 	}
 	for _, step := range steps {
 		if err := ctx.Err(); err != nil {

@@ -16,9 +16,8 @@ import (
 
 func (d *demo) showConflicts(ctx context.Context) error {
 	d.chapter("Conflicts that were retried", `
-A transfer is a transaction context: a function that reads a balance, and proposes a transaction with
-a lock on that account. If the other ledger has debited the account in the meantime, the log refuses
-the transaction, and the function runs again on the new balance. The customer sees no error.`)
+The load has had the same race many times. Whenever the log has refused a transaction, its function
+has run again on the new balance. If the money was still enough, the customer saw no error.`)
 
 	rows := [][]string{{"", "retries"}}
 	for _, l := range d.ledgers {
@@ -178,7 +177,7 @@ The ledger also checks that no money was made or lost, and that no idempotency k
 	// A failed check does not stop the others, because their results help to find the cause.
 	for _, l := range d.ledgers {
 		d.say("ledger check, for the %s:", l.name)
-		cmd := d.ledgerCommand("check", "--log", d.cluster.Address, "--db", l.db.address)
+		cmd := d.ledgerCommand("check", "--log", d.cluster.Address, "--db", l.db.address, "--record")
 		err = errors.Join(err, d.check(ctx, cmd))
 	}
 	for _, s := range sinks {
@@ -186,6 +185,34 @@ The ledger also checks that no money was made or lost, and that no idempotency k
 		cmd := d.waltzCommand("sink", "verify", s.file)
 		err = errors.Join(err, d.check(ctx, cmd))
 	}
+	return err
+}
+
+func (d *demo) showStatus(ctx context.Context) error {
+	d.chapter("The status", `
+One command tells an operator whether the log, the views and the sinks are well. Its exit code is 0
+only if they are, and a problem comes with its remedy.`)
+
+	args := []string{"status", "--log", d.cluster.Address}
+	for _, l := range d.ledgers {
+		args = append(args, "--db", l.db.address)
+	}
+	for _, s := range sinks {
+		args = append(args, "--sink", s.file)
+	}
+
+	// The server that was started again may need a moment to join, and a ledger to send its heartbeat.
+	var status []byte
+	err := process.Until(ctx, d.sinks.Alive, func(ctx context.Context) error {
+		out, err := d.output(ctx, d.waltzCommand(args...))
+		if ctx.Err() == nil { // an interrupted command has printed nothing
+			status = out
+		}
+		return err
+	})
+
+	d.say("waltz status --log ... --db ... --sink ...:")
+	d.quote(string(status))
 	return err
 }
 

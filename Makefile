@@ -33,7 +33,7 @@ demo: ## build bin/ledger, and run its demo on an embedded log and SQLite; LOG=z
 
 # With go run, make would return at Ctrl-C before the demo has cleaned up.
 .PHONY: demo-cluster
-demo-cluster: ## run the ledger on a cluster, on PostgreSQL and MariaDB, with sinks; kill an applier and a server under load, and audit
+demo-cluster: ## run the ledger on a cluster, on PostgreSQL and MariaDB, with sinks; race for an overdraft, kill an applier and a server under load, and audit
 	@scripts/install-deps.sh demo
 	@$(MAKE) build MAINS="$(MAINS) ./internal/test/democluster"
 	@$(BIN)/democluster -bin $(BIN)
@@ -66,7 +66,7 @@ install-deps: ## install what the tests need, or tell what to install
 GO_TEST_FLAGS = -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
 
 .PHONY: test
-test: ## the quick tests, and the main job on real servers; PKGS=./sinks or ALL=1 tests packages with their servers; LONG=1 adds the long tests, RACE=1 the race detector
+test: ## the quick tests, and contexts, the ledger, sinks and a cluster on real servers; PKGS=./sinks or ALL=1 tests packages with their servers; LONG=1 adds the long tests, RACE=1 the race detector
 ifneq ($(origin PKGS),file)
 	@scripts/install-deps.sh
 	@WALTZ_SKIP_LONG=$(if $(filter 1,$(LONG)),,1) scripts/timed.sh "make test" scripts/test.sh $(GO_TEST_FLAGS) $(PKGS)

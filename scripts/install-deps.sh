@@ -2,8 +2,7 @@
 # Installs the programs that the tests need: a C compiler (for the race detector),
 # PostgreSQL, PgBouncer, MariaDB, ZooKeeper, nginx, Python, Node and curl. If it can't install them, it
 # says what to install.
-# With the argument quick, it installs only what make test needs: PostgreSQL and MariaDB.
-# With the argument demo, it installs only what make demo-cluster needs: those two and ZooKeeper.
+# With the argument quick or demo, it installs only what make test and make demo-cluster need: PostgreSQL, MariaDB and ZooKeeper.
 # With the argument browser, it also installs Chromium and npm, for the tests of pages.
 # With the argument broker, it also installs NATS.
 # With the argument arm64, it also installs qemu-user. With windows, it also installs debootstrap, for scripts/get-wine.sh.
@@ -23,13 +22,13 @@ have_zookeeper() { [ -f /usr/share/java/zookeeper.jar ] && command -v java >/dev
 
 have_postgres || need+=(postgresql)
 have_mariadb || need+=(mariadb-server)
+have_zookeeper || need+=(zookeeper)
 case ${1:-} in
 quick) [ "${RACE:-0}" != 1 ] || have_compiler || need+=(gcc libc6-dev) ;;
-demo) have_zookeeper || need+=(zookeeper) ;;
+demo) ;;
 *)
 	have_compiler || need+=(gcc libc6-dev)
 	have_pgbouncer || need+=(pgbouncer)
-	have_zookeeper || need+=(zookeeper)
 	have_nginx || need+=(nginx)
 	python3 -c 'import sqlite3, http.client' 2>/dev/null || need+=(python3)
 	node -e 'fetch' 2>/dev/null || need+=(nodejs) # 18 or later
@@ -67,7 +66,7 @@ fi
 
 command -v apt-get >/dev/null || fail \
 	"The tests need, and this system has no apt-get to install it with: ${need[*]}" \
-	"make test needs the programs of PostgreSQL and MariaDB. make demo-cluster also needs ZooKeeper 3.8 with Java" \
+	"make test and make demo-cluster need the programs of PostgreSQL and MariaDB, and ZooKeeper 3.8 with Java" \
 	"(zookeeper.jar in /usr/share/java). The other tests also need a C compiler, Python 3, Node 18, curl, nginx and PgBouncer." \
 	"Install them, then run this again."
 

@@ -16,17 +16,17 @@ only_in_all=(
 	./internal/test/{contexts/...,dbtest,deploys,e2e/...,failover,fairness,forwarding,hosted,losttail,nginxtest,publishing}
 	./cmd/waltz/... ./internal/gateway/... ./internal/ops/... ./internal/servicestate/fixednames ./sinks/internal/binding
 	./bench ./internal/lab/... ./scripts/... ./applier/internal/sim ./internal/test/sim/...
-	./examples/{cinema,ledger,legacy,payments,privacy,stock,tpcc}/...
+	./examples/{cinema,legacy,payments,privacy,tpcc}/...
 
-	# These run the program waltz, whose build would add a tenth to a first make test.
-	./applier/service/personal ./internal/test/editions
+	# The tests of services take as long as all of make test. It has their parts, and examples/seats.
+	./applier/service ./applier/service/personal
 	# Each of these compiles or links the whole framework once more, for a few tests.
-	./applier/service/internal/{deciding/portable,deploying/deploy} ./applier/{metrics,tracing} ./migrations
-	./app ./applier/verify ./internal/backup/... ./examples/{bank,billing,transfers} ./internal/test/{longlog,overload,reads}
+	./applier/service/internal/{deciding/portable,deploying/deploy} ./applier/{metrics,tracing}
+	./app ./internal/backup/... ./examples/{bank,billing,transfers} ./internal/test/{longlog,overload,reads}
 )
 
 # These take longest, so they start first.
-longest=(./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./docs ./internal/test/hosted ./applier/mysql ./applier/postgres)
+longest=(./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./docs ./internal/test/hosted ./applier/mysql ./applier/postgres ./examples/ledger)
 
 # packages prints every package but those in the arguments.
 packages() {
@@ -42,20 +42,24 @@ essential() {
 	grep -v '^#' scripts/mutants/mutants.tsv | cut -f 3 | sort -u
 }
 
+# with_tests prints those of the packages that have tests.
+with_tests() { go list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
+
 quick() {
-	local wanted code=0
+	local wanted left_packages left_tests code=0
 	wanted=$(packages "${only_in_all[@]}")
 	# go test would also compile the packages without tests, many of which are whole programs.
-	wanted=$(go list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $wanted)
+	wanted=$(with_tests $wanted)
+	WALTZ_TEST_BIN=$(scripts/test-programs.sh)
+	export WALTZ_TEST_BIN
 
 	# The tag leaves out the few test files for which Go would compile many packages a second time.
 	export WALTZ_TEST_QUICK=1 WALTZ_SKIP_LONG=1
 	scripts/timed.sh "make test" scripts/test.sh -tags quick "$@" $wanted || code=$?
 
-	echo "== left to make test ALL=1 and make check: these packages"
-	echo "${only_in_all[*]} ./applier/sqltools" | fold -s -w 100 | sed 's/^/    /'
-	echo "== and this many tests of the others, wholly or in part"
-	go run ./scripts/testreport left "$WALTZ_TEST_RESULTS"
+	left_packages=$(($(with_tests "${only_in_all[@]}" | wc -l) + 1)) # and the module applier/sqltools
+	left_tests=$(go run ./scripts/testreport left "$WALTZ_TEST_RESULTS")
+	echo "== left to make test ALL=1 and make check: $left_packages packages, such as services and commands, and $left_tests tests that are long or need servers"
 	return "$code"
 }
 

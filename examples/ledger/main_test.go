@@ -20,13 +20,16 @@ import (
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/ops/viewedit"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
+var servers dbtest.Servers
+
 func TestMain(m *testing.M) {
-	code := m.Run()
+	code := servers.Run(m)
 	built.Remove()
 	os.Exit(code)
 }

@@ -2,7 +2,7 @@
 // have left out.
 //
 //	go test -json ./... | testreport record FILE    prints what go test prints, and appends to FILE
-//	testreport left FILE         counts the tests that were left out, by reason
+//	testreport left FILE         counts the tests that were left out, wholly or in part
 //	findtests Long | testreport complete FILE    fails if a test was left out that make check does not run
 package main
 
@@ -53,7 +53,7 @@ func run(args []string, format string) error {
 
 	switch command {
 	case "left":
-		all.printLeft(os.Stdout)
+		fmt.Println(all.countLeft())
 		return nil
 	case "complete":
 		later, err := io.ReadAll(os.Stdin)

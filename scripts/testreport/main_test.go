@@ -38,11 +38,7 @@ func quickRun(t *testing.T) results {
 }
 
 func TestLeftTestsAreCounted(t *testing.T) {
-	var out strings.Builder
-
-	quickRun(t).printLeft(&out)
-
-	require.Equal(t, "      1  needs PostgreSQL\n", out.String())
+	require.Equal(t, 1, quickRun(t).countLeft())
 }
 
 func TestASkipIsAnErrorUnlessAnotherRunHasTheTest(t *testing.T) {

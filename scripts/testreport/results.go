@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -35,21 +34,14 @@ func readResults(in io.Reader) (results, error) {
 	return all, nil
 }
 
-// printLeft prints for each reason how many tests were left out, wholly or in part.
-func (all results) printLeft(out io.Writer) {
-	counts := map[string]int{}
+// countLeft returns how many tests were left out, wholly or in part.
+func (all results) countLeft() (n int) {
 	for _, r := range all {
-		if !r.topLevel() {
-			continue
-		}
-		for _, reason := range r.Left {
-			counts[reason]++
+		if r.topLevel() && len(r.Left) > 0 {
+			n++
 		}
 	}
-
-	for _, reason := range slices.Sorted(maps.Keys(counts)) {
-		fmt.Fprintf(out, "%7d  %s\n", counts[reason], reason)
-	}
+	return n
 }
 
 // checkComplete returns an error for each test that has left something out, unless it runs later.

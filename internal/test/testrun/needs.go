@@ -11,12 +11,27 @@ import (
 // The reason follows. scripts/testreport reads these lines.
 const LeftPrefix = "left to a longer run: "
 
-// MainJob returns the tests that keep their servers in make test, as package and name: the applier's
-// suite, one sink, and the README's service on a log in PostgreSQL.
+// MainJob returns the tests that keep their servers in make test, as package and name. They cover what
+// the README names, on PostgreSQL and on MariaDB.
 func MainJob() []string {
 	return []string{
+		// The applier, with transaction contexts.
 		"applier/postgres.TestGuarantees",
 		"applier/mysql.TestGuarantees",
+
+		// Migrations, and Verify of a view with edition 2.
+		"migrations.TestUpFromEmpty",
+		"migrations.TestAProgramStartsAfterItsMigrationsAndAfterARollback",
+		"migrations.TestSeveralProcessesMigrateAProgramAtOnce",
+		"applier/verify.TestVerifyNamesTheRowsThatDiffer",
+		"applier/verify.TestVerifyNoticesATimeThatDiffersByAMicrosecond",
+
+		// The ledger, also on a cluster with ZooKeeper.
+		"examples/ledger/view.TestStanding",
+		"examples/ledger/view.TestManyOpenAtOnce",
+		"examples/ledger.TestTheLedgerRunsOnAClusterWithPostgreSQLAndMariaDB",
+
+		// A sink, and a service on a log in PostgreSQL.
 		"sinks.TestTablesAreExact",
 		"examples/seats.TestTwoInstancesOnALogInPostgreSQL",
 	}

@@ -18,7 +18,7 @@ import (
 func TestTheLedgerRunsOnAClusterWithPostgreSQLAndMariaDB(t *testing.T) {
 	t.Parallel()
 	cluster := startCluster(t)
-	trans, expected := bankFile(t)
+	trans, expected := readBank(t, generateBank(t, 800))
 	importInto := func(db string) map[string]any {
 		result := object(t, ledgerOutput(t, "import", "--edition", "2", "--log", cluster.Address, "--db", db, "--allow-overdraft", "--output", "json", trans))
 		requireBalances(t, expected, db)

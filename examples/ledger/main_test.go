@@ -159,11 +159,24 @@ func object(t *testing.T, text string) (o map[string]any) {
 // account_id, transactions, balance. They are generated, unless [testrun.BankDir] has real ones.
 func bankFile(t *testing.T) (trans, balances string) {
 	t.Helper()
-	dir, rows := testrun.BankDir(t), testrun.Size(800, 20_000, 20_000)
+	dir := testrun.BankDir(t)
 	if dir == "" {
-		dir = t.TempDir()
-		require.NoError(t, run(t.Context(), []string{"generate", "--rows", strconv.Itoa(rows), "--seed", "1993", "--dir", dir}, io.Discard, io.Discard))
+		dir = generateBank(t, testrun.Size(800, 20_000, 20_000))
 	}
+	return readBank(t, dir)
+}
+
+// generateBank returns a folder with generated rows, and their balances.
+func generateBank(t *testing.T, rows int) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	ledgerOutput(t, "generate", "--rows", strconv.Itoa(rows), "--seed", "1993", "--dir", dir)
+	return dir
+}
+
+// readBank is like [bankFile], for a given folder.
+func readBank(t *testing.T, dir string) (trans, balances string) {
+	t.Helper()
 	expected, err := os.ReadFile(filepath.Join(dir, "expected-balances.csv"))
 	require.NoError(t, err)
 	_, lines, _ := strings.Cut(string(expected), "\n")

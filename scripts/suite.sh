@@ -185,7 +185,7 @@ suite_arm64_short() {
 		"${formats[@]}" ./storage/... ./waltz/... ./txcontext ./applier ./applier/{internal/...,memory,sqlite}
 }
 
-# waltz dev, the demo, the README's service and its sink for Windows, under Wine.
+# waltz dev, the demo, the service seats and a sink for Windows, under Wine.
 suite_windows() {
 	local bin
 	scripts/install-deps.sh windows
@@ -194,7 +194,7 @@ suite_windows() {
 	PATH=$bin:$PATH scripts/test.sh -tags platforms -timeout 28m -run '^TestWindows$' ./internal/test/platforms
 }
 
-# What go get -u does to the README's service, in a copy of go.mod.
+# What go get -u does to the service seats, in a copy of go.mod.
 suite_newest() {
 	local packages=(./examples/seats ./applier/{postgres,mysql,tracing} ./sinks)
 	copy=$(mktemp -d)

@@ -138,6 +138,13 @@ func wrap(what string, err error) error {
 	return fmt.Errorf("%s: %w", what, err)
 }
 
+// While is [serve.While].
+//
+// Deprecated: Call that function.
+func While(ctx context.Context, work func(context.Context) error, background ...func(context.Context) error) error {
+	return serve.While(ctx, work, background...)
+}
+
 // CatchUp waits until the view shows everything that is in the log now.
 func (s *Service) CatchUp(ctx context.Context) error {
 	marks, err := Marks(ctx, s.Client)

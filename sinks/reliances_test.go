@@ -155,6 +155,7 @@ func TestAReportEqualsItsSelectOnAnOrdinaryTableOrIsWarnedOf(t *testing.T) {
 		ofEachSale("upper((SELECT o.city FROM sale o WHERE o.id = sale.id))"):                             true,
 		ofEachSale(`regexp_replace(city, '\W', '', 'g')`):                                                 true,
 		ofEachSale("regexp_replace(city, 'ü', 'ue', 'gi')"):                                               true,
+		ofEachSale("(due || ' 23:30Z')::timestamptz::date"):                                               true,
 		ofEachSale("(due || ' 00:15')::timestamptz"):                                                      true,
 		ofEachSale("date_trunc('month', due) - date_trunc('month', due - 40)"):                            true,
 		ofEachSale("at + interval '1 00:00:00'"):                                                          true,

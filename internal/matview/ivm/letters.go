@@ -24,7 +24,7 @@ var (
 	makesASCII = strings.Fields("md5 sha1 sha2 hex to_hex encode")
 
 	ordering  = strings.Fields("< <= > >= between min max least greatest")
-	equating  = strings.Fields("= <> != <=> in like regexp rlike regexp_like nullif locate instr position strcmp field find_in_set")
+	equating  = strings.Fields("= <> != <=> in like regexp rlike regexp_like regexp_instr regexp_replace regexp_substr nullif locate instr position strcmp field find_in_set")
 	matchesBy = regexp.MustCompile(`(?i)~|ilike|similar|regexp_|substring`)
 	// letterClass is a part of a regular expression whose meaning depends on what counts as a letter.
 	letterClass = regexp.MustCompile(`\\[wWmMyY]|\[:(?:alpha|alnum|upper|lower|word|punct|print|graph):\]`)

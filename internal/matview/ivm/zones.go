@@ -90,10 +90,7 @@ func (c *compiler) timeOfCast(e *expr) timeType {
 	if name != "timestamptz" && name != "tstzrange" {
 		return map[string]timeType{"date": day, "timestamp": local}[name]
 	}
-
-	from := e.args[0]
-	mayLackZone := from.kind != sqltree.Constant && c.typeOf(from).kind == text
-	if mayLackZone || c.isLocal(from) {
+	if c.isLocal(e.args[0]) {
 		return floating
 	}
 	return zoned
@@ -191,6 +188,8 @@ func (c *compiler) checkZone(e *expr) {
 		if largest == day || largest == floating || largest == local && e.name == "date_trunc" {
 			c.rely(e.place, isUTC, otherZone+giveZone)
 		}
+	case e.kind == sqltree.Cast && e.name == "timestamptz" && !operands[0].constant() && c.typeOf(operands[0]).kind == text:
+		c.rely(e.place, isUTC, otherZone+"if these strings lack a zone, write (string::timestamp AT TIME ZONE '"+ZoneMark+"')")
 	case largest >= floating && prints:
 		c.rely(e.place, isUTC, otherZone+atTimeZone)
 	case largest == floating && (fieldOf(e) == "epoch" || e.is("-") && c.timeOf(e) == noTime):
@@ -272,7 +271,7 @@ func (c *compiler) checkZonesOfColumns(branches ...*query) {
 func (c *compiler) checkZonesOfResult(q *query) {
 	for _, out := range q.outs {
 		if c.timeOf(out) == floating {
-			c.rely(out.place, isUTC, otherZone+"PostgreSQL gives this value that zone unless its text names one, so cast it to date or timestamp")
+			c.rely(out.place, isUTC, otherZone+"PostgreSQL gives this value that zone, so cast it to date or timestamp")
 		}
 	}
 }

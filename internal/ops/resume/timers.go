@@ -96,8 +96,10 @@ func (s *surveyor) awaitEffects(ctx context.Context, others map[string][]string)
 		}}
 	})
 
+	var awaited string
 	err := s.onLog(ctx, func(log *waltz.Client) error {
 		for _, w := range slices.Repeat(waits, chainMax) {
+			awaited = w.Service
 			if err := s.awaitOne(limited, log, w); err != nil {
 				return err
 			}
@@ -110,6 +112,9 @@ func (s *surveyor) awaitEffects(ctx context.Context, others map[string][]string)
 
 	if errors.Is(limited.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("still %s after %v", last, limit)
+	}
+	if others[awaited] != nil {
+		return fmt.Errorf("%w, so the timers stay paused: check that an instance of %s runs, and see its reaction list", err, awaited)
 	}
 	return fmt.Errorf("%w, so the timers stay paused: see %s", err, s.Complete("waltz reaction list"))
 }

@@ -28,7 +28,8 @@ The exit code is 1 if a file can't be used, and with --strict also if there are 
 The command connects to nothing, unless --db is given. Then it also checks whether that
 database would accept the sink: its names, its version, the SQL of its derived views, and
 tables that you have created, with the user's privileges on them. It warns where the
-database's time zone or collation makes a report differ from its SELECT. It changes nothing.
+database's time zone or collation makes a report differ from its SELECT. It changes
+nothing.
 
 If the source is captured, it checks the SELECTs with the source and the file's target
 even without --db. If the source has no address, it reads its tables from the log.

@@ -34,9 +34,9 @@ The command only reads. With --record, it also stores which checks have found so
 wrong. Then waltz status is bad until those checks pass with --record and without
 --sample, or until the tables are built again.
 
-The first check says DOUBT, and keeps the exit code 0, if the file may not be what you meant:
-if no event has had a kind or a field that it names, or if the sink skips a kind that
-takes locks and is not in source.ignore.
+The first check says DOUBT, and keeps the exit code 0, if the file may not be what you
+meant: if no event has had a kind or a field that it names, or if the sink skips a kind
+that takes locks and is not in source.ignore.
 
 Each materialized view is compared with its SELECT. If they differ, and ties or rounding
 may allow that, the view is NOT CHECKED. That alone does not change the exit code.

@@ -83,7 +83,7 @@ func (r Recorder) recordPartition(ctx context.Context, search *Search, m *viewst
 	}
 	err = r.State.Checkpoints(r.View.Name).Save(ctx, m.Partition, c, !r.External)
 	if err != nil && !r.servesGateways(ctx, found) {
-		return nil //nolint:nilerr // the status searches by itself, so nobody is asked for a table or a privilege
+		return nil // the status searches by itself, so nobody is asked for a table or a privilege
 	}
 	return err
 }

@@ -45,9 +45,10 @@ keys of personal data, and releases the reactions, as far as each is needed. It 
 the first step that it can't do. You can repeat it, also after a kill. Only the service's
 own executable can adopt the keys.
 
-Timers stay paused until the open effects of all services have finished, so that no deadline
-overtakes a payment. If the effects need more than two minutes, run the command again. With
-several services, first run it for each with --keep-timers-paused, and then for each without.
+Timers stay paused until the open effects of all services have finished, so that no
+deadline overtakes a payment. If the effects need more than two minutes, run the command
+again. With several services, first run it for each with --keep-timers-paused, and then
+for each without.
 
 The exit code is 1 while anything stays held, also without a confirmation.`
 

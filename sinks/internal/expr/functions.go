@@ -91,9 +91,9 @@ func (c *compiler) ownFunction(x ast.Expr, name string, args []*node) *node {
 	}
 	switch a := args[0]; name + " " + a.cel.TypeName() {
 	case "lower string":
-		return strict1(static{cel: types.StringType}, a, func(v ref.Val) ref.Val { return types.String(cases.Lower(language.Und).String(string(v.(types.String)))) })
+		return inCase(a, cases.Lower)
 	case "upper string":
-		return strict1(static{cel: types.StringType}, a, func(v ref.Val) ref.Val { return types.String(cases.Upper(language.Und).String(string(v.(types.String)))) })
+		return inCase(a, cases.Upper)
 	case "year date":
 		return strict1(static{cel: types.IntType}, a, func(v ref.Val) ref.Val { return types.Int(v.(Date).time().Year()) })
 	case "timestamp date":
@@ -126,6 +126,13 @@ func (c *compiler) ownFunction(x ast.Expr, name string, args []*node) *node {
 		})
 	}
 	return nil
+}
+
+// inCase compiles lower(x) and upper(x). A Caser has state, so each evaluation makes its own.
+func inCase(text *node, newCaser func(language.Tag, ...cases.Option) cases.Caser) *node {
+	return strict1(static{cel: types.StringType}, text, func(v ref.Val) ref.Val {
+		return types.String(newCaser(language.Und).String(string(v.(types.String))))
+	})
 }
 
 // round compiles round(x), round(x, digits) and decimal(x, digits).

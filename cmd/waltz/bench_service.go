@@ -67,7 +67,7 @@ The cases, with 64 callers:
   single    10,000 accounts, and only one caller
   remote    like single, at the last instance; the first one owns a log in the database
 
-The service keeps its tables as its tutorial teaches. With --way changes or updates, it has
+The service keeps its tables as in its tutorial. With --way changes or updates, it has
 its own SQL, and service.Changes or service.Updates. With handle, it is called through
 service.Handle with a caller. With expiring, the keys of these calls also expire.
 With serial, the decision does not call Prefetch.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/stretchr/testify/require"
@@ -47,6 +48,16 @@ func (d *drill) newSink() *sink {
 	require.NoError(d.t, os.WriteFile(s.file, fmt.Appendf(nil, sinkFile, d.log, s.db, batchBytes), 0o600))
 	s.status = statustest.New(d.t, &programs, "--sink", s.file)
 	return s
+}
+
+// ignoreInSink lists a new kind in the sink's file, as the manual asks. A sink that is starting may be reading the file.
+func (d *drill) ignoreInSink(kind string) {
+	text, err := os.ReadFile(d.sink.file)
+	require.NoError(d.t, err)
+
+	edited := strings.Replace(string(text), "ignore: [", "ignore: ["+kind+", ", 1)
+	require.NoError(d.t, os.WriteFile(d.sink.file+".new", []byte(edited), 0o600))
+	require.NoError(d.t, os.Rename(d.sink.file+".new", d.sink.file))
 }
 
 // startSink starts the sink, unless it runs.

@@ -35,7 +35,11 @@ func stories() []story {
 	}
 }
 
-func (d *drill) newKind() string { return d.name(pick(d.random, "credit", "debit")) }
+func (d *drill) newKind() string {
+	kind := d.name(pick(d.random, "credit", "debit"))
+	d.ignoreInSink(kind)
+	return kind
+}
 
 // moneyKinds returns the kinds that move money, which both services handle between two steps.
 func (d *drill) moneyKinds() []string {

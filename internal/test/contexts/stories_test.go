@@ -169,6 +169,7 @@ func (d *drill) forgetHandler(own, other *site) {
 // unwantedKind takes one of the two remedies that don't need a handler.
 func (d *drill) unwantedKind(own, other *site) {
 	kind := d.name("visit")
+	d.ignoreInSink(kind)
 	d.deploy(own, own.release.with(kind, plain))
 	d.callers.force(own.instances[0], kind, plain)
 	f := d.awaitProblem(other, fmt.Sprintf("has %q in applier.Options.Ignore", kind), "discard it")

@@ -2,6 +2,8 @@ package deploy
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
@@ -16,6 +18,17 @@ const noteWait = 2 * time.Second
 // Note calls change with what instances have observed, and tries to store the result. It may call change
 // several times. It fails only if the metadata can't be read: a service must also run where it can't be written.
 func (m *Metadata) Note(ctx context.Context, tables *store.Store, change func(*registry.Observed)) error {
+	err := m.TryNote(ctx, tables, change)
+	if errors.Is(err, registry.ErrBusy) {
+		m.warnNotNoted(err)
+		return nil
+	}
+	return err
+}
+
+// TryNote is like [Metadata.Note], for a caller that tries again later. If batches keep the locks for too long, it
+// returns [registry.ErrBusy], and does not warn.
+func (m *Metadata) TryNote(ctx context.Context, tables *store.Store, change func(*registry.Observed)) error {
 	if !m.stored {
 		change(new(registry.Observed))
 		return nil
@@ -45,10 +58,19 @@ func (m *Metadata) Note(ctx context.Context, tables *store.Store, change func(*r
 			return nil
 		})
 	})
-	if err != nil && ctx.Err() == nil {
-		m.Logger.Warn("the deploy metadata can't be updated, so a later release may not learn of this instance's routes and warnings", "error", err)
+	if err == nil || ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
-	return context.Cause(ctx)
+	if limited.Err() != nil || tables.Contended(err) {
+		return fmt.Errorf("%w: %w", registry.ErrBusy, err)
+	}
+
+	m.warnNotNoted(err)
+	return nil
+}
+
+func (m *Metadata) warnNotNoted(err error) {
+	m.Logger.Warn("the deploy metadata can't be updated, so a later release may not learn of this instance's routes and warnings", "error", err)
 }
 
 // NoteDamage stores that rows differ from the log, so that a restart does not hide it. It reports whether it could.

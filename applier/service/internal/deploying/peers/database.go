@@ -49,7 +49,7 @@ func (m *Member) Identify(ctx context.Context, proposed contract.Database, site 
 		o.Places = withPlaces(o.Places, places)
 		wanted = o.Database
 	})
-	if err == nil && stored != wanted { // Note does not tell whether it could write
+	if errors.Is(err, registry.ErrBusy) || err == nil && stored != wanted { // nil does not mean that it could write
 		err = m.Note(ctx, func(o *registry.Observed) { stored = o.Database })
 	}
 

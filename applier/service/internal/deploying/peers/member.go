@@ -36,7 +36,7 @@ type Options struct {
 	Sampler *samples.Sampler
 	Digests *digests.Recorder
 	Fenced  func() bool
-	Note    func(context.Context, func(*registry.Observed)) error // changes the deploy metadata
+	Note    func(context.Context, func(*registry.Observed)) error // changes the deploy metadata, or returns [registry.ErrBusy]
 	Logger  *warnings.Log
 
 	// MayBeCopy reports whether the log may be a copy of production's, as in staging.

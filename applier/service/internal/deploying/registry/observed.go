@@ -3,11 +3,15 @@ package registry
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/waltz"
 )
+
+// ErrBusy means that the locks of the metadata were not free in time, so that nothing was stored.
+var ErrBusy = errors.New("the deploy metadata is busy")
 
 // Observed is what instances have learnt from requests, because no declaration shows it. It may be
 // incomplete: releases before 0.5.0 drop it when they store the record.

@@ -82,10 +82,10 @@ type Coverage = viewstate.Coverage
 
 // Coverage returns what a gateway needs to check a read for a decision. It is nil in edition 1, and for a captured sink.
 func (s *Sink) Coverage() *Coverage {
-	if !s.spec.file.SecondEdition() || s.Captured() {
+	if !s.spec.file.SecondEdition() {
 		return nil
 	}
-	return s.spec.coverage()
+	return s.Covered()
 }
 
 // Covered is like [Sink.Coverage] in any edition, for those who only name the kinds that the sink skips.

@@ -222,7 +222,14 @@ func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) e
 	err := errors.Join(v.judgeDropped(ctx, db), in.judgeVoids(ctx, v, db), in.judgeKinds(ctx, v, db), in.judgeProcesses(ctx, v, db), in.judgeVerdict(ctx, v, db))
 	in.judgeRows(v)
 	in.judgeLag(ctx, v)
-	return cmp.Or(err, v.judgeUpkeep(ctx, db), in.judgeServer(ctx, v, db), in.judgeReadable(ctx, v, db), in.judgeSkipped(ctx, v, db), v.judgeLocks(ctx, db), v.addTableRisks(ctx, db))
+
+	// Each check runs even after another has failed, because it may still find the cause.
+	err = cmp.Or(err, v.judgeUpkeep(ctx, db))
+	err = cmp.Or(err, in.judgeServer(ctx, v, db))
+	err = cmp.Or(err, in.judgeReadable(ctx, v, db))
+	err = cmp.Or(err, in.judgeSkipped(ctx, v, db))
+	err = cmp.Or(err, v.judgeLocks(ctx, db))
+	return cmp.Or(err, v.addTableRisks(ctx, db))
 }
 
 // judgeLocks names the transactions that hold up a view.

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/tasks"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -21,13 +22,14 @@ import (
 // follow-up, and only that may cancel the timer.
 const chainMax = 8
 
+// isTimer also knows the timers in columns and the schedules of earlier releases, which mark no timer: those have no kind.
+func isTimer(r contract.Reaction) bool { return r.Timer || r.Kind == reaction.NoHeader }
+
 // addTimersOfLog adds the timers of all services to those that are paused, because a promotion lets all of them run.
 func (s *surveyor) addTimersOfLog() {
 	for _, b := range s.catalog.Others("") {
 		for _, r := range b.Reactions {
-			// Earlier releases don't say which reactions are timers, but those in columns and schedules have no kind.
-			isTimer := r.Timer || r.Kind == reaction.NoHeader
-			if !isTimer || !b.Served {
+			if !isTimer(r) || !b.Served {
 				continue
 			}
 
@@ -71,7 +73,7 @@ func (s *surveyor) effectsOfOthers() map[string][]string {
 			continue
 		}
 		for _, r := range b.Reactions {
-			if !r.Timer && r.Kind != reaction.NoHeader {
+			if !isTimer(r) {
 				effects[b.Service] = xslices.AppendNew(effects[b.Service], r.Name)
 			}
 		}

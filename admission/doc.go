@@ -1,6 +1,6 @@
-// Package admission keeps a server useful under overload: it holds back the requests that would only
-// build a backlog. Most programs start with package [applier/service], which has it built in. Any other
-// program calls [Gate.Enter], as examples/ledger does.
+// Package admission keeps a server useful under overload: it holds back the requests that would
+// only build a backlog. Package [applier/service] has it built in. A program with transaction
+// contexts calls [Gate.Enter], as examples/ledger does.
 //
 // Requests of one kind, such as a route, share a lane. A lane is open, and runs every request at once,
 // until far more requests are running than usual. Then it limits their number, so that their latency

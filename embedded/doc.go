@@ -1,8 +1,8 @@
 // Package embedded runs a whole Waltz in this process, for applications that need no cluster, and
 // for tests. It is the same storage and server code as in a cluster, with metadata in a local file
 // and one replica. The log is durable and survives crashes. A client in the same process connects
-// over memory, without a network. Most programs start with package [applier/service], and list
-// [Scheme] in its Options.Schemes.
+// over memory, without a network. List [Scheme] in the Options.Schemes of package waltz, or of
+// package [applier/service].
 //
 // A plain client takes the same scheme:
 //

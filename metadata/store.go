@@ -1,7 +1,7 @@
 // Package metadata stores what a cluster must remember: its identity, its storages, and the
 // replicas and store sessions of each partition. It is written only when one of these changes or
 // fails, never for a transaction. Servers and tools use this package. Most programs start with
-// package [applier/service] or [sinks].
+// package [txcontext], [sinks] or [applier/service].
 //
 // A [Store] keeps small values under keys such as "partitions/7". Each key has a version
 // and is changed by compare-and-set. The types and functions of this package define what
@@ -10,6 +10,7 @@
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
+// [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext
 package metadata
 
 import (

@@ -1,6 +1,6 @@
 // Package migrations creates and updates the tables that Waltz needs in an application's database.
-// Most programs start with package [applier/service] or [sinks], which run these migrations when
-// they open.
+// [Program] runs them together with a program's own goose migrations. Packages [applier/service]
+// and [sinks] run them when they open.
 //
 // They are separate from the application's own migrations, with their own version table
 // (waltz_schema_version) and their own lock (waltz_schema_lock). A [Program] runs both in order.

@@ -1,6 +1,7 @@
-// Package pglog keeps a log in PostgreSQL, for any number of instances and with no other process. The log is as
-// durable as the database: only with a synchronous standby does a failover lose no acknowledged transaction.
-// Most programs start with package [applier/service], and list [Scheme] in its Options.Schemes.
+// Package pglog keeps a log in PostgreSQL, for any number of instances and with no other process.
+// The log is as durable as the database: only with a synchronous standby does a failover lose no
+// acknowledged transaction. List [Scheme] in the Options.Schemes of package waltz, or of package
+// [applier/service].
 //
 // A plain client takes the same scheme:
 //

@@ -1,6 +1,6 @@
 // Package server is a Waltz server. It owns partitions and serves clients over the contract in
 // proto/clientpb. The command waltz and package embedded run it. Most programs start with package
-// [applier/service] or [sinks].
+// [txcontext], [sinks] or [applier/service].
 //
 //	s, err := server.New(server.Options{…})
 //	g := grpc.NewServer(s.GRPCOptions()...)
@@ -17,4 +17,5 @@
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
+// [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext
 package server

@@ -1,7 +1,7 @@
 // Package storage keeps replicas of partitions on a disk. It decides nothing by itself. Package
 // session has the rules for what a replica accepts or refuses, and the metadata decides which
 // server leads a partition. The command waltz and package embedded run it. Most programs start with
-// package [applier/service] or [sinks].
+// package [txcontext], [sinks] or [applier/service].
 //
 // A replica's data is in two places:
 //
@@ -124,4 +124,5 @@
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
+// [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext
 package storage

@@ -1,7 +1,7 @@
 // Package waltz is the client of a Waltz log, which is a distributed, replicated write-ahead log:
 // an event store for event sourcing. With optimistic locks, the log refuses transactions that were
 // computed from stale state, so its content is serializable. Most programs start with package
-// [applier/service] or [sinks], which use this client.
+// [txcontext], [sinks] or [applier/service], which use this client.
 //
 // [Dial] connects to a log. [Client.Append] appends a [Transaction] with the
 // locks that it depends on. [Client.Subscribe] delivers committed transactions in
@@ -48,4 +48,5 @@
 // [transaction contexts]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
+// [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext
 package waltz

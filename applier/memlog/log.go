@@ -1,7 +1,7 @@
 // Package memlog has a simple log in memory, for tests of views and of the applier. It accepts
 // every transaction. If your test needs locks, conflicts or lost answers, use package
-// waltz/waltztest, which runs the real log in memory. Most programs start with package
-// [applier/service], and test their decisions in its Sandbox.
+// waltz/waltztest, which runs the real log in memory. A program with package [applier/service]
+// tests its decisions in a Sandbox.
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package memlog

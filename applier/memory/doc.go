@@ -1,6 +1,6 @@
 // Package memory lets transaction contexts decide on values that are in memory. Such a decision
-// asks no database, and is as exact as one that reads the tables. Most programs start with package
-// [applier/service], which uses this package for them.
+// asks no database, and is as exact as one that reads the tables. Package [applier/service] uses
+// this package by itself.
 //
 // A [View] stands between the contexts and the view in SQL, and is a txcontext.View itself:
 //

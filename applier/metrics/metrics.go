@@ -1,6 +1,6 @@
 // Package metrics exports the state of services and appliers to Prometheus. It is a package of its
-// own, so that applications without Prometheus don't import it. Most programs start with package
-// [applier/service], and pass their service to [New].
+// own, so that applications without Prometheus don't import it. Pass your view, or your service of
+// package [applier/service], to [New].
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package metrics

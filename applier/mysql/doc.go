@@ -1,7 +1,7 @@
 // Package mysql applies a log to a MariaDB database (10.6 and up) or a MySQL database (8 and up).
-// It uses database/sql and github.com/go-sql-driver/mysql. Most programs start with package
-// [applier/service], and need only [At] from here. For handlers of your own, [Open] opens a view:
-// package applier shows how to do that, and how to write a handler.
+// It uses database/sql and github.com/go-sql-driver/mysql. [Open] opens a view with your handlers,
+// whose snapshots transaction contexts can read: package applier shows how to do that, and how to
+// write a handler. A program with package [applier/service] needs only [At] from here.
 //
 // # Writing in a handler
 //

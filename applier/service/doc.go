@@ -1,7 +1,7 @@
-// Package service builds an event-sourced service on a Waltz log. Most programs start here: they
-// declare their tables, events and decisions with this package, and run them with package [app].
-// For reports that need no Go code, see package [sinks]. This program sells theatre seats, and
-// never sells a seat twice, however many instances run:
+// Package service builds an event-sourced service on a Waltz log. You declare tables, events and
+// decisions with this package, and run them with package [app]. To write your own SQL and locks,
+// see package [txcontext]. For reports that need no Go code, see package [sinks]. This program
+// sells theatre seats, and never sells a seat twice, however many instances run:
 //
 //	package main
 //

@@ -1,7 +1,7 @@
 // Package sqlite applies a log to an SQLite file. It uses the driver modernc.org/sqlite, which
-// needs no cgo. Most programs start with package [applier/service], and need only [At] from here.
-// For handlers of your own, [Open] opens a view: package applier shows how to do that, and how to write
-// a handler.
+// needs no cgo. [Open] opens a view with your handlers, whose snapshots transaction contexts can
+// read: package applier shows how to do that, and how to write a handler. A program with package
+// [applier/service] needs only [At] from here.
 //
 // The file is in WAL mode, so readers and the writer don't wait for each other. With
 // synchronous=FULL, committed data survives a loss of power, together with the

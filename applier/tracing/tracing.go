@@ -1,7 +1,7 @@
 // Package tracing exports the spans of a service to OpenTelemetry: for each decision with its
 // attempts and appends, for the apply in each service that has the kind, and for each reaction. A
-// transaction carries its trace through the log, so all of them are in one trace. Most programs
-// start with package [applier/service], and add a tracer to its options:
+// transaction carries its trace through the log, so all of them are in one trace. Add a tracer to
+// the options of package [applier/service]:
 //
 //	service.Open(ctx, service.Options{Tracer: tracing.New(provider), …})
 //

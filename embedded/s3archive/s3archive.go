@@ -1,11 +1,13 @@
 // Package s3archive lets an embedded log keep its archive in S3, or in a compatible store. It is a
 // package of its own, so that other programs don't link the S3 library. Most programs start with
-// package [applier/service].
+// package [txcontext], [sinks] or [applier/service].
 //
 //	o := embedded.Options{Dir: "/var/lib/ledger", Retention: "50GiB", Archive: "s3://archives/ledger"}
 //	o.Server.OpenArchive = s3archive.Open
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package s3archive
 
 import (

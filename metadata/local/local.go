@@ -1,6 +1,6 @@
 // Package local is a metadata store for one process. It keeps the metadata in a small file, or only
-// in memory for tests. An embedded log uses it. Most programs start with package [applier/service]
-// or [sinks].
+// in memory for tests. An embedded log uses it. Most programs start with package [txcontext],
+// [sinks] or [applier/service].
 //
 // The file has the whole tree of keys. To change it, the store writes a new file beside
 // it, syncs it, renames it to the old name, and syncs the folder. So after a crash at any
@@ -16,6 +16,7 @@
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
+// [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext
 package local
 
 import (

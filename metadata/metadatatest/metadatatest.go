@@ -1,9 +1,10 @@
 // Package metadatatest has the tests that every implementation of [metadata.Store] must pass. The
 // tests of each implementation call [Run]. It is for authors of metadata stores. Most programs
-// start with package [applier/service] or [sinks].
+// start with package [txcontext], [sinks] or [applier/service].
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
+// [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext
 package metadatatest
 
 import (

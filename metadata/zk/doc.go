@@ -1,6 +1,6 @@
 // Package zk keeps a cluster's metadata in ZooKeeper (3.5 or newer), and finds the cluster's
-// servers there for clients. Most programs start with package [applier/service], and list [Scheme]
-// in its Options.Schemes. The addresses look like this:
+// servers there for clients. List [Scheme] in the Options.Schemes of package waltz, or of package
+// [applier/service]. The addresses look like this:
 //
 //	zk://user:password@zk1:2181,zk2:2181,zk3:2181/waltz
 //

@@ -1,7 +1,7 @@
 // Package host makes one storage available over gRPC. Package storage is the engine: it keeps the
 // replicas on a disk, and knows nothing of the network. This package has no state of its own that
-// must survive a crash. The command waltz runs it. Most programs start with package
-// [applier/service] or [sinks].
+// must survive a crash. The command waltz runs it. Most programs start with package [txcontext],
+// [sinks] or [applier/service].
 //
 // A [Host] serves the two services of proto/storagepb: Storage for the servers, and
 // StorageAdmin for operators. It also serves gRPC's own health service.
@@ -22,4 +22,5 @@
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
+// [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext
 package host

@@ -1,5 +1,5 @@
-// Package reports gives a service materialized views of its own tables. Most programs start with
-// package [applier/service], and need only [Select] from here:
+// Package reports gives a service materialized views of its own tables. A program with package
+// [applier/service] needs only [Select] from here:
 //
 //	var revenue = service.NewReport[Revenue]("revenue", reports.Select(`
 //		SELECT plan, sum(cents) AS cents FROM invoices GROUP BY plan`))

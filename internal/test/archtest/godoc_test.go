@@ -34,7 +34,7 @@ func TestPublicPackagesPointToTheEntryPoints(t *testing.T) {
 		first, ok := doc.Content[0].(*comment.Paragraph)
 		require.True(t, ok, "package %s: begin the comment with a paragraph", path)
 		if !slices.ContainsFunc(first.Text, linksToEntryPoint) {
-			t.Errorf("package %s: link to applier/service or sinks in the first paragraph", path)
+			t.Errorf("package %s: link to txcontext, sinks or applier/service in the first paragraph", path)
 		}
 		for _, text := range texts(doc.Content) {
 			plain, _ := text.(comment.Plain)
@@ -122,7 +122,8 @@ func texts(blocks []comment.Block) []comment.Text {
 
 func linksToEntryPoint(text comment.Text) bool {
 	link, ok := text.(*comment.Link)
-	return ok && (link.URL == packagePages+"applier/service" || link.URL == packagePages+"sinks")
+	entryPoints := []string{packagePages + "txcontext", packagePages + "sinks", packagePages + "applier/service"}
+	return ok && slices.Contains(entryPoints, link.URL)
 }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }

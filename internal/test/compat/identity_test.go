@@ -50,6 +50,9 @@ func TestIdentityOfTheDatabase(t *testing.T) {
 			return nil
 		})
 
+		if second.name == checkout { // so the release promotes a record with a member that it may not know
+			require.Contains(t, selectRows(t, copied, "SELECT value FROM waltz_log.metadata WHERE key = 'identity'")[0], `"doubted":`)
+		}
 		run(t, first.waltz(t), "log", "promote", "--log", copied)
 		awaitRows(t, held.daemon, copied, mails, "first|1", "held|1")
 	})

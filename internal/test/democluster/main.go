@@ -75,7 +75,7 @@ func run(ctx context.Context, bin string, out io.Writer) error {
 func (d *demo) play(ctx context.Context) error {
 	steps := []func(context.Context) error{
 		d.startLog, d.startDatabases, d.startLedgers, d.startSinks,
-		d.raceForOverdraft, d.runCalmly, d.loseApplier, d.loseServer,
+		d.raceForOverdraft, d.returnTransfer, d.runCalmly, d.loseApplier, d.loseServer,
 		d.showConflicts, d.showMarks, d.showReports, d.audit, d.showStatus,
 	}
 	for _, step := range steps {

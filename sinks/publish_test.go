@@ -285,6 +285,21 @@ tests: [{ name: one, given: [{ data: { n: 5 } }], expect: { days: [{ n: 5 }] } }
 	require.True(t, results[0].OK, results[0].Failure)
 }
 
+func TestTestsSayThatSQLiteCannotReadAReport(t *testing.T) {
+	s, err := Parse("days.yaml", []byte(`
+sink: days
+source: { record: { n: int64 } }
+target: mysql://localhost/reports
+views: [{ table: days, key: { n: d.n }, set: { at: tx.time } }]
+derived: [{ view: recent, materialized: true, sql: "SELECT count(*) AS n FROM days WHERE at > utc_timestamp() - INTERVAL 30 DAY" }]
+tests: [{ name: one, given: [{ data: { n: 5 } }], expect: { days: [{ n: 5 }] } }]
+`), Options{})
+	require.NoError(t, err)
+	results, err := s.Test(t.Context(), TestOptions{})
+	require.NoError(t, err)
+	require.Contains(t, results[0].Failure, "the tests run on SQLite, so give --db")
+}
+
 // The database is the judge of the forms of SQL: each gives the same after a promotion as after a first start.
 func TestFormsOfDerivedSQL(t *testing.T) {
 	forms := []string{

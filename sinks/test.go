@@ -157,6 +157,9 @@ func (t *tester) prepare(ctx context.Context) error {
 	if d, _ := t.sink.db.dialect(); err != nil && d != sqldialect.SQLite && t.sink.rules.Materializes() { // their SQL is for another database
 		t.empty, t.unkept = t.empty+".plain", err
 		v, err = t.on(t.empty).OpenLog(ctx, givenlog.New(t.partitions, nil), applier.Options{})
+		if err != nil {
+			return fmt.Errorf("%w; the tests run on SQLite, so give --db if only your database knows this SQL", err)
+		}
 	}
 	if err != nil {
 		return err

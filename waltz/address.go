@@ -19,6 +19,7 @@ const builtin = "waltz"
 var missingSchemes = map[string]string{
 	"zk":       "; for zk://, add zk.Scheme of github.com/waltz-log/waltz/metadata/zk to Options.Schemes",
 	"postgres": "; for postgres://, add pglog.Scheme of github.com/waltz-log/waltz/pglog to Options.Schemes",
+	"mysql":    "; MySQL can have the tables, but not the log",
 	"file":     "; for file://, add embedded.Scheme of github.com/waltz-log/waltz/embedded to Options.Schemes",
 }
 

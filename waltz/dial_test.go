@@ -38,6 +38,7 @@ func TestAddresses(t *testing.T) {
 		"localhost:1":       "no scheme: want waltz://, zk://",
 		"wlatz://a:1":       "unknown scheme: want waltz://, zk://",
 		"file:///x":         "unknown scheme: want waltz://, zk://",
+		"mysql://h/db":      "MySQL can have the tables, but not the log",
 		"waltz:/a:1":        "write waltz://a:1",
 		"waltz:a:1":         "write waltz://a:1",
 		"waltz":             "no scheme",

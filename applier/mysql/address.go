@@ -99,11 +99,13 @@ const strictMode = "STRICT_TRANS_TABLES,STRICT_ALL_TABLES,NO_ZERO_IN_DATE,NO_ZER
 // parse parses mysql://user:password@host:port/database?parameters. Its error lists
 // all mistakes.
 func parse(addr string) (*address, error) {
+	// The driver's own form, user:password@tcp(host)/database, is no URL, but escaping would not make it one.
+	isDriverForm := !strings.Contains(addr, "://") || strings.Contains(addr, "@tcp(") || strings.Contains(addr, "@unix(")
 	u, err := safeurl.Parse(addr)
-	if err != nil {
+	if err != nil && !isDriverForm {
 		return nil, fmt.Errorf("address of a database: %w", err)
 	}
-	if !IsURL(addr) || u.Opaque != "" {
+	if err != nil || !IsURL(addr) || u.Opaque != "" {
 		return nil, fmt.Errorf("address of a database: it must be written as %s://user:password@host:port/database", scheme)
 	}
 	if strings.Contains(u.Host, ",") {

@@ -72,7 +72,8 @@ func TestWrongAddresses(t *testing.T) {
 		"mysql://u:secret@h:port/db":                                              "a port must be a number",
 		"mysql:h/db":                                                              "must be written as mysql://user:password@host:port/database",
 		"postgres://u:secret@h/db":                                                "must be written as mysql://user:password@host:port/database",
-		"u:secret@tcp(h)/db":                                                      "address of a database",
+		"u:secret@tcp(h)/db":                                                      "must be written as mysql://user:password@host:port/database",
+		"mysql://u:secret@tcp(h:3306)/db":                                         "must be written as mysql://user:password@host:port/database",
 		"mysql://u:secret@h/db?%zz":                                               "must be escaped",
 	} {
 		_, err := parse(addr)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -19,31 +20,28 @@ var binaryColumns = []string{
 	"waltz_keys.business_key", "waltz_dead_letters.name",
 }
 
-const (
-	listTables = `
-SELECT table_name, coalesce(engine, '') FROM information_schema.tables
-WHERE table_schema = database() AND table_type = 'BASE TABLE' AND engine <> 'InnoDB' ORDER BY table_name`
-	listColumns = `
+const listColumns = `
 SELECT concat(table_name, '.', column_name), data_type, coalesce(collation_name, '') FROM information_schema.columns
 WHERE table_schema = database() AND table_name LIKE 'waltz\_%'`
-)
 
 // checkTables returns an error if one of Waltz's own tables is not transactional or has a
 // wrong collation. If another table is not transactional, it only logs a warning, because
 // handlers may not use that table.
 func checkTables(ctx context.Context, db *sql.DB, log *slog.Logger) error {
-	var wrong []error
-	var table, engine string
-	err := sqltable.Each(ctx, sqltable.Standard(db), listTables, nil, []any{&table, &engine}, func() {
-		if strings.HasPrefix(table, "waltz_") {
-			wrong = append(wrong, &SettingError{"engine of table " + table, engine, "InnoDB", "ALTER TABLE " + table + " ENGINE=InnoDB"})
-		} else if log != nil {
-			log.Warn("table is not transactional: no handler may write to it, because its rows are not rolled back after an error", "table", table, "engine", engine)
-		}
-	})
+	tables, err := sqlcatalog.On(sqltable.Standard(db), sqldialect.MySQL).NonTransactional(ctx)
 	if err != nil {
 		return err
 	}
+
+	var wrong []error
+	for _, t := range tables {
+		if strings.HasPrefix(t.Table, "waltz_") {
+			wrong = append(wrong, &SettingError{"engine of table " + t.Table, t.Engine, "InnoDB", "ALTER TABLE " + t.Table + " ENGINE=InnoDB"})
+		} else if log != nil {
+			log.Warn("table is not transactional: no handler may write to it, because its rows are not rolled back after an error", "table", t.Table, "engine", t.Engine)
+		}
+	}
+
 	var column, kind, collation string
 	err = sqltable.Each(ctx, sqltable.Standard(db), listColumns, nil, []any{&column, &kind, &collation}, func() {
 		if slices.Contains(binaryColumns, column) && kind != "varbinary" && !strings.HasSuffix(collation, "_bin") {

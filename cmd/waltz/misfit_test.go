@@ -60,6 +60,9 @@ func TestEveryStatusCommandSeesEveryMisfit(t *testing.T) {
 				commandSays(t, code, verdict, "view", "check", "--db", db, at, "-o", "json")
 				commandSays(t, code, c.status, "status", "--db", db, at)
 			}
+			if c.verdict == "ahead" {
+				commandSays(t, code, "on an empty database", "status", "--db", serviceDB, at)
+			}
 			commandSays(t, code, c.status, "status", "--sink", file, at)
 			commandSays(t, 0, c.sinkStatus, "sink", "status", file, at)
 			commandSays(t, 0, verdict, "service", "status", "--db", serviceDB, at, "-o", "json")

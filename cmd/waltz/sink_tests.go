@@ -25,7 +25,8 @@ test are applied one by one, all at once, in random batches, and with a crash be
 after each commit. Each time, the tables must have exactly the expected rows.
 
 With --db, they run on your kind of database. Your tables are not touched, but the user
-must be allowed to create a schema (PostgreSQL) or a database (MySQL and MariaDB).`,
+must be allowed to create a schema (PostgreSQL) or a database (MySQL and MariaDB)
+whose name begins with waltz_test_.`,
 		Example: "  waltz sink test balances.yaml",
 		Args:    cobra.MinimumNArgs(1),
 	})

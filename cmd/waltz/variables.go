@@ -169,7 +169,7 @@ func checkVariable(file string, s *sinks.Sink, flag, variable string) error {
 	if other == safeurl.Show(written) {
 		other += " with another user, password or parameter"
 	}
-	return usagef("%s names %s, but %s names %s: unset %[3]s, or remove the address from the file", file, safeurl.Show(written), config.Variable(flag), other)
+	return usagef("%s names %s, but %s names %s: unset %[3]s; only if the sink belongs there, remove the address from the file instead", file, safeurl.Show(written), config.Variable(flag), other)
 }
 
 // checkFilledFlags calls [checkVariable] for those of some flags that their variables have filled.

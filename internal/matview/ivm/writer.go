@@ -260,7 +260,7 @@ func (w *writer) checkDivisions(t *table) {
 				return e
 			}
 			if w.Dialect == sqldialect.PostgreSQL && e.divides() && (e.args[1].column == nil || e.args[1].column != e.args[1].item.table.count) {
-				w.warn(e.args[1].place, "if this is 0 at the end of a batch, the transaction that made it so can't be applied: write nullif(…, 0)")
+				w.warn(e.args[1].place, "if this is 0 at the end of a batch, the SELECT fails, which breaks the view or stops the batch: write nullif(…, 0)")
 			}
 			return nil
 		})

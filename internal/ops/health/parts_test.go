@@ -25,6 +25,7 @@ import (
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/ops/sinkfile"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/rpc/status"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -194,6 +195,21 @@ func TestCommandsNameTheLogIfTheFileDoesNot(t *testing.T) {
 		text := "sink: sales\ntarget: sqlite://sales.db\nsource: { " + written + "record: { n: int64 } }\nviews: [ { table: sale, key: { n: d.n }, count: times } ]\n"
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		require.Equal(t, "waltz sink run "+file+want, partOf(w.now(), PartViews).Findings[0].Command)
+	}
+}
+
+func TestCommandsOfASinkWorkInTheShellOfTheApplication(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	file, db := filepath.Join(dir, "sales.yaml"), "sqlite://"+dir+"/sales.db"
+	text := "sink: sales\ntarget: " + db + "\nsource: { log: 'waltz://127.0.0.1:1', record: { n: int64 } }\nviews: [ { table: sale, key: { n: d.n }, count: times } ]\n"
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+
+	for variable, want := range map[string]string{"": "", db: "", "sqlite://" + dir + "/app.db": " --db " + db} {
+		source := Source{Sink: file, File: sinkfile.File{}, environ: []string{"WALTZ_DB=" + variable}}
+		sink, err := source.Load()
+		require.NoError(t, err)
+		require.Equal(t, "waltz sink run "+file+want, source.withAddresses(sink, unknownLog).Command("run"))
 	}
 }
 

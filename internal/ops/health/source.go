@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/ops/sinkstate"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
@@ -70,14 +72,20 @@ func (s Source) Command(name string) string {
 }
 
 // withAddresses returns a source whose commands name the log and the database if the sink's file does not.
-// A database with a secret is left to WALTZ_DB.
+// A database with a secret is left to WALTZ_DB. If that variable has another database than the file, such as the
+// application's, the commands name the sink's, because they would otherwise refuse to choose.
 func (s Source) withAddresses(sink sinkstate.Sink, logFlags string) Source {
 	log, db := sink.Written()
 	otherLog, otherDB := s.File.Overrides()
 	if log == "" || otherLog {
 		s.logFlags = " " + logFlags
 	}
-	if db == "" && isPlain(sink.DB()) || otherDB {
+
+	contradicted := db != "" && slices.ContainsFunc(s.environ, func(variable string) bool {
+		address, is := strings.CutPrefix(variable, "WALTZ_DB=")
+		return is && address != "" && address != db
+	})
+	if db == "" && isPlain(sink.DB()) || otherDB || contradicted {
 		s.dbFlags = " " + dbFlag(viewdb.Place{Address: sink.DB()}, s.environ...)
 	}
 	return s

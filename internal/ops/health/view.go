@@ -229,7 +229,23 @@ func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) e
 	err = cmp.Or(err, in.judgeReadable(ctx, v, db))
 	err = cmp.Or(err, in.judgeSkipped(ctx, v, db))
 	err = cmp.Or(err, v.judgeLocks(ctx, db))
-	return cmp.Or(err, v.addTableRisks(ctx, db))
+	err = cmp.Or(err, v.addTableRisks(ctx, db))
+	return cmp.Or(err, v.addEngineRisk(ctx, db))
+}
+
+// addEngineRisk names a table that a rollback would not undo. Only a sink knows which tables it writes, and checks those.
+func (v *View) addEngineRisk(ctx context.Context, db viewdb.DB) error {
+	if v.kind == "sink" {
+		return nil
+	}
+
+	tables, err := db.Catalog().NonTransactional(ctx)
+	if len(tables) > 0 {
+		const text = "In its database, the table %s has the engine %s, which has no transactions. " +
+			"If a handler writes such a table, a crash or a retry applies events twice: convert it to InnoDB, or move it to another database."
+		v.risk(fmt.Sprintf(text, tables[0].Table, tables[0].Engine))
+	}
+	return err
 }
 
 // judgeLocks names the transactions that hold up a view.
@@ -311,7 +327,7 @@ func (in *inspector) judgeErrors(ctx context.Context, v *View) {
 	// The rows themselves show these two, whichever log was given.
 	switch misfit, _ := viewfit.Misfit(viewfit.Check(ctx, nil, v.rows)); misfit.Verdict {
 	case viewfit.Damaged:
-		v.addUnfit("A batch was committed before its end, so its tables may be wrong.", "")
+		in.addUnfit(v, "A batch was committed before its end, so its tables may be wrong.", "")
 	case viewfit.Inconsistent:
 		v.addWith(runbook.ViewMisfit, Bad, fmt.Sprintf("It can't continue: %v.", misfit.Err), v.replace)
 	}
@@ -326,12 +342,18 @@ func (in *inspector) judgeErrors(ctx context.Context, v *View) {
 }
 
 // addUnfit adds a reason why the view can't continue. flags are those that its replacement needs, after a space.
-func (v *View) addUnfit(why, flags string) {
-	if v.replace == "" {
+func (in *inspector) addUnfit(v *View, why, flags string) {
+	switch {
+	case v.replace != "":
+		v.addWith(runbook.ViewMisfit, Bad, why+" This builds new tables from the log, and drops the old ones:", v.replace+flags)
+	case v.kind == "service":
+		v.addWith(runbook.ViewMisfit, Bad, why+" Restart its instances on an empty database, or deploy a higher Version.", "")
+	case v.kind == "sink":
 		v.addWith(runbook.ViewMisfit, Bad, why+" Build a higher version.", "")
-		return
+	default: // a higher version of an applier would apply the log to the same tables again
+		const remedy = " Rebuild it in a new schema or database. This shows the partitions that don't fit:"
+		v.addWith(runbook.ViewMisfit, Bad, why+remedy, fmt.Sprintf("waltz view check %s %s", v.flags, cmp.Or(in.o.LogFlags, unknownLog)))
 	}
-	v.addWith(runbook.ViewMisfit, Bad, why+" This builds new tables from the log, and drops the old ones:", v.replace+flags)
 }
 
 // awaitsSuccessor reports whether a replacement of the view is making progress.

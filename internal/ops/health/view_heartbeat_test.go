@@ -10,12 +10,45 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/migrations"
 )
+
+// The start of an applier refuses a higher version on the same tables.
+func TestALowLevelViewThatIsAheadNeedsNewTables(t *testing.T) {
+	t.Parallel()
+	db := "sqlite://" + filepath.Join(t.TempDir(), "stock.db")
+	w := newWorld(t, embedded.Options{}, Source{DB: db})
+	view, err := sqlite.Open(t.Context(), w.client, db, applier.Options{Name: "stock"})
+	require.NoError(t, err)
+	require.NoError(t, view.Close())
+	require.NoError(t, sqldb.Exec(t.Context(), db, "UPDATE waltz_high_water_marks SET high_water_mark = 5, stamp = 1"))
+
+	w.await(PartViews, Bad, "Rebuild it in a new schema or database")
+	w.await(PartViews, Bad, "waltz view check --db "+db+" --view stock")
+}
+
+func TestATableWithoutTransactionsIsARisk(t *testing.T) {
+	t.Parallel()
+	testrun.Also(testrun.OnMySQL)
+	db := dbtest.MariaDB(t).NewDatabase(t)
+	w := newWorld(t, embedded.Options{}, Source{DB: db})
+	view, err := mysql.Open(t.Context(), w.client, db, applier.Options{Name: "stock"})
+	require.NoError(t, err)
+	require.NoError(t, view.Close())
+
+	require.NoError(t, sqldb.Exec(t.Context(), db, "CREATE TABLE totals (cents bigint) ENGINE=MyISAM"))
+	require.Contains(t, fmt.Sprint(w.now().Risks), "the table totals has the engine MyISAM")
+
+	require.NoError(t, sqldb.Exec(t.Context(), db, "ALTER TABLE totals ENGINE=InnoDB"))
+	require.NotContains(t, fmt.Sprint(w.now().Risks), "totals")
+}
 
 func TestALowLevelViewMayLeaveHeartbeats(t *testing.T) {
 	t.Parallel()

@@ -25,7 +25,8 @@ func TestPeersAreNotedAfterTheMetadataWasBusy(t *testing.T) {
 		s.emptied().named("shop").start(onShopOrder)
 		follower := s.start(followOrders)
 
-		s.eventually(func() bool { return len(s.sql(`SELECT 1 FROM waltz_service_records WHERE record LIKE '%has_peers%'`)) > 0 })
+		const noted = `SELECT 1 FROM waltz_service_records WHERE record LIKE '%has_peers%'`
+		s.eventually(func() bool { return len(s.sql(noted)) > 0 })
 		require.NotContains(t, follower.logged(), "the deploy metadata can't be updated")
 	})
 }

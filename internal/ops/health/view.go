@@ -194,7 +194,7 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 			f.Level = Warn
 		}
 		if f.Command == "" && f.Level.Problem() {
-			f.Command = v.details
+			f.Command = in.detailsOf(v, f.Runbook)
 		}
 	}
 	in.judgeReplacedVoids(ctx, v)
@@ -327,7 +327,7 @@ func (in *inspector) judgeErrors(ctx context.Context, v *View) {
 	// The rows themselves show these two, whichever log was given.
 	switch misfit, _ := viewfit.Misfit(viewfit.Check(ctx, nil, v.rows)); misfit.Verdict {
 	case viewfit.Damaged:
-		in.addUnfit(v, "A batch was committed before its end, so its tables may be wrong.", "")
+		v.addUnfit("A batch was committed before its end, so its tables may be wrong.", "")
 	case viewfit.Inconsistent:
 		v.addWith(runbook.ViewMisfit, Bad, fmt.Sprintf("It can't continue: %v.", misfit.Err), v.replace)
 	}
@@ -341,8 +341,16 @@ func (in *inspector) judgeErrors(ctx context.Context, v *View) {
 	in.offerVoid(v)
 }
 
+// detailsOf returns the command that tells more about a problem of a view.
+func (in *inspector) detailsOf(v *View, page runbook.Page) string {
+	if v.kind == "view" && page == runbook.ViewMisfit { // its list of dead letters would call it complete
+		return fmt.Sprintf("waltz view check %s %s", v.flags, cmp.Or(in.o.LogFlags, unknownLog))
+	}
+	return v.details
+}
+
 // addUnfit adds a reason why the view can't continue. flags are those that its replacement needs, after a space.
-func (in *inspector) addUnfit(v *View, why, flags string) {
+func (v *View) addUnfit(why, flags string) {
 	switch {
 	case v.replace != "":
 		v.addWith(runbook.ViewMisfit, Bad, why+" This builds new tables from the log, and drops the old ones:", v.replace+flags)
@@ -351,8 +359,7 @@ func (in *inspector) addUnfit(v *View, why, flags string) {
 	case v.kind == "sink":
 		v.addWith(runbook.ViewMisfit, Bad, why+" Build a higher version.", "")
 	default: // a higher version of an applier would apply the log to the same tables again
-		const remedy = " Rebuild it in a new schema or database. This shows the partitions that don't fit:"
-		v.addWith(runbook.ViewMisfit, Bad, why+remedy, fmt.Sprintf("waltz view check %s %s", v.flags, cmp.Or(in.o.LogFlags, unknownLog)))
+		v.addWith(runbook.ViewMisfit, Bad, why+" Rebuild it in a new schema or database.", "")
 	}
 }
 

@@ -31,7 +31,11 @@ func TestALowLevelViewThatIsAheadNeedsNewTables(t *testing.T) {
 	require.NoError(t, sqldb.Exec(t.Context(), db, "UPDATE waltz_high_water_marks SET high_water_mark = 5, stamp = 1"))
 
 	w.await(PartViews, Bad, "Rebuild it in a new schema or database")
-	w.await(PartViews, Bad, "waltz view check --db "+db+" --view stock")
+	check := "waltz view check --db " + db + " --view stock"
+	w.await(PartViews, Bad, check)
+
+	require.NoError(t, sqldb.Exec(t.Context(), db, "UPDATE waltz_high_water_marks SET log_id = 'other'"))
+	require.Contains(t, partOf(w.await(PartViews, Unknown, "another log"), PartViews).Findings[0].Command, check)
 }
 
 func TestATableWithoutTransactionsIsARisk(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
@@ -225,9 +226,12 @@ func TestKeysOfAMovedReactionExpireOnlyWhenSettled(t *testing.T) {
 	moved := post.effect().MovedFrom("test")
 	adopter := mail.start(withLibrary(moved)...)
 	adopter.put(returned{"done"})
-	mail.horizonAt(0)
-	mail.pass(1, 4)
-	mail.awaitKeyRows("waltz.horizon:", 3)
+	mail.horizonAt(1)
+
+	// Record 1 may precede the adoption, and then lacks the reaction. Its key goes last in a sweep by a later record.
+	soon(t, "the adoption", func() bool { return len(mail.logged("waltz.ask:mail::adopted:announce:")) > 0 })
+	mail.pass(2, 5)
+	mail.awaitKeyRows(horizon.Key("mail", 1), 0)
 	require.Zero(t, mail.keyRows("waltz.claim:test:fine:"))
 	require.Equal(t, 1, mail.keyRows("waltz.done:"))
 	require.NoError(t, adopter.stop())

@@ -205,8 +205,14 @@ func TestCommandsOfASinkWorkInTheShellOfTheApplication(t *testing.T) {
 	text := "sink: sales\ntarget: " + db + "\nsource: { log: 'waltz://127.0.0.1:1', record: { n: int64 } }\nviews: [ { table: sale, key: { n: d.n }, count: times } ]\n"
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 
-	for variable, want := range map[string]string{"": "", db: "", "sqlite://" + dir + "/app.db": " --db " + db} {
-		source := Source{Sink: file, File: sinkfile.File{}, environ: []string{"WALTZ_DB=" + variable}}
+	for variable, want := range map[string]string{
+		"WALTZ_DB=":                            "",
+		"WALTZ_DB=" + db:                       "",
+		"WALTZ_DB=sqlite://" + dir + "/app.db": " --db " + db,
+		"WALTZ_LOG=waltz://127.0.0.1:1":        "",
+		"WALTZ_LOG=waltz://localhost:1":        " --log waltz://127.0.0.1:1",
+	} {
+		source := Source{Sink: file, File: sinkfile.File{}, environ: []string{variable}}
 		sink, err := source.Load()
 		require.NoError(t, err)
 		require.Equal(t, "waltz sink run "+file+want, source.withAddresses(sink, unknownLog).Command("run"))

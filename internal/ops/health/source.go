@@ -72,23 +72,29 @@ func (s Source) Command(name string) string {
 }
 
 // withAddresses returns a source whose commands name the log and the database if the sink's file does not.
-// A database with a secret is left to WALTZ_DB. If that variable has another database than the file, such as the
-// application's, the commands name the sink's, because they would otherwise refuse to choose.
+// A database with a secret is left to WALTZ_DB. If a variable has another address than the file, such as the
+// application's database, the commands name the sink's, because they would otherwise refuse to choose.
 func (s Source) withAddresses(sink sinkstate.Sink, logFlags string) Source {
 	log, db := sink.Written()
 	otherLog, otherDB := s.File.Overrides()
 	if log == "" || otherLog {
 		s.logFlags = " " + logFlags
+	} else if s.contradicts("WALTZ_LOG", log) {
+		s.logFlags = " --log " + shell.AddressWord("LOG", log, s.environ)
 	}
 
-	contradicted := db != "" && slices.ContainsFunc(s.environ, func(variable string) bool {
-		address, is := strings.CutPrefix(variable, "WALTZ_DB=")
-		return is && address != "" && address != db
-	})
-	if db == "" && isPlain(sink.DB()) || otherDB || contradicted {
+	if db == "" && isPlain(sink.DB()) || otherDB || s.contradicts("WALTZ_DB", db) {
 		s.dbFlags = " " + dbFlag(viewdb.Place{Address: sink.DB()}, s.environ...)
 	}
 	return s
+}
+
+// contradicts reports whether a variable and the file both have an address, and the two differ.
+func (s Source) contradicts(variable, written string) bool {
+	return written != "" && slices.ContainsFunc(s.environ, func(entry string) bool {
+		address, is := strings.CutPrefix(entry, variable+"=")
+		return is && address != "" && address != written
+	})
 }
 
 // isPlain reports whether an address has no place for a secret.

@@ -233,7 +233,7 @@ func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) e
 	return cmp.Or(err, v.addEngineRisk(ctx, db))
 }
 
-// addEngineRisk names a table that a rollback would not undo. Only a sink knows which tables it writes, and checks those.
+// addEngineRisk names the tables that a rollback would not undo. Only a sink knows which tables it writes, and checks those.
 func (v *View) addEngineRisk(ctx context.Context, db viewdb.DB) error {
 	if v.kind == "sink" {
 		return nil
@@ -241,9 +241,10 @@ func (v *View) addEngineRisk(ctx context.Context, db viewdb.DB) error {
 
 	tables, err := db.Catalog().NonTransactional(ctx)
 	if len(tables) > 0 {
-		const text = "In its database, the table %s has the engine %s, which has no transactions. " +
+		const text = "Its database has tables without transactions, such as %s. " +
 			"If a handler writes such a table, a crash or a retry applies events twice: convert it to InnoDB, or move it to another database."
-		v.risk(fmt.Sprintf(text, tables[0].Table, tables[0].Engine))
+		names := xslices.Map(tables, func(t sqlcatalog.TableEngine) string { return t.Table + " (" + t.Engine + ")" })
+		v.risk(fmt.Sprintf(text, strings.Join(names[:min(len(names), 10)], ", ")))
 	}
 	return err
 }

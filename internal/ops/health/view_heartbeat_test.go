@@ -48,7 +48,8 @@ func TestATableWithoutTransactionsIsARisk(t *testing.T) {
 	require.NoError(t, view.Close())
 
 	require.NoError(t, sqldb.Exec(t.Context(), db, "CREATE TABLE totals (cents bigint) ENGINE=MyISAM"))
-	require.Contains(t, fmt.Sprint(w.now().Risks), "the table totals has the engine MyISAM")
+	require.NoError(t, sqldb.Exec(t.Context(), db, "CREATE TABLE visits (n bigint) ENGINE=MEMORY"))
+	require.Contains(t, fmt.Sprint(w.now().Risks), "totals (MyISAM), visits (MEMORY)")
 
 	require.NoError(t, sqldb.Exec(t.Context(), db, "ALTER TABLE totals ENGINE=InnoDB"))
 	require.NotContains(t, fmt.Sprint(w.now().Risks), "totals")

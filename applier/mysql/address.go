@@ -96,13 +96,17 @@ type session struct {
 // and is never shortened or rounded. The guard of an upsert needs that for all tables.
 const strictMode = "STRICT_TRANS_TABLES,STRICT_ALL_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION"
 
+// isDriverForm reports whether an address looks like user:password@tcp(host)/database. The URL parser's advice to
+// escape characters would not help there.
+func isDriverForm(addr string) bool {
+	return !strings.Contains(addr, "://") || strings.Contains(addr, "@tcp(") || strings.Contains(addr, "@unix(")
+}
+
 // parse parses mysql://user:password@host:port/database?parameters. Its error lists
 // all mistakes.
 func parse(addr string) (*address, error) {
-	// The driver's own form, user:password@tcp(host)/database, is no URL, but escaping would not make it one.
-	isDriverForm := !strings.Contains(addr, "://") || strings.Contains(addr, "@tcp(") || strings.Contains(addr, "@unix(")
 	u, err := safeurl.Parse(addr)
-	if err != nil && !isDriverForm {
+	if err != nil && !isDriverForm(addr) {
 		return nil, fmt.Errorf("address of a database: %w", err)
 	}
 	if err != nil || !IsURL(addr) || u.Opaque != "" {

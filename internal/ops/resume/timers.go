@@ -22,7 +22,8 @@ import (
 // follow-up, and only that may cancel the timer.
 const chainMax = 8
 
-// isTimer also knows the timers in columns and the schedules of earlier releases, which mark no timer: those have no kind.
+// isTimer reports whether time starts the tasks of a reaction. Earlier releases do not publish the field Timer. Their
+// schedules and timers in columns are still recognized, because no kind of event causes them.
 func isTimer(r contract.Reaction) bool { return r.Timer || r.Kind == reaction.NoHeader }
 
 // addTimersOfLog adds the timers of all services to those that are paused, because a promotion lets all of them run.

@@ -164,6 +164,13 @@ func ReasonOf(err error) (Reason, bool) {
 	return e.Reason, true
 }
 
+// ErrOpening is why a server refuses calls for a partition that it has just got, until its first attempt to open it ends.
+var ErrOpening = errors.New("it is being opened")
+
+// SaysOpening reports whether a client's error comes from [ErrOpening]. The contract has no reason for it, but servers
+// send its text.
+func SaysOpening(err error) bool { return strings.Contains(err.Error(), ErrOpening.Error()) }
+
 // Status turns an error into what a gRPC handler returns. A refusal keeps all its fields,
 // as a detail of the status. If the caller's context ended, the status says so.
 func Status(err error) error {

@@ -193,7 +193,7 @@ func (p *Partition) whyNot() *closure {
 	if c := p.closed.Load(); c != nil {
 		return c
 	}
-	return &closure{err: errOpening}
+	return &closure{err: wire.ErrOpening}
 }
 
 // Ready returns nil if the partition is open. Otherwise it returns why not. The error is
@@ -348,7 +348,4 @@ func (p *Partition) pause(d time.Duration) bool {
 	}
 }
 
-var (
-	errClosing = errors.New("partition is being closed")
-	errOpening = errors.New("it is being opened")
-)
+var errClosing = errors.New("partition is being closed")

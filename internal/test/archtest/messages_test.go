@@ -18,7 +18,7 @@ var messageReaders = []string{
 	"applier/foreign.go", "deploy/grants.go", "ownsql/misfit.go", "sqlite/faults.go", "/detach.go", "/blame.go", "zk/link.go", "sqlviews/errors.go", "viewdb/viewdb.go",
 	"sqlcatalog/missing.go", "serve/run.go",
 	// gRPC or a driver passes only the text on, and the same package writes that text.
-	"secure/errors.go", "sqlviews/postgres.go",
+	"secure/errors.go", "sqlviews/postgres.go", "rpc/wire/errors.go",
 	// They only avoid saying something twice.
 	"replication/trouble.go", "captured/replace.go",
 	// They name the variable or the file that has set the flag with which a message begins.

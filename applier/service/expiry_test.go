@@ -353,6 +353,7 @@ func TestKeysOfOtherServicesLeaveTheView(t *testing.T) {
 		s.horizonAt(1)
 		s.pass(2, 3)
 		s.awaitKeyRows(horizon.Key(s.Name, 0), 0)
+		s.awaitKeyRows(horizon.RecordPrefix, 3)
 		stay := s.sql("SELECT business_key FROM waltz_keys WHERE transaction_id < 5 ORDER BY 1")
 		require.Equal(t, []string{task("test"), "zoo import:1"}, stay)
 	})

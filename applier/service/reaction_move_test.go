@@ -228,10 +228,12 @@ func TestKeysOfAMovedReactionExpireOnlyWhenSettled(t *testing.T) {
 	adopter.put(returned{"done"})
 	mail.horizonAt(1)
 
-	// Record 1 may precede the adoption, and then lacks the reaction. Its key goes last in a sweep by a later record.
+	// Record 1 may precede the adoption, and then does not list the reaction. So the test waits for a later sweep,
+	// whose last step deletes the key of record 1.
 	soon(t, "the adoption", func() bool { return len(mail.logged("waltz.ask:mail::adopted:announce:")) > 0 })
 	mail.pass(2, 5)
 	mail.awaitKeyRows(horizon.Key("mail", 1), 0)
+	mail.awaitKeyRows("waltz.horizon:", 3)
 	require.Zero(t, mail.keyRows("waltz.claim:test:fine:"))
 	require.Equal(t, 1, mail.keyRows("waltz.done:"))
 	require.NoError(t, adopter.stop())

@@ -180,8 +180,9 @@ func (s server) numbered(e *mysql.MySQLError) applier.Fault {
 // string. For other errors it returns "".
 func characterSetRemedy(e *mysql.MySQLError) string {
 	stored := e.Number == 1366 && strings.HasPrefix(e.Message, "Incorrect string value")
-	compared := (e.Number == 1267 || e.Number == 3988) && strings.Contains(e.Message, "utf8mb3")
-	if !stored && !compared {
+	compared := e.Number == 1267 && strings.Contains(e.Message, "COERCIBLE") // with a value, and not with another column
+	converted := e.Number == 3854 || e.Number == 3988
+	if !stored && !compared && !converted {
 		return ""
 	}
 	return " (a string must be valid UTF-8, and its column needs the character set utf8mb4: use ALTER TABLE … CONVERT TO CHARACTER SET utf8mb4 COLLATE …)"

@@ -49,7 +49,7 @@ func TestNaNAndInfinityAreErrorsOfTheData(t *testing.T) {
 
 func TestANarrowCharacterSetHasARemedy(t *testing.T) {
 	s := newSets(t, servers.MariaDB(t).NewDatabase(t))
-	_, err := s.db.Exec("CREATE TABLE t (name varchar(20) CHARACTER SET utf8mb3, n int)")
+	_, err := s.db.Exec("CREATE TABLE t (name varchar(20) CHARACTER SET utf8mb3, city varchar(20) CHARACTER SET latin1, n int)")
 	require.NoError(t, err)
 	faultText := func(query string) string {
 		f, is := s.d.Fault(s.apply(t.Context(), func(ctx context.Context, tx *Tx) error {
@@ -62,5 +62,6 @@ func TestANarrowCharacterSetHasARemedy(t *testing.T) {
 
 	require.Contains(t, faultText("INSERT INTO t (name) VALUES (?)"), "CONVERT TO CHARACTER SET utf8mb4")
 	require.Contains(t, faultText("DELETE FROM t WHERE name = ?"), "CONVERT TO CHARACTER SET utf8mb4")
+	require.Contains(t, faultText("DELETE FROM t WHERE city = ?"), "CONVERT TO CHARACTER SET utf8mb4")
 	require.NotContains(t, faultText("INSERT INTO t (n) VALUES (?)"), "utf8mb4")
 }

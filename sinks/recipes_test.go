@@ -123,9 +123,10 @@ func TestTheRecipesForReports(t *testing.T) {
 		query := "SELECT count(" + reportRecipe(r.T, "a / nullif(b, 0)") + ") AS x FROM sale"
 		want := "{ v: [{ x: 1 }] }"
 		if r.dialect() == sqldialect.MySQL {
-			query = fmt.Sprintf("SELECT sum(%s) AS quotients, %s * 2 AS average, %s * 2 AS deviation, %s AS share FROM sale", reportRecipe(r.T, "CAST(a / b AS decimal(20, 6))"),
-				reportRecipe(r.T, "CAST(sum(n) / count(n) AS decimal(20, 6))"), reportRecipe(r.T, "stddev(CAST(n AS double))"), reportRecipe(r.T, "round(100 * sum(a) / sum(b), 2)"))
-			want = "{ v: [{ quotients: 0.333333, average: 30.000000, deviation: 10, share: 50.00 }] }"
+			query = fmt.Sprintf("SELECT sum(%s) AS quotients, sum(%s) AS finer, %s * 2 AS average, %s * 2 AS deviation, %s AS share FROM sale",
+				reportRecipe(r.T, "CAST(a / b AS decimal(20, 4))"), reportRecipe(r.T, "CAST(CAST(a AS decimal(20, 6)) / b AS decimal(20, 6))"),
+				reportRecipe(r.T, "CAST(sum(n) / count(n) AS decimal(20, 4))"), reportRecipe(r.T, "stddev(CAST(n AS double))"), reportRecipe(r.T, "round(100 * sum(a) / sum(b), 2)"))
+			want = "{ v: [{ quotients: 0.3333, finer: 0.333333, average: 30.0000, deviation: 10, share: 50.00 }] }"
 		}
 		r.passes(fmt.Sprintf(recipeTables, want) + fmt.Sprintf("derived: [{ view: v, materialized: true, sql: %q }]", query))
 	})

@@ -104,8 +104,10 @@ func (s *sets) outcome(t require.TestingT, all []call) []string {
 		seen = []string{fmt.Sprint("failed, and would be tried again: ", f.Class.Transient())}
 	}
 
+	// MySQL 9 has no md5. The digest is short, because group_concat cuts a long result.
+	const digest = "left(sha2(b, 256), 16)"
 	var rows sql.NullString
-	require.NoError(t, s.db.QueryRow("SELECT group_concat(concat_ws(' ', id, n, md5(b), `;?`) ORDER BY id, n, md5(b)) FROM v").Scan(&rows))
+	require.NoError(t, s.db.QueryRow("SELECT group_concat(concat_ws(' ', id, n, "+digest+", `;?`) ORDER BY id, n, "+digest+") FROM v").Scan(&rows))
 	return append(seen, rows.String)
 }
 

@@ -24,6 +24,9 @@ import (
 // Unlike Append, it never sends a transaction again, because that could change the order. After an
 // error, read the log to see what is missing. Give each transaction a write lock of its own, so that a
 // message that arrives late commits nothing twice. The [Hooks] are not called.
+//
+// It returns [ErrUnavailable] while the partition is being opened, as may happen just after [Dial]
+// to a log in PostgreSQL. So begin a load with [Client.HighWaterMark], which waits for that.
 func (c *Client) AppendBatch(ctx context.Context, p Partition, txs []Transaction) ([]ID, error) {
 	if len(txs) == 0 {
 		return nil, nil

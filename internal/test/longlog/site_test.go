@@ -51,6 +51,10 @@ func (s site) seed(count int, edit func(n int, t *transfer)) {
 	require.NoError(s.t, err)
 	defer log.Close()
 
+	// This waits until the partition is open, which AppendBatch does not.
+	_, err = log.HighWaterMark(s.t.Context(), 0)
+	require.NoError(s.t, err)
+
 	source := rand.NewChaCha8([32]byte{})
 	random := rand.New(source)
 	var batch []waltz.Transaction

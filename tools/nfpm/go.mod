@@ -2,7 +2,7 @@
 // the linters' dependencies.
 module github.com/waltz-log/waltz/tools/nfpm
 
-go 1.26.4
+go 1.27.0
 
 tool github.com/goreleaser/nfpm/v2/cmd/nfpm
 

@@ -7,7 +7,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 )
 
 // Sleep waits for d, or until ctx ends. If ctx has ended, Sleep returns its cause.
@@ -33,7 +33,12 @@ type Backoff struct {
 
 // Next returns the next pause.
 func (b *Backoff) Next() time.Duration {
-	b.pauses.InitialInterval = min(b.Min, b.Max)
+	first := min(b.Min, b.Max)
+	if first <= 0 {
+		return 0 // the library would take its default of half a second
+	}
+
+	b.pauses.InitialInterval = first
 	b.pauses.MaxInterval = b.Max
 	b.pauses.Multiplier = cmp.Or(b.Factor, 2)
 	b.pauses.RandomizationFactor = b.Jitter
@@ -44,4 +49,4 @@ func (b *Backoff) Next() time.Duration {
 func (b *Backoff) Wait(ctx context.Context) error { return Sleep(ctx, b.Next()) }
 
 // Reset makes Min the next pause again.
-func (b *Backoff) Reset() { b.pauses.Reset() }
+func (b *Backoff) Reset() { b.pauses = backoff.ExponentialBackOff{} }

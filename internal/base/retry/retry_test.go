@@ -20,6 +20,8 @@ func TestPausesGrowUpToTheLimit(t *testing.T) {
 		{retry.Backoff{Min: 10, Max: 50}, []time.Duration{10, 20, 40, 50, 50}},
 		{retry.Backoff{Min: 100, Max: 300, Factor: 1.5}, []time.Duration{100, 150, 225, 300}},
 		{retry.Backoff{Min: 70, Max: 50}, []time.Duration{50, 50}},
+		{retry.Backoff{Max: time.Second}, []time.Duration{0, 0}},
+		{retry.Backoff{Min: time.Millisecond, Max: time.Second}, []time.Duration{time.Millisecond, 2 * time.Millisecond}},
 	} {
 		for range 2 {
 			c.backoff.Reset()

@@ -274,7 +274,7 @@ func TestArrowsNameRealPackages(t *testing.T) {
 // else. Think twice before you add one.
 var lightModules = []string{
 	module,
-	"github.com/cenkalti/backoff/v5",
+	"github.com/cenkalti/backoff/v7",
 	"github.com/klauspost/cpuid/v2", // xxh3's
 	"github.com/zeebo/xxh3",
 	"golang.org/x/net",

@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // depthMax is the number of levels of records and lists that are looked at.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 	"github.com/zeebo/xxh3"
 
 	"github.com/waltz-log/waltz/internal/text/textfile"

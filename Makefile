@@ -148,7 +148,7 @@ docs-reference: ## regenerate the manual's references of commands, metrics, aler
 
 .PHONY: vulncheck
 vulncheck: ## known vulnerabilities in dependencies (needs vuln.go.dev; not part of .ci/run)
-	go run golang.org/x/vuln/cmd/govulncheck@v1.1.4 $(PKGS)
+	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(PKGS)
 
 .PHONY: bench
 bench: build ## measure appends and reads on one node (BENCHFLAGS)

@@ -3,8 +3,8 @@
 # package with npm, and unpacks the script into a cache folder.
 set -euo pipefail
 
-version=4.14.1
-sum=e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745
+version=4.14.2
+sum=e371a5d1ea99627ab4c1a55c4bcea983e309887f5e86d91472c28a56c84f4d5c
 
 if [ "$(id -u)" -eq 0 ]; then cache=/var/cache; else cache=${XDG_CACHE_HOME:-$HOME/.cache}; fi
 axe=$cache/waltz-axe-$version.js

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Installs the programs that the tests need: a C compiler (for the race detector),
-# PostgreSQL, PgBouncer, MariaDB, ZooKeeper, nginx, Python, Node and curl. If it can't install them, it
-# says what to install.
+# PostgreSQL, PgBouncer, MariaDB, ZooKeeper, nginx, Python and curl. If it can't install them, it
+# says what to install. It only checks for Node, because Debian's is too old.
 # With the argument quick or demo, it installs only what make test and make demo-cluster need: PostgreSQL, MariaDB and ZooKeeper.
-# With the argument browser, it also installs Chromium and npm, for the tests of pages.
+# With the argument browser, it also installs Chromium, for the tests of pages.
 # With the argument broker, it also installs NATS.
 # With the argument arm64, it also installs qemu-user. With windows, it also installs debootstrap, for scripts/get-wine.sh.
 # With the argument units, it also installs systemd, for systemd-analyze.
@@ -12,12 +12,18 @@
 # starts and enables no services, and services that are running go on.
 set -euo pipefail
 
+fail() {
+	printf '%s\n' "$@" >&2
+	exit 1
+}
+
 need=()                                   # Debian packages to install
 have_postgres() { compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || command -v postgres >/dev/null; }
 have_compiler() { command -v "${CC:-gcc}" >/dev/null || command -v cc >/dev/null; }
 have_pgbouncer() { [ -x /usr/sbin/pgbouncer ] || command -v pgbouncer >/dev/null; }
 have_mariadb() { command -v mariadbd >/dev/null || [ -x /usr/sbin/mariadbd ]; }
 have_nginx() { [ -x /usr/sbin/nginx ] || command -v nginx >/dev/null; }
+have_node() { node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' 2>/dev/null; }
 have_zookeeper() { [ -f /usr/share/java/zookeeper.jar ] && command -v java >/dev/null; }
 
 have_postgres || need+=(postgresql)
@@ -31,14 +37,13 @@ demo) ;;
 	have_pgbouncer || need+=(pgbouncer)
 	have_nginx || need+=(nginx)
 	python3 -c 'import sqlite3, http.client' 2>/dev/null || need+=(python3)
-	node -e 'fetch' 2>/dev/null || need+=(nodejs) # 18 or later
+	have_node || fail "The tests need Node 26 or later in PATH, and Debian's package is older. Install it from nodejs.org or conda-forge, then run this again."
 	command -v curl >/dev/null || need+=(curl)
 	command -v sqlite3 >/dev/null || need+=(sqlite3)
 	;;
 esac
 if [ "${1:-}" = browser ]; then
 	command -v chromium >/dev/null && command -v chromedriver >/dev/null || need+=(chromium chromium-driver fonts-dejavu-core)
-	command -v npm >/dev/null || need+=(npm)
 fi
 if [ "${1:-}" = broker ]; then
 	[ -x /usr/sbin/nats-server ] || command -v nats-server >/dev/null || need+=(nats-server)
@@ -54,11 +59,6 @@ if [ "${1:-}" = units ]; then
 fi
 [ ${#need[@]} -gt 0 ] || exit 0
 
-fail() {
-	printf '%s\n' "$@" >&2
-	exit 1
-}
-
 # Ubuntu has no such packages, only a snap.
 if [[ " ${need[*]} " == *" chromium "* ]] && ! grep -qx 'ID=debian' /etc/os-release 2>/dev/null; then
 	fail "The tests of the console need chromium and chromedriver in PATH. Install them, then run this again."
@@ -67,7 +67,7 @@ fi
 command -v apt-get >/dev/null || fail \
 	"The tests need, and this system has no apt-get to install it with: ${need[*]}" \
 	"make test and make demo-cluster need the programs of PostgreSQL and MariaDB, and ZooKeeper 3.8 with Java" \
-	"(zookeeper.jar in /usr/share/java). The other tests also need a C compiler, Python 3, Node 18, curl, nginx and PgBouncer." \
+	"(zookeeper.jar in /usr/share/java). The other tests also need a C compiler, Python 3, Node 26, curl, nginx and PgBouncer." \
 	"Install them, then run this again."
 
 as_root=()

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Runs a linter in its pinned version. It takes conda-forge's build if it can, because compiling takes minutes.
+# golangci-lint must be built with a Go that is at least as new as the one in go.mod.
 #
 #   scripts/linter.sh golangci-lint|buf [ARGUMENT...]
 set -euo pipefail
 
 case ${1:-} in
-golangci-lint) version=2.12.2 package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
+golangci-lint) version=2.16.0 package=github.com/golangci/golangci-lint/v2/cmd/golangci-lint ;;
 buf) version=1.66.0 package=github.com/bufbuild/buf/cmd/buf ;;
 *) echo "usage: $0 golangci-lint|buf [ARGUMENT...]" >&2; exit 2 ;;
 esac

@@ -22,7 +22,7 @@ jobs:
     runs-on: ubuntu-latest
     # The scripts install Debian's packages, and some tests mount file systems.
     container: &debian
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --privileged --tmpfs /dev/shm:rw,exec,size=8g
     timeout-minutes: 30
     strategy:
@@ -46,6 +46,10 @@ jobs:
           key: go-${{ matrix.part }}-${{ hashFiles('**/go.sum') }}
           restore-keys: go-${{ matrix.part }}-
       - uses: mamba-org/setup-micromamba@v2
+      - &node
+        uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: .ci/run ${{ matrix.part }}
 
   # This does nothing while the version has the suffix -dev.
@@ -83,6 +87,7 @@ jobs:
       - *checkout
       - *trust
       - uses: mamba-org/setup-micromamba@v2
+      - *node
       - run: make check PART=${{ matrix.part }}
 
   vulncheck:

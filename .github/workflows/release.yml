@@ -34,7 +34,7 @@ jobs:
       - if: steps.prepare.outputs.tag != ''
         uses: actions/setup-go@v5
         with:
-          go-version: "1.26" # go.mod names 1.26.0, which lacks the later security fixes
+          go-version: "1.27" # go.mod names 1.27.0, which lacks the later security fixes
           check-latest: true
           cache: false
       - if: steps.prepare.outputs.tag != ''

@@ -41,7 +41,7 @@ func TestFailedPartRunsAgain(t *testing.T) {
 	require.NoError(t, os.Mkdir("a", 0o755))
 	for name, text := range map[string]string{
 		".gitignore": "/bin/",
-		"go.mod":     "module example.com/m\ngo 1.26",
+		"go.mod":     "module example.com/m\ngo 1.27",
 		"a/a_test.go": "package a // has a long form: testrun" + ".Soak\n" +
 			`import ("os"; "testing")` + "\n" +
 			`func TestBad(t *testing.T) { t.Run("long", func(t *testing.T) { if os.Getenv("WALTZ_SOAK") != "" { t.Fail() } }) }` + "\n" +

@@ -13,5 +13,5 @@ import (
 func TestFollowBoundsItsQueue(t *testing.T) {
 	testrun.NeedsProgram(t, "node")
 	out, err := exec.CommandContext(t.Context(), "node", "testdata/slow_handler.mjs").CombinedOutput()
-	require.NoError(t, err, "it needs Node 18, which make install-deps installs: %s", out)
+	require.NoError(t, err, "it needs Node 26: %s", out)
 }

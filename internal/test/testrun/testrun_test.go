@@ -41,7 +41,7 @@ func enterSample(t *testing.T) {
 	require.NoError(t, os.CopyFS(dir+"/scripts", os.DirFS("../../../scripts")))
 	t.Chdir(dir)
 
-	write(t, "go.mod", "module "+module+"\ngo 1.26\n")
+	write(t, "go.mod", "module "+module+"\ngo 1.27\n")
 	write(t, "sample/sample_test.go", sampleTests)
 	write(t, "cmd/waltz/main.go", "package main\nfunc main() {}\n")
 	write(t, "examples/ledger/main.go", "package main\nfunc main() {}\n")

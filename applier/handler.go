@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -38,7 +39,7 @@ type Handler[Tx any] struct {
 // is rolled back. See [Policy] for what happens then.
 func On[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, r waltz.Record[T]) error) Handler[Tx] {
 	return Handler[Tx]{
-		headers: []waltz.Header{kind.Header}, kind: kind.Name, shape: shapeOf(kind),
+		headers: []waltz.Header{kind.Header}, kind: kind.Name, shape: shapeOf(kind), wrong: checkTags(kind),
 		bucket: func() bucket[Tx] { return &singles[T, Tx]{records[T]{kind: kind}, apply} },
 	}
 }
@@ -50,7 +51,7 @@ func On[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, r 
 // divides the batch to find the transaction that is wrong.
 func OnBatch[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, rs []waltz.Record[T]) error) Handler[Tx] {
 	return Handler[Tx]{
-		headers: []waltz.Header{kind.Header}, kind: kind.Name, shape: shapeOf(kind), batched: true,
+		headers: []waltz.Header{kind.Header}, kind: kind.Name, shape: shapeOf(kind), wrong: checkTags(kind), batched: true,
 		bucket: func() bucket[Tx] { return &runs[T, Tx]{records[T]{kind: kind}, apply} },
 	}
 }
@@ -125,10 +126,25 @@ func (h Handler[Tx]) FromNowOn() Handler[Tx] {
 
 // shapeOf returns the fields of a kind, or nil if it has a codec of its own.
 func shapeOf[T any](kind waltz.Kind[T]) *shape.Shape {
-	if kind.Codec != nil && kind.Codec != waltz.JSON[T]() {
+	if !isJSON(kind) {
 		return nil
 	}
 	return shape.Of(reflect.TypeFor[T](), true)
+}
+
+func isJSON[T any](kind waltz.Kind[T]) bool {
+	return kind.Codec == nil || kind.Codec == waltz.JSON[T]()
+}
+
+// checkTags refuses a kind at the start if none of its transactions could be decoded.
+func checkTags[T any](kind waltz.Kind[T]) error {
+	if !isJSON(kind) {
+		return nil
+	}
+	if err := jsontype.CheckTags(reflect.TypeFor[T]()); err != nil {
+		return fmt.Errorf("kind %q: %w", kind.Name, err)
+	}
+	return nil
 }
 
 // checkFields returns the fields of some data, or an [ErrOutdated] if the handler neither knows nor ignores one.

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"reflect"
 
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -14,12 +16,17 @@ type Codec[T any] interface {
 	Decode(data []byte, v *T) error
 }
 
-// JSON returns a codec that uses encoding/json.
+// JSON returns a codec that uses encoding/json. It refuses a type with a tag whose meaning has changed
+// with Go 1.27: a name with a symbol or a combining mark, such as price€, and the options embed and format.
 func JSON[T any]() Codec[T] { return jsonCodec[T]{} }
 
 type jsonCodec[T any] struct{}
 
 func (jsonCodec[T]) Encode(v T) ([]byte, error) {
+	if err := jsontype.CheckTags(reflect.TypeFor[T]()); err != nil {
+		return nil, err
+	}
+
 	var data bytes.Buffer
 	encoder := json.NewEncoder(&data)
 	encoder.SetEscapeHTML(false) // the escapes can triple the size of HTML
@@ -27,7 +34,12 @@ func (jsonCodec[T]) Encode(v T) ([]byte, error) {
 	return bytes.TrimSuffix(data.Bytes(), []byte("\n")), err
 }
 
-func (jsonCodec[T]) Decode(data []byte, v *T) error { return json.Unmarshal(data, v) }
+func (jsonCodec[T]) Decode(data []byte, v *T) error {
+	if err := jsontype.CheckTags(reflect.TypeFor[T]()); err != nil {
+		return err
+	}
+	return json.Unmarshal(data, v)
+}
 
 // Kind declares one kind of transaction: its header, its name for logs and errors,
 // and its codec. Writers, readers, subscriptions and apply functions all use the same

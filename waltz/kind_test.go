@@ -39,3 +39,15 @@ func TestLockIDs(t *testing.T) {
 	require.Equal(t, LockWrite, id.Write().Mode)
 	require.Equal(t, LockAppend, id.Append().Mode)
 }
+
+// Go 1.26 stored this field as Price, which Go 1.27 would not find.
+func TestJSONRefusesATagWithANewMeaning(t *testing.T) {
+	type priced struct {
+		Price int `json:"price€"`
+	}
+	kind := NewKind[priced]("priced")
+
+	_, err := kind.Decode(Committed{Header: kind.Header, Data: []byte(`{"Price":5}`)})
+	require.ErrorContains(t, err, "the field Price of waltz.priced")
+	require.ErrorContains(t, kind.Put(&Transaction{}, priced{5}), "remove the name")
+}

@@ -86,10 +86,14 @@ func readBody(r *http.Request, fields ...field) error {
 
 // notObject says why a body is not a JSON object, for people who don't know Go.
 func notObject(d *json.Decoder, err error) string {
+	// After Decoder.More has met the end, only this text tells of it.
+	syntax, _ := errors.AsType[*json.SyntaxError](err)
+	endedEarly := syntax != nil && syntax.Error() == "unexpected end of JSON input"
+
 	switch {
 	case errors.Is(err, io.EOF) && d.InputOffset() == 0:
 		return "the body is empty"
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), endedEarly:
 		return "it ends in the middle"
 	}
 	return strings.TrimPrefix(err.Error(), "json: ")

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 )
 
 // Loss is something in a type that JSON does not keep.
@@ -20,6 +22,9 @@ type Loss struct {
 // Losses returns what values of a type lose as JSON.
 func Losses(t reflect.Type) []Loss {
 	c := checker{seen: map[reflect.Type]bool{}}
+	if err := jsontype.CheckTags(t); err != nil {
+		c.lose(true, "%v", err)
+	}
 	c.check(t, t.Kind() == reflect.Struct)
 	return c.found
 }
@@ -39,7 +44,7 @@ func (c *checker) check(t reflect.Type, top bool) {
 	}
 	c.seen[t] = true
 	switch kind := t.Kind(); {
-	case encodesItself(t):
+	case jsontype.EncodesItself(t):
 		c.checkEmbedded(t)
 	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
 		c.check(t.Elem(), false)
@@ -63,7 +68,7 @@ func (c *checker) checkEmbedded(t reflect.Type) {
 		return
 	}
 	for f := range t.Fields() {
-		if !f.Anonymous || f.Type.Kind() != reflect.Struct || !encodesItself(f.Type) {
+		if !f.Anonymous || f.Type.Kind() != reflect.Struct || !jsontype.EncodesItself(f.Type) {
 			continue
 		}
 		whole, err := encoded(reflect.New(t))
@@ -99,7 +104,7 @@ func differ(a, b reflect.Value) (path string, differs bool) {
 		return differ(a.Elem(), b.Elem())
 	case t == reflect.TypeFor[time.Time]() && a.CanInterface():
 		return "", !a.Interface().(time.Time).Equal(b.Interface().(time.Time))
-	case t.PkgPath() != "" && a.CanInterface() && encodesItself(t):
+	case t.PkgPath() != "" && a.CanInterface() && jsontype.EncodesItself(t):
 		return "", differEncoded(a, b)
 	case t.Kind() == reflect.Struct:
 		return differFields(a, b)
@@ -156,7 +161,7 @@ func Tagged(t reflect.Type, word string) string { return tagged(t, word, map[ref
 
 func tagged(t reflect.Type, word string, seen map[reflect.Type]bool) string {
 	t = pointee(t)
-	if seen[t] || encodesItself(t) {
+	if seen[t] || jsontype.EncodesItself(t) {
 		return ""
 	}
 	seen[t] = true

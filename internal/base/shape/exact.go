@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 )
 
 // Exact describes a type whose values read back from JSON as they were written, unless a string is
@@ -54,7 +56,7 @@ func (s *Shape) Exact(t reflect.Type) *Exact {
 // ReadBack returns what decoding and scanning a value's JSON would give. It returns false if the
 // caller must decode the JSON instead. e may be nil.
 func (e *Exact) ReadBack(value any, data []byte) (read any, _ Found, certain bool) {
-	if e == nil || bytes.Contains(data, []byte(`\ufffd`)) {
+	if e == nil || HasReplacement(data) {
 		return nil, Found{}, false
 	}
 	if read, certain = e.Copy(value); !certain {
@@ -65,6 +67,11 @@ func (e *Exact) ReadBack(value any, data []byte) (read any, _ Found, certain boo
 	}
 	found := e.shape.Scan(data)
 	return read, found, len(found.Unknown) == 0
+}
+
+// HasReplacement reports whether JSON has U+FFFD, which encoding/json writes for a byte that is not UTF-8.
+func HasReplacement(data []byte) bool {
+	return bytes.Contains(data, []byte("\ufffd")) || bytes.Contains(data, []byte(`\ufffd`))
 }
 
 // Copy returns a value that shares nothing changeable with the given one. It returns false if a
@@ -122,7 +129,7 @@ func partsOf(t reflect.Type, outer []reflect.Type) (_ *parts, exact bool) {
 		}
 		elem, exact := partsOf(t.Elem(), append(outer, t))
 		return &parts{elem: elem}, exact && t.Name() == ""
-	case encodesItself(t), decodesItself(t), t == reflect.TypeFor[json.Number]():
+	case jsontype.EncodesItself(t), jsontype.DecodesItself(t), t == reflect.TypeFor[json.Number]():
 		return nil, false
 	case kind == reflect.Slice:
 		elem, exact := partsOf(t.Elem(), append(outer, t))
@@ -146,7 +153,7 @@ func partsOfStruct(t reflect.Type, outer []reflect.Type) (_ *parts, exact bool) 
 			return nil, false
 		case !f.Anonymous:
 			stored++
-		case f.Type.Kind() == reflect.Struct && tag == "" && !encodesItself(f.Type):
+		case f.Type.Kind() == reflect.Struct && tag == "" && !jsontype.EncodesItself(f.Type):
 			stored += len(members(f.Type, true))
 		default:
 			return nil, false

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 )
 
 // goType describes which JSON a Go type accepts, such as int32, [3]string, map[int64]struct or
@@ -22,7 +24,7 @@ func goType(t reflect.Type, quoted bool, depth int) string {
 		return "any"
 	case t == reflect.TypeFor[json.Number]():
 		return "json.Number"
-	case decodesItself(t):
+	case jsontype.DecodesItself(t):
 		return decoderName(t)
 	case quoted && (kind == reflect.String || kind <= reflect.Float64):
 		return "quoted " + goType(t, false, depth)
@@ -59,8 +61,11 @@ func decoderName(t reflect.Type) string {
 			layout += fmt.Sprintf(" %s %s %q", f.Name, f.Type, f.Tag.Get("json"))
 		}
 	}
-	return fmt.Sprintf("%s#%08x", name, uint32(xxh3.HashString(layout)))
+	return fmt.Sprintf("%s#%08x", name, uint32(xxh3.HashString(storedNames.Replace(layout))))
 }
+
+// storedNames gives json.RawMessage the name that reflection had for it before Go 1.27.
+var storedNames = strings.NewReplacer("encoding/json/jsontext.Value", "encoding/json.RawMessage", "jsontext.Value", "json.RawMessage")
 
 // isDecoder reports whether a Go type has the name and the hash of a type that decodes itself.
 func isDecoder(goType string) bool { return strings.Contains(goType, "#") }

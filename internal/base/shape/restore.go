@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"time"
 	"unsafe"
+
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 )
 
 // Restore returns the value that was read back, plus what was set in the written value and has not
@@ -61,7 +63,7 @@ func (r *restorer) value(written, read reflect.Value) (_ reflect.Value, changed 
 			return r.take(written)
 		}
 		return read, false
-	case !encodesItself(t):
+	case !jsontype.EncodesItself(t):
 		return r.contents(written, read)
 	case redacts(t):
 		return r.take(written)
@@ -212,7 +214,7 @@ func fieldOf(v reflect.Value, i int) reflect.Value {
 
 // redacts reports whether a string type writes the same JSON for different values, such as "***".
 func redacts(t reflect.Type) bool {
-	if t.Kind() != reflect.String || decodesItself(t) {
+	if t.Kind() != reflect.String || jsontype.DecodesItself(t) {
 		return false
 	}
 	return !differEncoded(reflect.ValueOf("one").Convert(t), reflect.ValueOf("another").Convert(t))
@@ -228,7 +230,7 @@ func mayDrop(t reflect.Type, seen map[reflect.Type]bool) bool {
 	}
 	seen[t] = true
 	switch kind := t.Kind(); {
-	case encodesItself(t):
+	case jsontype.EncodesItself(t):
 		return true
 	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
 		return mayDrop(t.Elem(), seen)

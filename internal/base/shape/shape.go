@@ -4,12 +4,11 @@ package shape
 
 import (
 	"cmp"
-	"encoding"
-	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
-	"unicode"
+
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 )
 
 // Field is a field at any depth.
@@ -77,7 +76,7 @@ func (b *builder) node(t reflect.Type, path string) *node {
 		return n
 	}
 	n := &node{path: path}
-	if encodesItself(t) || len(b.fields) > fieldsMax {
+	if jsontype.EncodesItself(t) || len(b.fields) > fieldsMax {
 		return n
 	}
 	if b.asJSON && truncates(t) {
@@ -124,28 +123,13 @@ func pointee(t reflect.Type) reflect.Type {
 	return t
 }
 
-// encodesItself reports whether a type has a method that writes its JSON.
-func encodesItself(t reflect.Type) bool {
-	if t.PkgPath() == "" && t.Kind() != reflect.Struct || reflect.PointerTo(t).NumMethod() == 0 {
-		return false
-	}
-	p := reflect.PointerTo(t)
-	return p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[encoding.TextMarshaler]())
-}
-
-// decodesItself reports whether a type has a method that reads it.
-func decodesItself(t reflect.Type) bool {
-	p := reflect.PointerTo(t)
-	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
-}
-
 // TypeName returns a type as JSON has it, such as "list of number". It ends with "any" if that is not known.
 func TypeName(t reflect.Type) string { return typeName(t, false, 4) }
 
 // typeName names at most depth elements of elements, because a type may be a list of itself.
 func typeName(t reflect.Type, quoted bool, depth int) string {
 	switch t = pointee(t); {
-	case encodesItself(t), decodesItself(t), t.Kind() == reflect.Interface, depth == 0:
+	case jsontype.EncodesItself(t), jsontype.DecodesItself(t), t.Kind() == reflect.Interface, depth == 0:
 		return "any"
 	case quoted, t.Kind() == reflect.String, t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
 		return "text"
@@ -179,7 +163,7 @@ func members(t reflect.Type, asJSON bool) (all []named) {
 		visited[level[0]] = true
 		for f := range level[0].Fields() {
 			name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-			if strings.ContainsFunc(name, notInTags) {
+			if jsontype.WasIgnored(name) {
 				name = ""
 			}
 			if !asJSON {
@@ -197,11 +181,6 @@ func members(t reflect.Type, asJSON bool) (all []named) {
 		}
 	}
 	return all
-}
-
-// notInTags reports whether encoding/json ignores a name with this character.
-func notInTags(r rune) bool {
-	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", r)
 }
 
 // leftOut reports whether a field is left out of the JSON on purpose.

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"encoding/json/jsontext"
+
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 )
 
 // Truncated returns an error if encoding/json would silently truncate some JSON: it drops the
@@ -25,7 +27,7 @@ func (s *Shape) Truncated(data []byte) error {
 // truncates reports whether encoding/json may silently truncate a value for a type.
 func truncates(t reflect.Type) bool {
 	kind := t.Kind()
-	return !decodesItself(t) && (kind == reflect.Array || kind == reflect.Float32 || kind == reflect.Float64)
+	return !jsontype.DecodesItself(t) && (kind == reflect.Array || kind == reflect.Float32 || kind == reflect.Float64)
 }
 
 func (c *scanner) truncated(n *node) error {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"reflect"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 )
 
 // Zones finds the times in values of one type that are in time.Local, and gives them a zone that is
@@ -33,7 +35,7 @@ func zonesOf(t reflect.Type, known map[reflect.Type]*Zones) *Zones {
 	if z, has := known[t]; has {
 		return z
 	}
-	z := &Zones{isTime: isTime(t), opaque: t != reflect.TypeFor[time.Time]() && decodesItself(t), fields: map[int]*Zones{}}
+	z := &Zones{isTime: isTime(t), opaque: t != reflect.TypeFor[time.Time]() && jsontype.DecodesItself(t), fields: map[int]*Zones{}}
 	known[t] = z
 	switch kind := t.Kind(); {
 	case z.isTime:
@@ -110,7 +112,7 @@ type opaqueValue struct {
 // dropsOffset reports whether the value's own JSON lacks the offset of one of its times. Another
 // field of the transaction may have the same moment with an offset.
 func (o *opaqueValue) dropsOffset(at time.Time) bool {
-	if !encodesItself(o.value.Type()) {
+	if !jsontype.EncodesItself(o.value.Type()) {
 		return false
 	}
 	if o.json == nil {

@@ -110,9 +110,11 @@ func (c *Catalog) marshal() []byte {
 }
 
 func compress(text []byte) []byte {
+	const level = 7 // the default leaves text without repetitions, such as hashes, at its full size
+
 	var document bytes.Buffer
-	w := gzip.NewWriter(&document)
-	_, _ = w.Write(text) // a buffer can't fail
+	w, _ := gzip.NewWriterLevel(&document, level) // only an invalid level fails
+	_, _ = w.Write(text)                          // a buffer can't fail
 	_ = w.Close()
 	return document.Bytes()
 }

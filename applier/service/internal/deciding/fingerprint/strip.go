@@ -3,7 +3,6 @@ package fingerprint
 import (
 	"cmp"
 	"encoding"
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -11,6 +10,8 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
+
+	"github.com/waltz-log/waltz/internal/base/jsontype"
 )
 
 // field is a field of a struct, or of one that it embeds.
@@ -76,11 +77,7 @@ func contains(f field, match func(field) bool, seen map[reflect.Type]bool) bool 
 
 // hasOwnJSON reports whether a method chooses the JSON of a type.
 func hasOwnJSON(t reflect.Type) bool {
-	p := reflect.PointerTo(t)
-	return p.NumMethod() > 0 && slices.ContainsFunc([]reflect.Type{
-		reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.Unmarshaler](),
-		reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](),
-	}, p.Implements)
+	return jsontype.EncodesItself(t) || jsontype.DecodesItself(t)
 }
 
 // stripper removes the secrets from decoded JSON.

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -79,7 +78,7 @@ func (k *Kind) LogMistake(log *warnings.Log, err error) {
 // unreadable refuses a transaction that would not read back. Unless a text is not UTF-8, its type
 // is the cause.
 func unreadable(data []byte, about string, err error) error {
-	if bytes.Contains(data, []byte(`\ufffd`)) {
+	if shape.HasReplacement(data) {
 		return Invalid(err)
 	}
 	return Invalid(&Mistake{about, err})

@@ -47,6 +47,11 @@ func parseSpec(expression string) (*cron.SpecSchedule, error) {
 	if strings.Contains(expression, "TZ=") {
 		return nil, errors.New("it has a time zone of its own")
 	}
+	expression, err := withoutWraps(expression)
+	if err != nil {
+		return nil, err
+	}
+
 	const fields = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow
 	parser := cron.MustNewParser(fields | cron.Descriptor | cron.DomL | cron.DowOrDom)
 	schedule, err := parser.WithMaxSearchYears(searchYears).Parse(expression)

@@ -30,7 +30,7 @@ var fields = [...]field{
 }
 
 // Check returns an error if the expression names a time that does not exist. [Parse] accepts such an
-// expression, because released programs have it. The library skips the mistake, or takes another value.
+// expression, because released programs have it. It skips the mistake, or takes another value.
 func (c *Calendar) Check() error {
 	texts := strings.Fields(c.Expression)
 	if len(texts) != len(fields) { // a word such as @daily
@@ -75,8 +75,8 @@ func (f field) check(item string) error {
 	return nil
 }
 
-// countsSundayTwice reports whether a step goes wrong in a range of weekdays that wraps. The library's week
-// has both 7 and 0, so each value after 7 is a day early.
+// countsSundayTwice reports whether a step goes wrong in a range of weekdays that wraps. The week of an
+// expression has both 7 and 0, so each value after 7 is a day early.
 func countsSundayTwice(ends []int, step string) bool {
 	stride, _ := strconv.Atoi(step) // Parse has checked it
 	if slices.IsSorted(ends) || stride <= 1 {

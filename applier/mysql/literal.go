@@ -32,6 +32,9 @@ func appendLiteral(b []byte, value any) ([]byte, error) {
 	case string:
 		return appendText(b, v), nil
 	case json.RawMessage:
+		if v == nil {
+			return append(b, "NULL"...), nil
+		}
 		return appendText(b, string(v)), nil
 	case []byte:
 		if v == nil {

@@ -86,6 +86,7 @@ func describeCommand(t *testing.T, command string) string {
 func helpAsMarkdown(t *testing.T, text string) string {
 	text, flags, _ := strings.Cut(text, "\nFlags:\n")
 	flags, _, _ = strings.Cut(flags, "\n\n")
+	flags = strings.ReplaceAll(flags, "[=true|false]", "") // its bar would end the table's cell
 
 	// Indented lines are aligned for a terminal, so they become code blocks.
 	var page strings.Builder

@@ -40,7 +40,7 @@ func TestOddNamesOfFields(t *testing.T) {
 			*Sale
 			base
 			At    int
-			Euros int32 `json:"amount€"`
+			Euros int32 `json:"größe $"`
 			Dash  int   `json:"-,"` //nolint:staticcheck // the odd name is what is tested
 			Text  int64 `json:",string"`
 			Tree  tree

@@ -235,7 +235,7 @@ func (r *records[T]) add(c waltz.Committed) error {
 
 func (r *records[T]) len() int { return len(r.all) }
 
-func (r *records[T]) at(i int) waltz.Record[T] { return r.all[i] } //nolint:unused // it is called through a generic interface
+func (r *records[T]) at(i int) waltz.Record[T] { return r.all[i] }
 
 func (r *records[T]) reset() {
 	clear(r.all) // so that they don't keep the received data in memory

@@ -73,7 +73,7 @@ func Run(ctx context.Context, o Options) error {
 			o.StopDelay = 0
 		}
 		err := s.drain(running, o)
-		<-failed
+		<-failed //nolint:errcheck // the drain has ended the server
 		return err
 	}, o.Background...)
 }

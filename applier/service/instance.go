@@ -123,12 +123,12 @@ func (s *instance) run(ctx context.Context, stopServer func()) (*loss.Witness, e
 	}
 	if s.lacksLog(ctx) {
 		s.owner.Stop()
-		<-ended // the missing database has caused it
+		<-ended //nolint:errcheck // the missing database has caused it
 		return s.awaitLog(ctx)
 	}
 	if s.hasLost(ctx) {
 		next, err := s.reportLoss(ctx)
-		<-ended // the next instance meets an error again, unless the loss has caused it
+		<-ended //nolint:errcheck // the next instance meets an error again, unless the loss has caused it
 		return next, err
 	}
 

@@ -3,10 +3,10 @@ package gateway
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"testing"
 	"unicode/utf8"
 
-	"encoding/json/jsontext"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/waltz"

@@ -2,11 +2,10 @@ package shape
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"slices"
 	"strings"
 	"sync"
-
-	"encoding/json/jsontext"
 )
 
 // Found says which fields some transactions have.

@@ -2,13 +2,12 @@ package shape
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"math"
 	"reflect"
 	"strconv"
 	"strings"
-
-	"encoding/json/jsontext"
 
 	"github.com/waltz-log/waltz/internal/base/jsontype"
 )

@@ -160,7 +160,7 @@ func TestDeprecatedConfirm(t *testing.T) {
 	promise, err := c.Open(t.Context(), session.Open{Partition: 3, Session: 1})
 	require.NoError(t, err)
 	require.NoError(t, c.Install(t.Context(), session.Install{Partition: 3, Session: 1, Replica: promise.Replica, Last: txn.None}))
-	r := &storagepb.ConfirmRequest{Partition: 3, Session: 1, Incarnation: uint64(promise.Replica.Incarnation), Start: uint64(promise.Replica.Start)}
+	r := &storagepb.ConfirmRequest{Partition: 3, Session: 1, Incarnation: uint64(promise.Replica.Incarnation), Start: uint64(promise.Replica.Start)} //nolint:staticcheck // version 1 of the protocol has this field
 	require.Zero(t, confirmRaw(t, p, "1", r))
 	_, err = c.Open(t.Context(), session.Open{Partition: 3, Session: 2})
 	require.NoError(t, err)

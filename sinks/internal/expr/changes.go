@@ -2,11 +2,10 @@ package expr
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"strings"
-
-	"encoding/json/jsontext"
 
 	"github.com/waltz-log/waltz/sinks/internal/debezium"
 )

@@ -2,6 +2,7 @@ package expr
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
 	"iter"
@@ -10,7 +11,6 @@ import (
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
-	"encoding/json/jsontext"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )

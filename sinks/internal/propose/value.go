@@ -2,11 +2,10 @@ package propose
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"slices"
-
-	"encoding/json/jsontext"
 )
 
 // depthMax is the number of levels of records and lists that are looked at.

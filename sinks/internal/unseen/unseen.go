@@ -4,12 +4,11 @@ package unseen
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"maps"
 	"slices"
 	"strings"
 	"time"
-
-	"encoding/json/jsontext"
 
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"

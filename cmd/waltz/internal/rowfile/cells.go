@@ -2,12 +2,12 @@ package rowfile
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
-	"encoding/json/jsontext"
 	"github.com/zeebo/xxh3"
 )
 

@@ -3,6 +3,8 @@ package rowfile
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"regexp"
@@ -10,9 +12,6 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"encoding/json/jsontext"
-	"encoding/json/v2"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"

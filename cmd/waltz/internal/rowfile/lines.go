@@ -3,13 +3,13 @@ package rowfile
 import (
 	"bufio"
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"unicode/utf8"
 
-	"encoding/json/jsontext"
 	"github.com/zeebo/xxh3"
 
 	"github.com/waltz-log/waltz/internal/text/textfile"

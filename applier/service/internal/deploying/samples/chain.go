@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
+	"encoding/json/jsontext"
 	"fmt"
 	"runtime"
 	"slices"
 	"strings"
 	"time"
-
-	"encoding/json/jsontext"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"

@@ -69,7 +69,7 @@ func (o *Owner) Run(ctx context.Context, in Instance) error {
 	l.End()
 
 	if l.finished != nil {
-		<-l.finished // the step was canceled
+		<-l.finished //nolint:errcheck // the step was canceled
 	}
 	for slices.ContainsFunc(l.jobs, (*job).finishing) {
 		l.jobReturned(<-l.returned)

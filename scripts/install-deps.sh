@@ -37,7 +37,7 @@ demo) ;;
 	have_pgbouncer || need+=(pgbouncer)
 	have_nginx || need+=(nginx)
 	python3 -c 'import sqlite3, http.client' 2>/dev/null || need+=(python3)
-	have_node || fail "The tests need Node 26 or later in PATH, and Debian's package is older. Install it from nodejs.org or conda-forge, then run this again."
+	have_node || echo "A few tests need Node 26 or later in PATH, and Debian's package is older. Install it from nodejs.org or conda-forge." >&2
 	command -v curl >/dev/null || need+=(curl)
 	command -v sqlite3 >/dev/null || need+=(sqlite3)
 	;;

@@ -58,7 +58,9 @@ func CheckTags(t reflect.Type) error {
 }
 
 func checkTags(t reflect.Type, seen map[reflect.Type]bool) error {
-	if seen[t] || DecodesItself(t) {
+	// With only one of the two methods, encoding/json still uses the tags in the other direction.
+	hasOwnFormat := EncodesItself(t) && DecodesItself(t)
+	if seen[t] || hasOwnFormat {
 		return nil
 	}
 	seen[t] = true

@@ -1,6 +1,7 @@
 package jsontype
 
 import (
+	"encoding/json"
 	"reflect"
 	"testing"
 
@@ -36,4 +37,18 @@ func TestOnlyTagsWithANewMeaningAreRefused(t *testing.T) {
 func TestATreeIsCheckedOnce(t *testing.T) {
 	type tree struct{ Children []tree }
 	require.NoError(t, CheckTags(reflect.TypeFor[tree]()))
+}
+
+type withDefaults struct {
+	Price int `json:"price€"`
+}
+
+func (w *withDefaults) UnmarshalJSON(data []byte) error {
+	type plain withDefaults
+	*w = withDefaults{Price: 1}
+	return json.Unmarshal(data, (*plain)(w))
+}
+
+func TestAMethodForDefaultsHidesNoTag(t *testing.T) {
+	require.ErrorContains(t, CheckTags(reflect.TypeFor[withDefaults]()), "remove the name")
 }

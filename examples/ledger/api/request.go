@@ -86,7 +86,7 @@ func readBody(r *http.Request, fields ...field) error {
 
 // notObject says why a body is not a JSON object, for people who don't know Go.
 func notObject(d *json.Decoder, err error) string {
-	// After Decoder.More has met the end, only this text tells of it.
+	// If Decoder.More reaches the end of the body, the next error is a SyntaxError instead of io.EOF.
 	syntax, _ := errors.AsType[*json.SyntaxError](err)
 	endedEarly := syntax != nil && syntax.Error() == "unexpected end of JSON input"
 

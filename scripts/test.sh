@@ -28,6 +28,7 @@ fi
 # for servers and processes, so more packages and tests run at once than there are cores. The race
 # detector makes them several times slower, which leaves less room.
 cores=$(getconf _NPROCESSORS_ONLN)
+go=(go)
 flags=()
 
 case ${RACE:-0} in
@@ -49,11 +50,15 @@ case ${RACE:-0} in
 	# it. So SQLite is built without, and so are Go's parser and type checker, with which
 	# internal/test/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
 	flags=(-race -gcflags=go/{types,parser,scanner}'=-race=false' '-gcflags=modernc.org/...=-race=false -dwarf=false')
+
+	# Those packages would allocate small objects with functions that don't tell the race detector. It would
+	# then take a new object for the one that had the address before, and report races that don't exist.
+	go=(env "GOEXPERIMENT=${GOEXPERIMENT:-},nosizespecializedmalloc" go)
 	;;
 *) echo "RACE is $RACE: want 1 or 0" >&2; exit 2 ;;
 esac
 
-[ "${1:-}" != -compile ] || exec go list -export -test "${flags[@]}" "${@:2}" >/dev/null
+[ "${1:-}" != -compile ] || exec "${go[@]}" list -export -test "${flags[@]}" "${@:2}" >/dev/null
 
 # What the packages of this run share. Database servers read it as other users.
 WALTZ_TEST_RUN_DIR=$(mktemp -d "${WALTZ_TEST_SERVERS_DIR:-${TMPDIR:-/tmp}}/waltz-run-XXXXXX")
@@ -70,7 +75,7 @@ WALTZ_TEST_INSTALLED=$({ LC_ALL=C ls -ilnL "${installed[@]}" 2>/dev/null || true
 WALTZ_TEST_BIN_SUM=$([ -z "${WALTZ_TEST_BIN:-}" ] || cksum "$WALTZ_TEST_BIN"/{waltz,ledger} 2>/dev/null || true)
 export WALTZ_TEST_INSTALLED WALTZ_TEST_BIN_SUM
 
-go_test=(go test -vet=off "${at_once[@]}" ${flags[@]+"${flags[@]}"})
+go_test=("${go[@]}" test -vet=off "${at_once[@]}" ${flags[@]+"${flags[@]}"})
 results=${WALTZ_TEST_RESULTS:-}
 unset WALTZ_TEST_RESULTS # a test may run this script, too
 if [ -z "$results" ]; then

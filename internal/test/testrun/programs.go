@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 )
 
@@ -16,6 +17,10 @@ const module = "github.com/waltz-log/waltz"
 // binVariable is an environment variable. If it names a folder, the tests run waltz and ledger from
 // there, and do not build them. make test ALL=1 sets it, so that all packages share one build.
 const binVariable = "WALTZ_TEST_BIN"
+
+// raceExperiment is what scripts/test.sh adds to GOEXPERIMENT for the race detector. Other programs are
+// built without it, so that their packages come from the cache of make build.
+const raceExperiment = ",nosizespecializedmalloc"
 
 // Programs are the commands that the tests of a package start. Each is built when a test first asks
 // for it. A package declares one variable, and calls [Programs.Remove] at the end of its TestMain.
@@ -78,7 +83,13 @@ func compile(pkg, file string, flags []string) error {
 		pkg = path.Join(module, pkg)
 	}
 	args := slices.Concat([]string{"build", "-buildvcs=false", stripped, "-o", file}, flags, []string{pkg})
-	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
+	cmd := exec.Command("go", args...)
+	if !slices.Contains(flags, "-race") {
+		experiments := strings.ReplaceAll(os.Getenv("GOEXPERIMENT"), raceExperiment, "")
+		cmd.Env = append(cmd.Environ(), "GOEXPERIMENT="+experiments)
+	}
+
+	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}
 	return nil

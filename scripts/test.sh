@@ -51,7 +51,7 @@ case ${RACE:-0} in
 	# internal/test/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
 	flags=(-race -gcflags=go/{types,parser,scanner}'=-race=false' '-gcflags=modernc.org/...=-race=false -dwarf=false')
 
-	# Those packages would allocate small objects with functions that don't tell the race detector. It would
+	# In those packages, size-specialized allocation of small objects does not tell the race detector. It would
 	# then take a new object for the one that had the address before, and report races that don't exist.
 	go=(env "GOEXPERIMENT=${GOEXPERIMENT:-},nosizespecializedmalloc" go)
 	;;

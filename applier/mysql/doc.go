@@ -85,6 +85,9 @@
 // A time.Time is written in UTC, so a local midnight may be the day before. Pass the value of
 // a DATE column as text, day.Format(time.DateOnly). That means the same on every database.
 //
+// The zero time is an error of the data, because the driver writes it as 0000-00-00. Write NULL
+// instead. MySQL rounds a time to the precision of its column, so truncate it first.
+//
 // # Connections
 //
 // There are two pools with a limited size. One writes, at READ COMMITTED, and one

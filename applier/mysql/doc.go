@@ -86,7 +86,7 @@
 // a DATE column as text, day.Format(time.DateOnly). That means the same on every database.
 //
 // The zero time is an error of the data, because the driver writes it as 0000-00-00. Write NULL
-// instead. MySQL rounds a time to the precision of its column, so truncate it first.
+// instead. MySQL rounds a time to the precision of its column, so truncate it to that first.
 //
 // # Connections
 //

@@ -136,6 +136,10 @@ func (c *compiler) standard(x ast.Expr, name string, member bool, args []*node) 
 	if !ok {
 		return nil
 	}
+	if name == "join" && mayHaveOtherThanText(args[0]) {
+		c.warn(x, TypeWarning, "join fails at an element that is not a text: convert each element with string()")
+	}
+
 	run := c.binding(x, name, id, args)
 	if run == nil {
 		return nil

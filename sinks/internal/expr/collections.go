@@ -40,6 +40,19 @@ func (c *compiler) alike(items []*node) ([]*node, *static) {
 	return xslices.Map(items, c.asText), &static{cel: types.DynType}
 }
 
+// mayHaveOtherThanText reports whether a list of mixed types may have an element that is not a text.
+// Such a list fits every parameter that is a list. Its decimals have become texts.
+func mayHaveOtherThanText(list *node) bool {
+	isMixed := list.elem != nil && list.elem.kind() == types.DynKind
+	if !isMixed {
+		return false
+	}
+	if list.items == nil {
+		return true
+	}
+	return slices.ContainsFunc(list.items, func(n *node) bool { return !n.is(types.StringType) && !n.is(DecimalType) })
+}
+
 func joinAll(nodes []*node) (t static, ok bool) {
 	t = nodes[0].static
 	for _, n := range nodes {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cel.dev/cel-go/common/types"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -110,4 +111,26 @@ func TestWhatCompilesRuns(t *testing.T) {
 		}
 	}
 	require.Greater(t, ran, 600)
+}
+
+func TestJoinWarnsOnlyOfAListThatCanFail(t *testing.T) {
+	record, _ := anything(t)
+	env, err := New(record, Kinds{})
+	require.NoError(t, err)
+
+	for text, want := range map[string]bool{
+		`[d.i, d.s].join("-")`:           true,
+		`[d.s, d.day].join()`:            true,
+		`([d.i, d.s] + [d.s]).join("-")`: true,
+		`[string(d.i), d.s].join("-")`:   false,
+		`[d.s, d.p].join("-")`:           false,
+		`d.s.split(",").join("-")`:       false,
+		`[].join("-")`:                   false,
+	} {
+		p, warnings := env.Scope("").Compile(text)
+
+		require.NotNil(t, p, "%s: %v", text, warnings)
+		warned := slices.ContainsFunc(warnings, func(w Problem) bool { return w.Class == TypeWarning })
+		assert.Equal(t, want, warned, text)
+	}
 }

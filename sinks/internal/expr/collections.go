@@ -41,7 +41,8 @@ func (c *compiler) alike(items []*node) ([]*node, *static) {
 }
 
 // mayHaveOtherThanText reports whether a list of mixed types may have an element that is not a text.
-// Such a list fits every parameter that is a list. Its decimals have become texts.
+// The check of overloads accepts such a list as a list of texts, so it misses that mistake. Decimals
+// count as texts here, because [compiler.alike] has converted them.
 func mayHaveOtherThanText(list *node) bool {
 	isMixed := list.elem != nil && list.elem.kind() == types.DynKind
 	if !isMixed {

@@ -56,18 +56,22 @@ func (r *Reads[S]) again(ctx context.Context) (*Reads[S], error) {
 // the loads of other entities don't wait for it.
 func (p *partition[S]) pin(caller context.Context, all []entity, id waltz.ID) (pinned, error) {
 	// A load function must not get the values in the caller's context.
-	ctx, cancel := context.WithTimeout(p.v.life, readTimeout)
-	defer cancel()
-	defer context.AfterFunc(caller, cancel)()
+	wanted, abandon := context.WithCancel(p.v.life)
+	defer abandon()
+	defer context.AfterFunc(caller, abandon)()
 
 	for {
+		ctx, cancel := context.WithTimeout(wanted, readTimeout)
 		s, err := p.pinOnce(ctx, all, id)
+		timedOut := err != nil && ctx.Err() != nil
+		cancel()
+
 		switch {
 		case caller.Err() != nil:
 			return pinned{}, context.Cause(caller)
 		case p.v.life.Err() != nil:
 			return pinned{}, ErrEnded
-		case errors.Is(err, txcontext.ErrSchemaChanged) && ctx.Err() == nil:
+		case timedOut, errors.Is(err, txcontext.ErrSchemaChanged):
 			continue
 		case err != nil:
 			return pinned{}, err

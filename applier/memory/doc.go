@@ -68,6 +68,9 @@
 //
 // Contexts don't wait for the tables, unless these are more than some thousand transactions behind.
 //
+// One read of the tables may take ten seconds. Then it is canceled, and repeated for those whose context has not ended. So a
+// context can outlast a migration or a wait for a newer release, as it does without the memory.
+//
 // # Idempotency keys
 //
 // The view knows the keys of the transactions that it remembers. For older ones it asks the tables, once

@@ -91,8 +91,8 @@ func (p *partition[S]) done(ctx context.Context, key string) (at, id waltz.ID, _
 // lookUp asks the tables for a key.
 func (p *partition[S]) lookUp(ctx context.Context, key string) (answer, error) {
 	if p.v.batchesKeys() {
-		q := p.request(entity{kind: keyKind, text: key}, deciding)
-		if err := p.await(ctx, q); err != nil {
+		q, err := p.await(ctx, p.request(entity{kind: keyKind, text: key}, deciding), deciding)
+		if err != nil {
 			return answer{}, err
 		}
 		return q.answer, nil
@@ -196,8 +196,10 @@ func (v *View[S]) SnapshotUnused(ctx context.Context, p waltz.Partition, keys []
 
 // unused waits for some requests, and returns a position up to which no transaction has any of the keys.
 func (p *partition[S]) unused(ctx context.Context, keys []string, asked []*request) (waltz.ID, error) {
-	if err := p.await(ctx, asked...); err != nil {
-		return waltz.None, err
+	for _, q := range asked {
+		if _, err := p.await(ctx, q, deciding); err != nil {
+			return waltz.None, err
+		}
 	}
 	at := p.at()
 	for _, key := range keys {

@@ -3,6 +3,7 @@ package memory
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"runtime"
 	"slices"
@@ -28,6 +29,7 @@ type request struct {
 	// before that, so tables with this mark are not read again. Until then, it is the highest ID.
 	enough   waltz.ID
 	outdated bool // the value from the tables can't be brought up to date, so it is not set
+	timedOut bool // err is only due to readTimeout
 }
 
 // loads are the requests of a partition. While some are being read, others gather. So the more there is
@@ -61,7 +63,7 @@ func (l *loads) oldest(mark waltz.ID) waltz.ID {
 const (
 	readersMax = 8
 	readMax    = 256 // entities that are read at once
-	// readTimeout limits the time for reading a batch, which belongs to no single caller.
+	// readTimeout limits the time for reading a batch, which belongs to no single caller. Those who still wait ask again.
 	readTimeout = 10 * time.Second
 )
 
@@ -127,22 +129,29 @@ func (l *loads) stepAside(who *loader) {
 	}
 }
 
-// await waits for the answers to some requests.
-func (p *partition[S]) await(ctx context.Context, all ...*request) error {
-	for _, q := range all {
+// await waits for the answer to a request, and returns the request that has it. If the batch runs out of time, await
+// asks again, because only the caller's context says how long the caller can wait.
+func (p *partition[S]) await(ctx context.Context, q *request, why use) (*request, error) {
+	var earlier error // tells why the tables don't answer
+	for {
 		if !parallel.Closed(q.done) {
 			p.startBulk()
 		}
 		select {
 		case <-q.done:
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			if earlier != nil {
+				return nil, fmt.Errorf("%w, after a read of the tables has timed out: %w", context.Cause(ctx), earlier)
+			}
+			return nil, context.Cause(ctx)
 		}
-		if q.err != nil {
-			return q.err
+		if !q.timedOut {
+			return q, q.err
 		}
+
+		earlier = q.err
+		q = p.request(q.entity, why)
 	}
-	return nil
 }
 
 func (q *request) fail(err error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/poll"
 	"github.com/waltz-log/waltz/internal/test/statustest"
@@ -188,6 +189,10 @@ func TestAServiceContinuesAndHoldsItsReactions(t *testing.T) {
 	elsewhere := s.open("copy", sqlite.At("sqlite://"+filepath.Join(t.TempDir(), "copy.db")))
 	stopped := s.start(elsewhere.Run)
 	require.Equal(t, service.CodeOK, s.sell(witness, sale{"1", "ann"}))
+	s.await("the declarations of both, which the failover must keep", func() bool {
+		catalog, err := contract.Load(t.Context(), witness.Log())
+		return err == nil && len(catalog.Services) == 2
+	})
 
 	s.pair.StopReplication(t)
 	require.Equal(t, service.CodeOK, s.sell(witness, sale{"2", "bob"}))
@@ -215,7 +220,9 @@ func TestAServiceContinuesAndHoldsItsReactions(t *testing.T) {
 	s.await("the hold", func() bool { return later.Stats().Reactions[0].AwaitsRelease })
 	problem := status.Turns(runbook.LostTail, "^log: It has lost committed transactions.* since 2")
 	require.False(t, hasMail("cyd"))
-	problem.Command += " --yes"
+
+	// The copy stays stopped. Unless it is retired, the status soon says that its rows were not compared.
+	problem.Command = `waltz service retire copy --force --log "$LOG" && ` + problem.Command + " --yes"
 	status.Repairs(problem, "DB="+s.url, "LOG="+s.url)
 	s.await("the effect", func() bool { return hasMail("cyd") })
 }
@@ -252,7 +259,17 @@ func TestServicesThatWereStoppedDuringALossAreHeldOrRefused(t *testing.T) {
 	later := s.open("fines", fitting, effect("fine"))
 	s.start(later.Run)
 	s.await("the hold", func() bool { return later.Stats().Reactions[0].AwaitsRelease })
-	_, err := s.tryOpen("gifts", ahead, effect("gift"))
+
+	forbidden := service.Effect("gift", func(_ context.Context, _ string, v sale) (any, error) {
+		t.Errorf("tables with lost transactions have run the effect of %v", v)
+		return nil, nil
+	})
+	refused, err := s.tryOpen("gifts", ahead, forbidden)
+	if err == nil { // Open does not wait for a slow log, and leaves the comparison to Run
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err = refused.Run(ctx)
+	}
 	require.ErrorIs(t, err, applier.ErrDiverged)
 }
 

@@ -60,18 +60,23 @@ func (p *partition[S]) pin(caller context.Context, all []entity, id waltz.ID) (p
 	defer abandon()
 	defer context.AfterFunc(caller, abandon)()
 
+	var timeout error
 	for {
 		ctx, cancel := context.WithTimeout(wanted, readTimeout)
 		s, err := p.pinOnce(ctx, all, id)
-		timedOut := err != nil && ctx.Err() != nil
+		_, own := errors.AsType[loadError](err) // the caller continues without a snapshot then
+		timedOut := err != nil && !own && p.hasTimedOut(ctx)
 		cancel()
 
 		switch {
 		case caller.Err() != nil:
-			return pinned{}, context.Cause(caller)
+			return pinned{}, endOf(caller, timeout)
 		case p.v.life.Err() != nil:
 			return pinned{}, ErrEnded
-		case timedOut, errors.Is(err, txcontext.ErrSchemaChanged):
+		case timedOut:
+			p.warnOfTimeout()
+			timeout = err
+		case errors.Is(err, txcontext.ErrSchemaChanged):
 			continue
 		case err != nil:
 			return pinned{}, err

@@ -3,12 +3,10 @@ package memory
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"runtime"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz"
@@ -17,6 +15,7 @@ import (
 // request asks the tables for a value, or for an idempotency key.
 type request struct {
 	entity  entity
+	bulk    bool          // it may be read together with other kinds
 	needed  bool          // a context has asked; guarded by loads.mu while others may join
 	done    chan struct{} // closed when the rest is set
 	value   any
@@ -63,15 +62,15 @@ func (l *loads) oldest(mark waltz.ID) waltz.ID {
 const (
 	readersMax = 8
 	readMax    = 256 // entities that are read at once
-	// readTimeout limits the time for reading a batch, which belongs to no single caller. Those who still wait ask again.
-	readTimeout = 10 * time.Second
 )
 
 var errCrowded = errors.New("too many values are being loaded")
 
 // request asks for an entity that is not in memory. Contexts that want the same entity share a request.
 // One for a bulk read stays in the queue until somebody waits, so that the context can add others.
-func (p *partition[S]) request(e entity, why use) *request {
+func (p *partition[S]) request(e entity, why use) *request { return p.enqueue(e, why, e.of().bulk) }
+
+func (p *partition[S]) enqueue(e entity, why use, bulk bool) *request {
 	l := &p.loads
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,7 +78,7 @@ func (p *partition[S]) request(e entity, why use) *request {
 		q.needed = q.needed || why == deciding
 		return q
 	}
-	q := &request{entity: e, needed: why == deciding, enough: math.MaxInt64, done: make(chan struct{})}
+	q := &request{entity: e, bulk: bulk, needed: why == deciding, enough: math.MaxInt64, done: make(chan struct{})}
 	if l.ended {
 		q.fail(ErrEnded)
 		return q
@@ -95,7 +94,7 @@ func (p *partition[S]) request(e entity, why use) *request {
 		l.shared[e] = q
 	}
 	l.waiting = append(l.waiting, q)
-	if !e.of().bulk && l.readers < readersMax {
+	if !bulk && l.readers < readersMax {
 		l.readers++
 		l.wait.Go(func() { p.readAll(&loader{}) })
 	}
@@ -105,7 +104,7 @@ func (p *partition[S]) request(e entity, why use) *request {
 // loader is a goroutine that reads one batch after the other.
 type loader struct{ bulk bool }
 
-func inBulk(q *request) bool { return q.entity.of().bulk }
+func inBulk(q *request) bool { return q.bulk }
 
 // startBulk starts a loader for bulk reads, unless those that run will take all that wait.
 func (p *partition[S]) startBulk() {
@@ -132,7 +131,7 @@ func (l *loads) stepAside(who *loader) {
 // await waits for the answer to a request, and returns the request that has it. If the batch runs out of time, await
 // asks again, because only the caller's context says how long the caller can wait.
 func (p *partition[S]) await(ctx context.Context, q *request, why use) (*request, error) {
-	var earlier error // tells why the tables don't answer
+	var timeout error
 	for {
 		if !parallel.Closed(q.done) {
 			p.startBulk()
@@ -140,17 +139,15 @@ func (p *partition[S]) await(ctx context.Context, q *request, why use) (*request
 		select {
 		case <-q.done:
 		case <-ctx.Done():
-			if earlier != nil {
-				return nil, fmt.Errorf("%w, after a read of the tables has timed out: %w", context.Cause(ctx), earlier)
-			}
-			return nil, context.Cause(ctx)
+			return nil, endOf(ctx, timeout)
 		}
 		if !q.timedOut {
 			return q, q.err
 		}
 
-		earlier = q.err
-		q = p.request(q.entity, why)
+		// Its table may be locked, so it must not hold up the bulk reads of other kinds again.
+		timeout = q.err
+		q = p.enqueue(q.entity, why, false)
 	}
 }
 
@@ -171,9 +168,10 @@ func (l *loads) end() {
 	l.wait.Wait()
 }
 
-// together reports whether two kinds may be read in one snapshot.
-func (l *loads) together(a, b *kind) bool {
-	return a == b || a.bulk && b.bulk && (l.gathers || a != keyKind && b != keyKind)
+// together reports whether two requests may be read in one snapshot.
+func (l *loads) together(a, b *request) bool {
+	hasKey := a.entity.kind == keyKind || b.entity.kind == keyKind
+	return a.entity.kind == b.entity.kind || a.bulk && b.bulk && (l.gathers || !hasKey)
 }
 
 // next returns requests for different entities that are read together. If there are none, the
@@ -190,7 +188,7 @@ func (l *loads) next(who *loader, done []*request) (batch []*request) {
 	var kept []*request
 	taken := map[entity]bool{} // each of two contexts needs a value of its own, unless they share a request
 	for _, q := range l.waiting {
-		fits := len(batch) == 0 || len(batch) < readMax && l.together(batch[0].entity.kind, q.entity.kind)
+		fits := len(batch) == 0 || len(batch) < readMax && l.together(batch[0], q)
 		if fits && inBulk(q) == who.bulk && !taken[q.entity] {
 			batch, taken[q.entity] = append(batch, q), true
 		} else {

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -116,5 +118,66 @@ func TestAContextThatEndsDuringAStandstillLearnsWhy(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorIs(t, err, applier.ErrOutdated)
 		require.Equal(t, standstill/2, time.Since(began))
+	})
+}
+
+// lockedEntity returns an entity whose table is locked for the time of a standstill, from one of its loads on.
+func lockedEntity(loads int64) memory.Entity[tables, int, waltz.ID] {
+	var begun atomic.Int64
+	unlocked := time.Now().Add(standstill)
+	return memory.NewEntity("locked", func(ctx context.Context, t tables, keys []int) (map[int]waltz.ID, error) {
+		if begun.Add(1) > loads {
+			if err := retry.Sleep(ctx, time.Until(unlocked)); err != nil {
+				return nil, err
+			}
+		}
+		return loadMarks(ctx, t, keys)
+	}).InBulk()
+}
+
+func TestAContextThatWaitsForALockedTableDelaysOthersOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManyKeys(0)
+		v := m.start(t, gathering{m}, 1<<20)
+		locked := lockedEntity(0)
+		began := time.Now()
+		read := func(needed memory.Entity[tables, int, waltz.ID]) error {
+			return v.Look(t.Context(), 0, func(ctx context.Context, r *memory.Reads[tables]) error {
+				_, err := needed.Get(ctx, r, 0)
+				return err
+			})
+		}
+		var waiting errgroup.Group
+		waiting.Go(func() error { return read(locked) })
+		synctest.Wait()
+
+		require.NoError(t, read(counters))
+		require.Less(t, time.Since(began), 11*time.Second, "it has waited behind one batch")
+
+		require.NoError(t, waiting.Wait())
+		require.GreaterOrEqual(t, time.Since(began), standstill)
+	})
+}
+
+// The snapshot for a busy entity also has what earlier executions have wanted.
+func TestAContextDoesNotWaitForALockedTableThatItNoLongerNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newChased(t, changeCounters)
+		locked := lockedEntity(1)
+		began := time.Now()
+		executions := 0
+
+		err := c.view.Look(t.Context(), 0, func(ctx context.Context, r *memory.Reads[tables]) error {
+			if executions++; executions == 1 {
+				if _, err := locked.Get(ctx, r, 0); err != nil {
+					return err
+				}
+			}
+			_, err := counters.Get(ctx, r, 0)
+			return err
+		})
+
+		require.NoError(t, err)
+		require.Equal(t, 10*time.Second, time.Since(began), "one snapshot has met the lock")
 	})
 }

@@ -35,7 +35,11 @@ func serveHere(t *testing.T, args ...string) (ready map[string]any, stop func())
 		require.NoError(t, <-ended, said)
 	})
 	t.Cleanup(stop)
-	require.NoError(t, json.NewDecoder(stdout).Decode(&ready), said)
+
+	// A decoder may leave the line feed in the pipe, and the command would wait forever to write it.
+	line, err := bufio.NewReader(stdout).ReadBytes('\n')
+	require.NoError(t, err, said)
+	require.NoError(t, json.Unmarshal(line, &ready), said)
 	return ready, stop
 }
 

@@ -3,7 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/internal/servicestats"
 	"github.com/waltz-log/waltz/internal/base/gauges"
 )
 
@@ -11,18 +11,18 @@ import (
 var ofReports = []struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
-	value func(service.ReportStats) float64
+	value func(servicestats.Report) float64
 }{
 	{
 		ofService("report_broken", "1 while the report is broken, or its fill fails.", "report"), prometheus.GaugeValue,
-		func(s service.ReportStats) float64 { return gauges.OneIf(s.Broken != "") },
+		func(s servicestats.Report) float64 { return gauges.OneIf(s.Broken != "") },
 	},
 	{
 		ofService("report_filling", "1 until a new or changed report is filled.", "report"), prometheus.GaugeValue,
-		func(s service.ReportStats) float64 { return gauges.OneIf(s.Filling) },
+		func(s servicestats.Report) float64 { return gauges.OneIf(s.Filling) },
 	},
 	{
 		ofService("report_seconds_total", "Time of the report's statements in the batches of this instance.", "report"), prometheus.CounterValue,
-		func(s service.ReportStats) float64 { return s.Took.Seconds() },
+		func(s servicestats.Report) float64 { return s.Took.Seconds() },
 	},
 }

@@ -3,23 +3,35 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waltz-log/waltz/applier/internal/servicestats"
 	"github.com/waltz-log/waltz/applier/memory"
-	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/base/gauges"
 )
 
+// Service is the part of a service that [ForServices] reads. *service.Service implements it, with service.Code for C.
+type Service[C code] interface {
+	View
+	Stats() servicestats.Instance[C]
+}
+
+type code interface {
+	comparable
+	String() string
+}
+
 // ForServices returns a collector for services: for their decisions, their reactions, their memory, and their tables as [New] has
 // them. Register it once, in the place of that one.
-func ForServices(all ...*service.Service) prometheus.Collector {
-	c := &services{all: all, views: New()}
+func ForServices[S Service[C], C code](all ...S) prometheus.Collector {
+	c := &services[C]{views: New()}
 	for _, s := range all {
+		c.all = append(c.all, s)
 		c.views.views = append(c.views.views, s)
 	}
 	return c
 }
 
-type services struct {
-	all   []*service.Service
+type services[C code] struct {
+	all   []Service[C]
 	views *Collector
 }
 
@@ -59,22 +71,22 @@ var ofMemory = []struct {
 var ofReactions = []struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
-	value func(service.ReactionStats) float64
+	value func(servicestats.Reaction) float64
 }{
-	{ofService("reaction_outcomes_total", "Tasks that this instance has brought to an outcome.", "reaction"), prometheus.CounterValue, func(s service.ReactionStats) float64 { return float64(s.Outcomes) }},
-	{ofService("reaction_failures_total", "Attempts that have failed.", "reaction"), prometheus.CounterValue, func(s service.ReactionStats) float64 { return float64(s.Failures) }},
-	{ofService("reactions_running", "Attempts that are running.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return float64(s.Running) }},
-	{ofService("reactions_set_aside", "Tasks that keep failing, and wait for an operator: see waltz reaction list.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return float64(s.SetAside) }},
-	{ofService("reaction_late_seconds", "Time since the oldest open task became due.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return s.Late.Seconds() }},
-	{ofService("reaction_hung_calls", "Calls that have not returned, although their context has ended.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return float64(s.Hung) }},
+	{ofService("reaction_outcomes_total", "Tasks that this instance has brought to an outcome.", "reaction"), prometheus.CounterValue, func(s servicestats.Reaction) float64 { return float64(s.Outcomes) }},
+	{ofService("reaction_failures_total", "Attempts that have failed.", "reaction"), prometheus.CounterValue, func(s servicestats.Reaction) float64 { return float64(s.Failures) }},
+	{ofService("reactions_running", "Attempts that are running.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return float64(s.Running) }},
+	{ofService("reactions_set_aside", "Tasks that keep failing, and wait for an operator: see waltz reaction list.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return float64(s.SetAside) }},
+	{ofService("reaction_late_seconds", "Time since the oldest open task became due.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return s.Late.Seconds() }},
+	{ofService("reaction_hung_calls", "Calls that have not returned, although their context has ended.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return float64(s.Hung) }},
 	{ofService("reaction_held", "1 if this instance does not run the reaction, because it is held or fenced.", "reaction"), prometheus.GaugeValue, held},
-	{ofService("reaction_awaits_release", "1 if the log was restored or has lost transactions, and the reaction waits for waltz resume.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return gauges.OneIf(s.AwaitsRelease) }},
+	{ofService("reaction_awaits_release", "1 if the log was restored or has lost transactions, and the reaction waits for waltz resume.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return gauges.OneIf(s.AwaitsRelease) }},
 }
 
-func held(s service.ReactionStats) float64 { return gauges.OneIf(s.Held) }
+func held(s servicestats.Reaction) float64 { return gauges.OneIf(s.Held) }
 
 // Describe implements prometheus.Collector.
-func (c *services) Describe(to chan<- *prometheus.Desc) {
+func (c *services[C]) Describe(to chan<- *prometheus.Desc) {
 	c.views.Describe(to)
 	for _, d := range []*prometheus.Desc{decisions, durations, retries, rested, forwarded, losses, refused, abandoned, lost, requests} {
 		to <- d
@@ -91,7 +103,7 @@ func (c *services) Describe(to chan<- *prometheus.Desc) {
 }
 
 // Collect implements prometheus.Collector.
-func (c *services) Collect(to chan<- prometheus.Metric) {
+func (c *services[C]) Collect(to chan<- prometheus.Metric) {
 	c.views.Collect(to)
 	for _, s := range c.all {
 		stats, count, buckets := s.Stats(), uint64(0), map[float64]uint64{}

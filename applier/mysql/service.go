@@ -6,25 +6,25 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/migrations"
 )
 
 // At returns the database at an address, for package service. [Open] describes the address.
-func At(addr string) service.Database { return login{url: addr}.at() }
+func At(addr string) anydb.Database { return login{url: addr}.at() }
 
 // AtWithPassword is like [At], but each new connection gets its password from a function, such as one that
 // makes IAM tokens. The function must not be nil, and may be called concurrently.
-func AtWithPassword(addr string, password func(context.Context) (string, error)) service.Database {
+func AtWithPassword(addr string, password func(context.Context) (string, error)) anydb.Database {
 	return login{addr, &password}.at()
 }
 
-func (l login) at() service.Database {
-	return service.Driver[*Tx, *Snapshot]{
+func (l login) at() anydb.Database {
+	return anydb.Driver[*Tx, *Snapshot]{
 		Address: l.url, Dialect: migrations.MySQL, OpenDB: l.openDB, OpenView: l.openView, Beside: l.beside,
-		Write: service.Standard[*Tx], Read: service.Standard[*Snapshot],
+		Write: anydb.Standard[*Tx], Read: anydb.Standard[*Snapshot],
 	}.Database()
 }
 
@@ -50,7 +50,7 @@ func (l login) openView(ctx context.Context, log applier.Log, addr string, o app
 }
 
 // beside returns the database whose name has a suffix. If it creates it, that gets the same collation.
-func (l login) beside(ctx context.Context, suffix string) (service.Database, string, error) {
+func (l login) beside(ctx context.Context, suffix string) (anydb.Database, string, error) {
 	db, err := l.openDB(l.url)
 	if err != nil {
 		return nil, "", err

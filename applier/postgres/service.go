@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 	"github.com/waltz-log/waltz/internal/sql/pgdial"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -22,7 +22,7 @@ import (
 )
 
 // At returns the database at an address, for package service. [Open] describes the address.
-func At(url string) service.Database {
+func At(url string) anydb.Database {
 	return at(url, func() (pgdial.Config, error) {
 		c, err := pgdial.Parse(url)
 		if err != nil {
@@ -34,14 +34,14 @@ func At(url string) service.Database {
 
 // AtConfig returns the database of a configuration, for package service. [OpenConfig]
 // describes the configuration. A password that BeforeConnect sets also serves a log with the same user, hosts and database.
-func AtConfig(config *pgxpool.Config) service.Database {
+func AtConfig(config *pgxpool.Config) anydb.Database {
 	pgdial.SharePassword(config.ConnConfig, config.BeforeConnect)
 	return at(config.ConnString(), sync.OnceValues(func() (pgdial.Config, error) { return pgdial.Adopt(config) }))
 }
 
 // at returns a database. configure is called at each use, and url only tells databases apart.
-func at(url string, configure func() (pgdial.Config, error)) service.Database {
-	return service.Driver[*Tx, *Snapshot]{
+func at(url string, configure func() (pgdial.Config, error)) anydb.Database {
+	return anydb.Driver[*Tx, *Snapshot]{
 		Address: url, Dialect: migrations.Postgres,
 		OpenDB: func(string) (*sql.DB, error) {
 			c, err := configure()
@@ -57,11 +57,11 @@ func at(url string, configure func() (pgdial.Config, error)) service.Database {
 			}
 			return open(ctx, log, c, connlimit.WorkDefault, o, handlers)
 		},
-		Beside: func(ctx context.Context, suffix string) (service.Database, string, error) {
+		Beside: func(ctx context.Context, suffix string) (anydb.Database, string, error) {
 			return beside(ctx, configure, suffix)
 		},
-		Write: func(tx *Tx) service.SQL { return handled[*Tx]{tx, tx.h, tx.Queue} },
-		Read: func(s *Snapshot) service.SQL {
+		Write: func(tx *Tx) anydb.SQL { return handled[*Tx]{tx, tx.h, tx.Queue} },
+		Read: func(s *Snapshot) anydb.SQL {
 			return handled[*Snapshot]{s, s.h, func(ctx context.Context, query string, args ...any) error {
 				_, err := s.Exec(ctx, query, args...)
 				return err
@@ -71,7 +71,7 @@ func at(url string, configure func() (pgdial.Config, error)) service.Database {
 }
 
 // beside returns the schema whose name has a suffix. It alone is in the search path, so that no table of another version is found.
-func beside(ctx context.Context, configure func() (pgdial.Config, error), suffix string) (service.Database, string, error) {
+func beside(ctx context.Context, configure func() (pgdial.Config, error), suffix string) (anydb.Database, string, error) {
 	c, err := configure()
 	if err != nil {
 		return nil, "", err
@@ -101,7 +101,7 @@ func beside(ctx context.Context, configure func() (pgdial.Config, error), suffix
 	return at("", func() (pgdial.Config, error) { return c, nil }), "the schema " + name, nil
 }
 
-// handled makes a service.SQL of a Tx or a Snapshot.
+// handled makes a anydb.SQL of a Tx or a Snapshot.
 type handled[H interface {
 	Exec(ctx context.Context, query string, args ...any) (pgconn.CommandTag, error)
 	Query(ctx context.Context, query string, args ...any) (pgx.Rows, error)
@@ -122,11 +122,11 @@ func (r handled[H]) Affected(ctx context.Context, query string, args ...any) (in
 	return tag.RowsAffected(), err
 }
 
-func (r handled[H]) QueryRow(ctx context.Context, query string, args ...any) service.Row {
+func (r handled[H]) QueryRow(ctx context.Context, query string, args ...any) anydb.Row {
 	return r.h.QueryRow(ctx, query, args...)
 }
 
-func (r handled[H]) Query(ctx context.Context, query string, args ...any) (service.Rows, error) {
+func (r handled[H]) Query(ctx context.Context, query string, args ...any) (anydb.Rows, error) {
 	rows, err := r.h.Query(ctx, query, args...)
 	return closing{rows}, err
 }

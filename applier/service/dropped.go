@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -23,7 +24,7 @@ func (c candidate) noteDroppedTables(ctx context.Context) {
 	}
 	defer db.Close()
 
-	dropped, err := viewstate.On(sqltable.Standard(db), c.options.Database.dialect()).DroppedTables(ctx, c.name)
+	dropped, err := viewstate.On(sqltable.Standard(db), anydb.Of(c.options.Database).Dialect).DroppedTables(ctx, c.name)
 	if err != nil || len(dropped) == 0 {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
@@ -36,7 +37,7 @@ func (q *queryWords) has(word string) bool {
 
 // notingRows notes the queries of an entity's function, and whether one has found a row.
 type notingRows struct {
-	SQL
+	model.SQL
 	words *queryWords
 	found bool
 }

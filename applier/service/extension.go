@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
@@ -63,13 +64,13 @@ func openKeys(ctx context.Context, d Database, existing bool) (t keytable.Table,
 	if d == nil {
 		return t, errors.New("the keys of personal data need a database: set WALTZ_KEYS_DB or Options.KeysDatabase")
 	}
-	t = keytable.Table{Dialect: d.dialect(), Address: d.address()}
+	t = keytable.Table{Dialect: anydb.Of(d).Dialect, Address: anydb.Of(d).Address}
 	if !existing {
-		t.DB, err = d.openDB()
+		t.DB, err = anydb.Of(d).OpenDB()
 		return t, err
 	}
 
-	pools, err := d.existing(ctx, true)
+	pools, err := openExisting(ctx, d, true)
 	defer survey.Close(pools)
 	if t.DB = pools[1]; t.DB == nil {
 		return t, cmp.Or(err, errors.New("the file in WALTZ_KEYS_DB does not exist"))
@@ -80,8 +81,8 @@ func openKeys(ctx context.Context, d Database, existing bool) (t keytable.Table,
 
 // OpenDB returns a pool that borrows the connections of the process, within its limit. The caller closes it.
 func OpenDB(d Database) (*sql.DB, migrations.Dialect, error) {
-	db, err := d.openDB()
-	return db, migrations.Dialect(d.dialect().ID()), err
+	db, err := anydb.Of(d).OpenDB()
+	return db, migrations.Dialect(anydb.Of(d).Dialect.ID()), err
 }
 
 func checkExtension(p *model.Program, all []Event) error {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -22,13 +23,13 @@ import (
 	"github.com/waltz-log/waltz/migrations"
 )
 
-type sqliteDriver = service.Driver[sqlite.Tx, sqlite.Snapshot]
+type sqliteDriver = anydb.Driver[sqlite.Tx, sqlite.Snapshot]
 
 // withDriver returns an SQLite site with a changed driver.
 func (s site) withDriver(change func(*sqliteDriver)) site {
 	d := sqliteDriver{
 		Address: s.address, Dialect: migrations.SQLite, OpenDB: sqlite.OpenDB, OpenView: sqlite.OpenLog,
-		Write: service.Standard[sqlite.Tx], Read: service.Standard[sqlite.Snapshot],
+		Write: anydb.Standard[sqlite.Tx], Read: anydb.Standard[sqlite.Snapshot],
 	}
 	change(&d)
 	s.Database = d.Database()
@@ -149,11 +150,11 @@ func TestAFailoverDuringTheSearchForDuplicates(t *testing.T) {
 		db := lossydb.Open(t, next.address)
 		var now *running
 		lossy := next.withDriver(func(d *sqliteDriver) {
-			d.Read = func(snapshot sqlite.Snapshot) service.SQL {
+			d.Read = func(snapshot sqlite.Snapshot) anydb.SQL {
 				if strings.Contains(string(debug.Stack()), ".search(") { // its first snapshot has the marks
 					db.Begin()
 				}
-				return service.Standard(snapshot)
+				return anydb.Standard(snapshot)
 			}
 		})
 		require.True(t, db.At(1, lossydb.All, func() {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/servicestats"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
 	"github.com/waltz-log/waltz/internal/base/options"
@@ -227,18 +228,6 @@ func (r reaction) bound(program *model.Program, others []*reaction) (*reaction, 
 	return &r, m.Err("reaction " + r.name)
 }
 
-// ReactionStats describes a reaction in one instance.
-type ReactionStats struct {
-	Name     string
-	Outcomes int64 // tasks that this instance has brought to an outcome
-	Failures int64 // attempts that have failed
-	Running  int
-	SetAside int           // tasks that wait for an operator, in the whole log; it is counted every few seconds
-	Late     time.Duration // how long the oldest open task has been due, in the partitions that this instance runs
-	Held     bool          // this instance runs no tasks, because of Options.HoldReactions, the fence, a restore or a pause
-	// Hung is the number of calls that have not returned, although their context has ended. They
-	// count as Running. At ReactionOptions.Concurrency, the reaction stops in this instance.
-	Hung int
-	// AwaitsRelease says that the log was restored, and that no task runs before waltz resume.
-	AwaitsRelease bool
-}
+// ReactionStats describes a reaction in one instance: its Outcomes and Failures, the tasks that are Running or SetAside,
+// how Late it is, and whether it is Held.
+type ReactionStats = servicestats.Reaction

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 )
@@ -23,7 +24,7 @@ const reportsLookMin = 50 * time.Millisecond
 func (t *tables) openReports(ctx context.Context, o *Options, db *sql.DB) error {
 	e := t.env
 	site := &report.Site{
-		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: t.database.openDB, Migrating: o.migrating,
+		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: anydb.Of(t.database).OpenDB, Migrating: o.migrating,
 		Tables: t.Store, Rename: t.names.Around, ReaderPrefix: o.ReaderPrefix, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
 		KeepReaders: e.rules.KeepReaders, Totals: e.rules.RollupTotals, Loading: t.metadata.Loading,
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
@@ -44,7 +45,7 @@ func (r *Report[R]) In(b *Sandbox, clauses string, args ...any) ([]R, error) {
 		return report.NewReader(&r.report, v.Dialect, nil).Read(ctx, v, source, clauses, args, reflect.ValueOf(&rows).Elem())
 	}
 	var err error
-	if b.Database == nil || b.Database.dialect() == sqldialect.SQLite {
+	if b.Database == nil || anydb.Of(b.Database).Dialect == sqldialect.SQLite {
 		err = b.inMemory(&r.report, read)
 	} else {
 		err = b.onServer(ctx, &r.report, read)
@@ -67,23 +68,23 @@ func (b *Sandbox) inMemory(r *model.Report, read func(v model.View, source strin
 	}
 	defer db.Close()
 	db.SetMaxOpenConns(1) // each connection would have its own database
-	return read(model.View{SQL: Standard(db), Dialect: sqldialect.SQLite}, source)
+	return read(model.View{SQL: anydb.Standard(db), Dialect: sqldialect.SQLite}, source)
 }
 
 // onServer is like inMemory, with a new schema beside Sandbox.Database.
 func (b *Sandbox) onServer(ctx context.Context, r *model.Report, read func(v model.View, source string) error) (err error) {
 	suffix := "_sandbox_" + strings.ToLower(rand.Text()[:10])
-	scratch, place, err := b.Database.beside(ctx, suffix)
+	scratch, place, err := anydb.Of(b.Database).Beside(ctx, suffix)
 	if err != nil {
 		return err
 	}
-	db, err := scratch.openDB()
+	db, err := anydb.Of(scratch).OpenDB()
 	if err != nil {
 		return err
 	}
 	defer db.Close()
 	db.SetMaxOpenConns(1) // the clock of MySQL belongs to the session
-	v := model.View{SQL: Standard(db), Dialect: scratch.dialect()}
+	v := model.View{SQL: anydb.Standard(db), Dialect: anydb.Of(scratch).Dialect}
 	name, err := sqlcatalog.On(v.Conn(), v.Dialect).Schema(ctx)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", place, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -18,7 +19,7 @@ func (s *instance) checkSite(ctx context.Context, o *Options) {
 
 	machine, _ := os.Hostname() // without it, all machines count as the same
 	db := s.tables.database
-	locator := peers.Locator{Open: db.openDB, Dialect: s.tables.Dialect, Address: db.address(), Machine: machine}
+	locator := peers.Locator{Open: anydb.Of(db).OpenDB, Dialect: s.tables.Dialect, Address: anydb.Of(db).Address, Machine: machine}
 	if s.tables.place != "" {
 		locator.Suffix = viewstate.VersionSuffix(o.Version)
 	}

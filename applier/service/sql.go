@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"database/sql"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -12,7 +11,7 @@ import (
 // View reads the tables as they are at one moment. Use it only in one goroutine, and only until the
 // function that got it returns.
 type View struct {
-	sql     SQL
+	sql     model.SQL
 	dialect sqldialect.Dialect
 }
 
@@ -53,38 +52,3 @@ type Row = model.Row
 
 // Rows are the rows of a query. They have the methods Next, Scan, Err and Close of *sql.Rows.
 type Rows = model.Rows
-
-// SQL is what the package of a database offers to package service: the methods Exec, QueryRow, Query and
-// Native of [Tx].
-type SQL = model.SQL
-
-// Standard makes an [SQL] of a handle with the methods of database/sql.
-func Standard[H StandardHandle](h H) SQL { return standard[H]{h} }
-
-// StandardHandle has the methods of database/sql that [Standard] needs.
-type StandardHandle interface {
-	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
-}
-
-type standard[H StandardHandle] struct{ h H }
-
-func (s standard[H]) Exec(ctx context.Context, query string, args ...any) error {
-	_, err := s.h.ExecContext(ctx, query, args...)
-	return err
-}
-
-func (s standard[H]) QueryRow(ctx context.Context, query string, args ...any) Row {
-	return s.h.QueryRowContext(ctx, query, args...)
-}
-
-func (s standard[H]) Query(ctx context.Context, query string, args ...any) (Rows, error) {
-	rows, err := s.h.QueryContext(ctx, query, args...) //nolint:rowserrcheck // the caller checks it
-	if err != nil {
-		return nil, err // not rows, which would be a nil pointer in an interface that is not nil
-	}
-	return rows, nil
-}
-
-func (s standard[H]) Native() any { return s.h }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/internal/sql/verdicts"
@@ -61,7 +62,7 @@ func (v *Verification) AddSQL(result *verify.Result) {
 // addReports compares each report with its SELECT. A report that can't be read is only listed.
 func (v *Verification) addReports(ctx context.Context, c candidate) {
 	site := &report.Site{
-		Service: c.name, Program: c.program, Partitions: c.partitioner.Count, Dialect: c.options.Database.dialect(),
+		Service: c.name, Program: c.program, Partitions: c.partitioner.Count, Dialect: anydb.Of(c.options.Database).Dialect,
 		OpenDB: func() (*sql.DB, error) { return c.openOwnVersion(ctx) }, Logger: c.logger, Totals: c.rules.RollupTotals,
 	}
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -28,7 +29,7 @@ func verifyAndRecord(ctx context.Context, c candidate) (*Verification, error) {
 	defer db.Close()
 
 	// A service also runs without the table of verdicts. It then records only its rows.
-	recording, unrecorded := verdicts.Begin(ctx, db, c.options.Database.dialect(), viewstate.Service(c.name))
+	recording, unrecorded := verdicts.Begin(ctx, db, anydb.Of(c.options.Database).Dialect, viewstate.Service(c.name))
 
 	v, err := verifyTables(ctx, c)
 	if err != nil {
@@ -79,7 +80,7 @@ func (v *Verification) addChecksTo(recording *verdicts.Recording, hasOwnSQL bool
 // editMetadata changes the deploy metadata in the database of the candidate's Version, without an instance.
 func (c candidate) editMetadata(ctx context.Context, db *sql.DB, change func(*registry.Record)) error {
 	return sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error {
-		return deploy.Edit(ctx, viewstate.On(tx, c.options.Database.dialect()), c.name, func(r *registry.Record) error {
+		return deploy.Edit(ctx, viewstate.On(tx, anydb.Of(c.options.Database).Dialect), c.name, func(r *registry.Record) error {
 			change(r)
 			return nil
 		})

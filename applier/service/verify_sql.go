@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
@@ -50,11 +51,11 @@ func VerifySQL(ctx context.Context, o Options, scratch Database, v verify.Option
 	}
 
 	d := verify.Driver{
-		Dialect:     migrations.Dialect(scratch.dialect().ID()),
+		Dialect:     migrations.Dialect(anydb.Of(scratch).Dialect.ID()),
 		OpenLive:    func() (*sql.DB, error) { return c.openOwnVersion(ctx) },
-		OpenScratch: scratch.openDB,
+		OpenScratch: anydb.Of(scratch).OpenDB,
 		OpenView: func(ctx context.Context, log applier.Log, o applier.Options) (verify.View, error) {
-			return scratch.openEach(ctx, log, o.Hosted(), c.replayOne)
+			return openEach(ctx, scratch, log, o.Hosted(), c.replayOne)
 		},
 	}
 	result, err := d.Verify(ctx, applier.FromClient(c.log), c.options.applier(), v)
@@ -68,8 +69,8 @@ func (c candidate) checkScratch(scratch Database) error {
 	switch {
 	case !c.program.HasOwnSQL():
 		return errors.New("it has no SQL of its own, so it needs no scratch database")
-	case scratch == nil || scratch.dialect() != c.options.Database.dialect():
-		return fmt.Errorf("the scratch database must be one of %s, as the live one is", c.options.Database.dialect())
+	case scratch == nil || anydb.Of(scratch).Dialect != anydb.Of(c.options.Database).Dialect:
+		return fmt.Errorf("the scratch database must be one of %s, as the live one is", anydb.Of(c.options.Database).Dialect)
 	case slices.ContainsFunc(c.program.Kinds, func(k *model.Kind) bool { return len(k.Rules) > 0 }):
 		return errors.New("a program with Before can't be replayed in a scratch database: build a higher Version, and compare its tables")
 	}
@@ -77,7 +78,7 @@ func (c candidate) checkScratch(scratch Database) error {
 }
 
 func (c candidate) scratchStatements() (all []string) {
-	dialect := c.options.Database.dialect()
+	dialect := anydb.Of(c.options.Database).Dialect
 	for _, t := range c.program.Tables {
 		all = append(all, t.In(dialect).Create())
 	}

@@ -1,13 +1,13 @@
 package sqlite
 
 import (
-	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/internal/text/fileurl"
 )
 
 // attaching is the snapshot of a service. A later version reads the application's other tables from the first file.
 type attaching struct {
-	service.SQL
+	anydb.SQL
 	session *session
 }
 

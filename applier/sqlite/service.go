@@ -11,7 +11,7 @@ import (
 	sqlite3 "modernc.org/sqlite"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/fileurl"
@@ -20,8 +20,8 @@ import (
 
 // At returns the database in a file, for package service. file is a path or an address:
 // see [Path]. Its folder is created if there is none.
-func At(file string) service.Database {
-	return service.Driver[Tx, Snapshot]{
+func At(file string) anydb.Database {
+	return anydb.Driver[Tx, Snapshot]{
 		Address: file, Dialect: migrations.SQLite,
 		OpenDB: func(file string) (*sql.DB, error) {
 			if err := createFolder(file); err != nil {
@@ -35,9 +35,9 @@ func At(file string) service.Database {
 			}
 			return OpenLog(ctx, log, file, o, handlers...)
 		},
-		Write: service.Standard[Tx],
-		Read:  func(s Snapshot) service.SQL { return attaching{service.Standard(s), s.session} },
-		Beside: func(_ context.Context, suffix string) (service.Database, string, error) {
+		Write: anydb.Standard[Tx],
+		Read:  func(s Snapshot) anydb.SQL { return attaching{anydb.Standard(s), s.session} },
+		Beside: func(_ context.Context, suffix string) (anydb.Database, string, error) {
 			path, err := Path(file)
 			path = viewstate.WithSuffix(sqldialect.SQLite, path, suffix)
 			return At(path), "the file " + path, err
@@ -54,7 +54,7 @@ func createFolder(file string) error {
 	return os.MkdirAll(filepath.Dir(path), 0o755)
 }
 
-// existing implements service.Driver.Existing. Its connections neither create a file nor change its journal mode.
+// existing implements anydb.Driver.Existing. Its connections neither create a file nor change its journal mode.
 func existing(file string) (map[int]*sql.DB, error) {
 	path, err := Path(file)
 	if err != nil {

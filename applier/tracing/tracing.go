@@ -22,12 +22,11 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/waltz-log/waltz/applier/internal/spans"
-	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// New returns a tracer for [service.Options]. If provider is nil, it uses the global one. Several services can share a tracer.
-func New(provider trace.TracerProvider) service.Tracer {
+// New returns a tracer for Options.Tracer of package service. If provider is nil, it uses the global one. Several services can share a tracer.
+func New(provider trace.TracerProvider) spans.Tracer {
 	if provider == nil {
 		provider = otel.GetTracerProvider()
 	}

@@ -16,7 +16,7 @@ import (
 // Number is the version number of this build. Between releases, it is the next one with the suffix
 // -dev. A commit of main without the suffix is released: see docs/internals/releasing.md.
 // CHANGELOG.md has a section for the number, and scripts/dist.sh and scripts/release.sh read it.
-const Number = "0.9.0"
+const Number = "0.10.0-dev"
 
 // The versions of the protocol. Raise Protocol whenever a peer must not be sent something new unless
 // it understands it, such as a reason for a refusal.

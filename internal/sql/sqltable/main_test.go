@@ -19,7 +19,6 @@ import (
 	"github.com/waltz-log/waltz/applier/memlog"
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
-	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -130,22 +129,12 @@ func (uncounted) Affected(context.Context, string, ...any) (int64, error) {
 	return 0, errors.ErrUnsupported
 }
 
-type standardConn struct {
-	uncounted
-	service.SQL
-}
+type standardConn struct{ sqltable.Conn }
 
-func standard[H service.StandardHandle](h H) sqltable.Conn {
-	return standardConn{SQL: service.Standard(h)}
-}
+func standard[H sqltable.Handle](h H) sqltable.Conn { return standardConn{sqltable.Standard(h)} }
 
-func (c standardConn) Query(ctx context.Context, query string, args []any, read func(sqltable.Scanner) error) error {
-	rows, err := c.SQL.Query(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	return read(rows)
+func (standardConn) Affected(ctx context.Context, query string, args ...any) (int64, error) {
+	return uncounted{}.Affected(ctx, query, args...)
 }
 
 type pgxConn struct {

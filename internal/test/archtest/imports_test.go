@@ -122,6 +122,12 @@ var arrows = []arrow{
 		why:  "an application imports only its own database's driver",
 	},
 	{
+		from: []string{"applier/*", "embedded/...", "pglog", "sinks/...", "waltz/waltztest", "examples/credit", "examples/ledger"},
+		to:   []string{"applier/service/..."}, except: []string{"applier/service"},
+		deep: true,
+		why:  "only a program with a declared service compiles the declared services",
+	},
+	{
 		from: []string{"applier/...", "embedded/...", "server/...", "storage/...", "metadata/..."},
 		to:   []string{"internal/sqldb"},
 		deep: true,

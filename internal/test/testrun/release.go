@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 )
 
+// LastRelease is the commit of the last release, which is 0.9.0.
+const LastRelease = "eb11a473"
+
 // ReleaseSource puts the source of a commit into the user's cache, and returns its folder. That stays the
 // same from run to run, so the go command compiles it only once.
 func ReleaseSource(commit string) (string, error) {

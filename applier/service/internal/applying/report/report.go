@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/servicestats"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -95,14 +96,4 @@ type Tables interface {
 }
 
 // Stats says how a report is doing, as an instance has last seen it.
-type Stats struct {
-	Name string
-	// Filling means that the report is new or changed, and can't be read yet.
-	Filling bool
-	// Broken is the reason why it can't be read, or why its fill has failed. It has no values of rows.
-	Broken string
-	// Since is when it broke, if that is known.
-	Since time.Time
-	// Took is how long its statements have taken in the batches of this instance.
-	Took time.Duration
-}
+type Stats = servicestats.Report

@@ -23,10 +23,9 @@ const (
 
 var errNoEnds = errors.New("the log has not told its ends in time")
 
-// opening implements [lookup.Opening] for a reading. S is the driver's type of snapshots.
-type opening[S any] struct {
+// opening implements [lookup.Opening] for a reading.
+type opening struct {
 	*reading
-	view     func(S) model.View
 	announce func(context.Context) (lookup.Observer, error)
 	observe  lookup.Observer // of the present attempt
 
@@ -36,7 +35,7 @@ type opening[S any] struct {
 
 // Open implements [lookup.Opening]. If the tables seem current, the first snapshot begins while the log is asked. Its
 // marks are judged by the log's answer like those of any other snapshot, so the order of the two does not matter.
-func (o *opening[S]) Open(ctx context.Context, begin func(*sqltable.Batch) error) error {
+func (o *opening) Open(ctx context.Context, begin func(*sqltable.Batch) error) error {
 	attempt := func(checks *sqltable.Batch) (err error) {
 		if o.observe, err = o.announce(ctx); err != nil {
 			return err
@@ -72,19 +71,19 @@ func (o *opening[S]) Open(ctx context.Context, begin func(*sqltable.Batch) error
 	return o.store.untilCurrent(ctx, func() error { return attempt(nil) })
 }
 
-func (o *opening[S]) beginsEarly() bool {
+func (o *opening) beginsEarly() bool {
 	late := o.store.logLate.Load()
 	logIsSlow := late != nil && time.Since(*late) < earlyPause
 	return !o.Stale && !logIsSlow && o.store.seemsCurrent()
 }
 
-func (o *opening[S]) askLog(ctx context.Context) {
+func (o *opening) askLog(ctx context.Context) {
 	defer close(o.answered)
 	o.ends, o.endsErr = o.Ends(ctx)
 }
 
 // awaitEnds returns nil when the log has answered, unless that takes longer than earlyWait.
-func (o *opening[S]) awaitEnds() error {
+func (o *opening) awaitEnds() error {
 	select {
 	case <-o.answered: // also after the context has ended
 	case <-time.After(earlyWait):
@@ -101,7 +100,7 @@ func (o *opening[S]) awaitEnds() error {
 }
 
 // foresee returns a batch with the usual queries of [opening.accept].
-func (o *opening[S]) foresee(ctx context.Context) *sqltable.Batch {
+func (o *opening) foresee(ctx context.Context) *sqltable.Batch {
 	v := model.View{Dialect: o.store.Dialect, Batch: new(sqltable.Batch)}
 	_, _ = viewstate.On(v.Conn(), v.Dialect).States(ctx, viewstate.Service(o.store.name)) // recording can't fail
 	if o.Prepare != nil {
@@ -111,7 +110,7 @@ func (o *opening[S]) foresee(ctx context.Context) *sqltable.Batch {
 }
 
 // AcceptBatch implements [lookup.Opening].
-func (o *opening[S]) AcceptBatch(ctx context.Context, checks *sqltable.Batch) error {
+func (o *opening) AcceptBatch(ctx context.Context, checks *sqltable.Batch) error {
 	err := o.accept(ctx, model.View{Dialect: o.store.Dialect, Batch: checks})
 	if errors.Is(err, sqltable.ErrNotInBatch) {
 		o.store.unforeseen.Store(new(time.Now()))
@@ -120,9 +119,11 @@ func (o *opening[S]) AcceptBatch(ctx context.Context, checks *sqltable.Batch) er
 }
 
 // Accept implements [lookup.Opening].
-func (o *opening[S]) Accept(ctx context.Context, s S) error { return o.accept(ctx, o.view(s)) }
+func (o *opening) Accept(ctx context.Context, snapshot model.SQL) error {
+	return o.accept(ctx, o.store.view(snapshot))
+}
 
-func (o *opening[S]) accept(ctx context.Context, v model.View) error {
+func (o *opening) accept(ctx context.Context, v model.View) error {
 	if err := o.awaitEnds(); err != nil {
 		return err
 	}

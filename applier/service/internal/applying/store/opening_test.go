@@ -49,7 +49,7 @@ func timeSnapshots(t *testing.T, s *Store, want Reading, logTakes time.Duration)
 		time.Sleep(logTakes)
 		return []waltz.ID{end}, nil
 	}
-	o := &opening[any]{reading: &reading{Reading: want, store: s}, announce: s.Applier.(*lagging).announce}
+	o := &opening{reading: &reading{Reading: want, store: s}, announce: s.Applier.(*lagging).announce}
 
 	began := time.Now()
 	err := o.Open(t.Context(), func(checks *sqltable.Batch) error {

@@ -3,29 +3,20 @@ package model
 import (
 	"context"
 
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
+// SQL is the handle of an SQL transaction or a snapshot.
+type SQL = anydb.SQL
+
 // Row is one row.
-type Row interface{ Scan(dest ...any) error }
+type Row = anydb.Row
 
 // Rows are the rows of a query.
-type Rows interface {
-	Next() bool
-	Scan(dest ...any) error
-	Err() error
-	Close() error
-}
-
-// SQL is what the package of a database offers to a service.
-type SQL interface {
-	Exec(ctx context.Context, query string, args ...any) error
-	QueryRow(ctx context.Context, query string, args ...any) Row
-	Query(ctx context.Context, query string, args ...any) (Rows, error)
-	Native() any
-}
+type Rows = anydb.Rows
 
 // View is an SQL transaction or a snapshot of the service's database.
 type View struct {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
@@ -101,7 +101,7 @@ func (s *site) mustStart(o deploy.Options, kinds ...model.Declaration) *deploy.M
 
 func (s *site) admit(m *deploy.Metadata, k model.Declaration) (model.Admission, error) {
 	seen := &registry.Seen{Header: k.Header, Own: waltz.None, Has: func(int) bool { return true }}
-	return m.Admit(s.t.Context(), model.View{SQL: service.Standard(s.db)}, []*registry.Seen{seen})
+	return m.Admit(s.t.Context(), model.View{SQL: anydb.Standard(s.db)}, []*registry.Seen{seen})
 }
 
 func TestBatchesReadWhatAnotherStartHasStored(t *testing.T) {

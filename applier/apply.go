@@ -19,7 +19,7 @@ const guessMax = 2
 // divides the part until the wrong item stands alone. For n items, that takes about 2
 // log2(n) more SQL transactions. They also commit the parts that have no error. guesses
 // says how many guesses are left (see guessMax).
-func (w *worker[Tx, S]) apply(ctx context.Context, b *batch[Tx], p part, guesses int) error {
+func (w *worker) apply(ctx context.Context, b *batch, p part, guesses int) error {
 	at, left := b.undecoded(p), guesses // an item that can't be decoded is wrong for certain
 	var err error
 	if at == p.to {
@@ -44,7 +44,7 @@ func (w *worker[Tx, S]) apply(ctx context.Context, b *batch[Tx], p part, guesses
 
 // divisible reports whether one transaction has caused the error, so that dividing the
 // part helps.
-func (w *worker[Tx, S]) divisible(err error) bool {
+func (w *worker) divisible(err error) bool {
 	if _, is := errors.AsType[unresolved](err); is {
 		return false
 	}
@@ -58,7 +58,7 @@ func (w *worker[Tx, S]) divisible(err error) bool {
 
 // alone handles a part with one item that has failed. It first moves the mark up to
 // the item, then tries the item once more, and then lets the policy decide.
-func (w *worker[Tx, S]) alone(ctx context.Context, b *batch[Tx], p part, err error) error {
+func (w *worker) alone(ctx context.Context, b *batch, p part, err error) error {
 	if p.from == p.to {
 		return fmt.Errorf("view %s: move the high-water mark of partition %d to %d: %w", w.a.o.Name, w.ref.Partition, p.new, err)
 	}
@@ -77,7 +77,7 @@ func (w *worker[Tx, S]) alone(ctx context.Context, b *batch[Tx], p part, err err
 }
 
 // lastChance tries to apply a single item. If that fails, the policy decides.
-func (w *worker[Tx, S]) lastChance(ctx context.Context, b *batch[Tx], p part) error {
+func (w *worker) lastChance(ctx context.Context, b *batch, p part) error {
 	it := &b.items[p.from]
 	if w.ignoresNow(ctx, b, it) {
 		return errAgain
@@ -114,7 +114,7 @@ var errCutOff = errors.New("cut off")
 // error came. If poison is not nil, the part is a single item that is set aside as
 // poison says. Otherwise, items that must wait behind a key in quarantine are set
 // aside.
-func (w *worker[Tx, S]) commit(ctx context.Context, b *batch[Tx], p part, poison *setAside) (at int, err error) {
+func (w *worker) commit(ctx context.Context, b *batch, p part, poison *setAside) (at int, err error) {
 	if p.old == p.new {
 		return p.to, nil
 	}
@@ -136,7 +136,7 @@ func (w *worker[Tx, S]) commit(ctx context.Context, b *batch[Tx], p part, poison
 // smaller part may succeed. That is so if the database says so, or if the handlers
 // were interrupted twice in a row. With some time limits, the only sign is a lost
 // connection.
-func (w *worker[Tx, S]) persist(ctx context.Context, b *batch[Tx], p part, aside *setAside) (at int, err error) {
+func (w *worker) persist(ctx context.Context, b *batch, p part, aside *setAside) (at int, err error) {
 	wait, first := w.backOff(), time.Now()
 	defer wait.job.Reset()
 	for interrupted := false; ; {
@@ -195,7 +195,7 @@ func (u unresolved) Unwrap() error { return u.error }
 
 // try does one SQL transaction once. After the end of Run's context, it may still go
 // on within StopGrace.
-func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside, decisive bool) (at int, err error) {
+func (w *worker) try(b *batch, p part, aside *setAside, decisive bool) (at int, err error) {
 	at, w.handlersRan = unknown, false
 	if err := b.checkStep(p); err != nil {
 		return at, err
@@ -203,12 +203,12 @@ func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside, decisive bool
 	if !b.continues(&w.row) {
 		return at, errAgain
 	}
-	s := &driver.Step[Tx]{
+	s := &driver.Step[any]{
 		Ref: w.ref, Old: p.old, New: p.new, Stamp: b.stampOf(p.new), Epoch: w.epoch, Owner: w.a.o.Instance,
 		Transactions: max(0, b.effects(p)-aside.items()), Skipped: aside.skipped, Release: w.row.Release,
 		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(), Expected: w.expect(w.quarantine.digest, p.old),
 		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp, Bookkeeping: w.recorder.Statement(b.skipsOf(p), b.uses.UpTo(p.new)),
-		Work: func(context.Context, Tx) error { return nil }, Decisive: decisive,
+		Work: func(context.Context, any) error { return nil }, Decisive: decisive,
 	}
 	if w.a.o.Mode == ModeLease {
 		s.Lease = w.a.o.LeaseDuration
@@ -217,7 +217,7 @@ func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside, decisive bool
 		s.Release = w.a.o.Release
 	}
 	if p.to-p.from > aside.items() {
-		s.Work = func(ctx context.Context, tx Tx) (err error) {
+		s.Work = func(ctx context.Context, tx any) (err error) {
 			w.handlersRan = true
 			at, err = b.run(ctx, tx, p)
 			return err
@@ -244,7 +244,7 @@ func graceful(ctx context.Context, grace time.Duration) (context.Context, func()
 }
 
 // committed records the results of a step.
-func (w *worker[Tx, S]) committed(b *batch[Tx], p part, aside *setAside, took time.Duration) {
+func (w *worker) committed(b *batch, p part, aside *setAside, took time.Duration) {
 	w.noteSetAside(aside)
 	w.recorder.Committed(b.skipsOf(p), b.uses.UpTo(p.new))
 	w.row.Stamp = b.stampOf(p.new)
@@ -253,7 +253,7 @@ func (w *worker[Tx, S]) committed(b *batch[Tx], p part, aside *setAside, took ti
 
 // moved records that the mark has moved. n is the number of transactions with
 // effects.
-func (w *worker[Tx, S]) moved(p part, n int, took time.Duration) {
+func (w *worker) moved(p part, n int, took time.Duration) {
 	w.blocked = time.Time{}
 	w.blockedJob.Reset()
 	w.overtaken = false
@@ -281,7 +281,7 @@ func (w *worker[Tx, S]) moved(p part, n int, took time.Duration) {
 // shows that, but not whose step it was. Another instance may have moved the mark to
 // the same place, and may have set aside what this one has applied, or the other way
 // round. So the letters must be read again, too.
-func (w *worker[Tx, S]) resolve(ctx context.Context, p part) (done bool, err error) {
+func (w *worker) resolve(ctx context.Context, p part) (done bool, err error) {
 	if err := w.reload(ctx); err != nil {
 		return false, err
 	}

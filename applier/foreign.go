@@ -17,7 +17,7 @@ var foreignKeyCodes = []string{
 }
 
 // violatesForeignKey reports whether the database has refused data because of a foreign key.
-func (w *worker[Tx, S]) violatesForeignKey(err error) bool {
+func (w *worker) violatesForeignKey(err error) bool {
 	if err == nil || fault(err, w.a.db.Fault).Class != ClassData {
 		return false
 	}
@@ -43,14 +43,14 @@ const (
 // Partitions that wait can't block each other. The one with the earliest transaction does not wait for the
 // others, once they have failed again. If the times are equal, the lower partition is the earlier one. If a
 // partition stops, so does Run. If that happens in another instance, this one gets the lease.
-func (w *worker[Tx, S]) afterOthers(ctx context.Context, b *batch[Tx], p part) (refused, err error) {
+func (w *worker) afterOthers(ctx context.Context, b *batch, p part) (refused, err error) {
 	defer w.refusedAt.Store(nil)
 	renew := w.renewal()
 	defer renew.Stop()
-	o := &others[Tx, S]{worker: w, at: b.items[p.from].c.Time}
+	o := &others{worker: w, at: b.items[p.from].c.Time}
 	for _, other := range w.a.partitions {
 		if other != w.partition {
-			o.behind = append(o.behind, &position[Tx, S]{partition: other})
+			o.behind = append(o.behind, &position{partition: other})
 		}
 	}
 	for {
@@ -79,16 +79,16 @@ func (w *worker[Tx, S]) afterOthers(ctx context.Context, b *batch[Tx], p part) (
 }
 
 // others has what a worker knows about the partitions that it waits for.
-type others[Tx, S any] struct {
-	*worker[Tx, S]
-	at     time.Time          // commit time of the transaction that waits
-	behind []*position[Tx, S] // they may still have to apply an earlier transaction
-	moved  time.Time          // when one of them was last seen to move
+type others struct {
+	*worker
+	at     time.Time   // commit time of the transaction that waits
+	behind []*position // they may still have to apply an earlier transaction
+	moved  time.Time   // when one of them was last seen to move
 }
 
 // position is how far a partition has come.
-type position[Tx, S any] struct {
-	*partition[Tx, S]
+type position struct {
+	*partition
 	seen bool
 	mark waltz.ID
 	end  waltz.ID  // of the log, when the wait began; what follows was committed after the transaction that waits
@@ -97,10 +97,10 @@ type position[Tx, S any] struct {
 
 // settled reports whether each of the other partitions has applied all that may have been committed before
 // the transaction, or waits itself at a later one.
-func (o *others[Tx, S]) settled(ctx context.Context) (bool, error) {
+func (o *others) settled(ctx context.Context) (bool, error) {
 	// This comes before the marks are read. A partition may move and be refused again in the meantime.
 	since := o.moved
-	waiting := !slices.ContainsFunc(o.behind, func(p *position[Tx, S]) bool { return !p.waits(since) })
+	waiting := !slices.ContainsFunc(o.behind, func(p *position) bool { return !p.waits(since) })
 	for i := 0; i < len(o.behind); {
 		p := o.behind[i]
 		if err := o.look(ctx, p); err != nil {
@@ -120,7 +120,7 @@ func (o *others[Tx, S]) settled(ctx context.Context) (bool, error) {
 
 // look brings a position up to date. It reads the mark from the database, because another instance may apply
 // the partition.
-func (o *others[Tx, S]) look(ctx context.Context, p *position[Tx, S]) (err error) {
+func (o *others) look(ctx context.Context, p *position) (err error) {
 	if !p.seen {
 		if p.end, err = o.a.log.HighWaterMark(ctx, p.ref.Partition); err != nil {
 			return o.a.about(p.ref.Partition, "read the end", err)
@@ -140,7 +140,7 @@ func (o *others[Tx, S]) look(ctx context.Context, p *position[Tx, S]) (err error
 }
 
 // waits reports whether the partition could not apply its next transaction since a moment.
-func (p *position[Tx, S]) waits(since time.Time) bool {
+func (p *position) waits(since time.Time) bool {
 	if p.snapshotStatus().State == StateStandingBy {
 		return time.Since(since) > standstillMax
 	}
@@ -150,7 +150,7 @@ func (p *position[Tx, S]) waits(since time.Time) bool {
 
 // timeOf returns the commit time of a transaction, or zero if it can't be read. The partition's own feed
 // reports the trouble then.
-func (p *partition[Tx, S]) timeOf(ctx context.Context, id waltz.ID) time.Time {
+func (p *partition) timeOf(ctx context.Context, id waltz.ID) time.Time {
 	c, _ := peek(ctx, p.a.log, p.ref.Partition, id)
 	return c.Time
 }

@@ -14,7 +14,10 @@ import (
 
 // Handler applies transactions. Use [On], [OnBatch] or [OnHeaders] to make one. Several
 // handlers for the same header are called in the order in which Open gets them.
-type Handler[Tx any] struct {
+type Handler[Tx any] struct{ handler }
+
+// handler is a [Handler] without the type of its handle.
+type handler struct {
 	headers   []waltz.Header // nil: all
 	kind      string
 	names     map[waltz.Header]string // of kinds, in the place of kind
@@ -25,9 +28,9 @@ type Handler[Tx any] struct {
 	fromNowOn bool
 	shape     *shape.Shape // nil unless the data is JSON
 	ignoring  []string     // fields that the shape may lack
-	bucket    func() bucket[Tx]
-	keys      func(b bucket[Tx], record int) []string // nil unless Keyed was called
-	wrong     error                                   // a mistake of the caller, which Open returns
+	bucket    func() bucket
+	keys      func(b bucket, record int) []string // nil unless Keyed was called
+	wrong     error                               // a mistake of the caller, which Open returns
 }
 
 // On returns a handler that calls apply for each transaction of a kind, in the order
@@ -40,7 +43,7 @@ type Handler[Tx any] struct {
 func On[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, r waltz.Record[T]) error) Handler[Tx] {
 	return Handler[Tx]{
 		headers: []waltz.Header{kind.Header}, kind: kind.Name, shape: shapeOf(kind), wrong: checkTags(kind),
-		bucket: func() bucket[Tx] { return &singles[T, Tx]{records[T]{kind: kind}, apply} },
+		bucket: func() bucket { return &singles[T, Tx]{records[T]{kind: kind}, apply} },
 	}
 }
 
@@ -52,7 +55,7 @@ func On[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, r 
 func OnBatch[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, rs []waltz.Record[T]) error) Handler[Tx] {
 	return Handler[Tx]{
 		headers: []waltz.Header{kind.Header}, kind: kind.Name, shape: shapeOf(kind), wrong: checkTags(kind), batched: true,
-		bucket: func() bucket[Tx] { return &runs[T, Tx]{records[T]{kind: kind}, apply} },
+		bucket: func() bucket { return &runs[T, Tx]{records[T]{kind: kind}, apply} },
 	}
 }
 
@@ -69,10 +72,10 @@ func OnBatch[T, Tx any](kind waltz.Kind[T], apply func(ctx context.Context, tx T
 func OnHeaders[R, Tx any](headers []waltz.Header, decode func(c waltz.Committed) (R, error), apply func(ctx context.Context, tx Tx, rs []R) error, keys func(r R) []string) Handler[Tx] {
 	h := Handler[Tx]{
 		headers: headers, kind: "any", batched: true,
-		bucket: func() bucket[Tx] { return &decoded[R, Tx]{decode: decode, write: apply} },
+		bucket: func() bucket { return &decoded[R, Tx]{decode: decode, write: apply} },
 	}
 	if keys != nil {
-		h.keys = func(b bucket[Tx], record int) []string { return keys(b.(*decoded[R, Tx]).all[record]) }
+		h.keys = func(b bucket, record int) []string { return keys(b.(*decoded[R, Tx]).all[record]) }
 	}
 	return h
 }
@@ -102,7 +105,7 @@ func Keyed[T, Tx any](h Handler[Tx], keys func(r waltz.Record[T]) []string) Hand
 		h.wrong = fmt.Errorf("handler of %s: the function for Keyed takes a %T, which is not what its kind decodes to", h, *new(T))
 		return h
 	}
-	h.keys = func(b bucket[Tx], record int) []string {
+	h.keys = func(b bucket, record int) []string {
 		return keys(b.(interface{ at(int) waltz.Record[T] }).at(record))
 	}
 	return h
@@ -148,7 +151,7 @@ func checkTags[T any](kind waltz.Kind[T]) error {
 }
 
 // checkFields returns the fields of some data, or an [ErrOutdated] if the handler neither knows nor ignores one.
-func (h *Handler[Tx]) checkFields(data []byte) (found shape.Found, _ error) {
+func (h *handler) checkFields(data []byte) (found shape.Found, _ error) {
 	if h.shape == nil {
 		return found, nil
 	}
@@ -191,7 +194,7 @@ func (h Handler[Tx]) Changing(headers []waltz.Header) Handler[Tx] {
 }
 
 // applies reports whether the handler may change the tables for a kind.
-func (h *Handler[Tx]) applies(header waltz.Header) bool {
+func (h *handler) applies(header waltz.Header) bool {
 	if h.changing != nil {
 		return slices.Contains(h.changing, header)
 	}
@@ -203,7 +206,7 @@ func (h *Handler[Tx]) applies(header waltz.Header) bool {
 }
 
 // String returns the handler's kind and headers, for errors.
-func (h Handler[Tx]) String() string {
+func (h handler) String() string {
 	if len(h.headers) == 1 {
 		return fmt.Sprintf("header %d (%s)", h.headers[0], h.kind)
 	}
@@ -212,11 +215,19 @@ func (h Handler[Tx]) String() string {
 
 // bucket holds the decoded records of one handler in a batch. They are stored with their
 // own type and not as any, which saves allocations.
-type bucket[Tx any] interface {
+type bucket interface {
 	add(c waltz.Committed) error
 	len() int
-	apply(ctx context.Context, tx Tx, from, to int) error
+	apply(ctx context.Context, tx any, from, to int) error
 	reset()
+}
+
+// handleOf returns the handle that [Open] has passed as any. If Tx is an interface, the handle may be nil.
+func handleOf[Tx any](tx any) Tx {
+	if tx == nil {
+		return *new(Tx)
+	}
+	return tx.(Tx)
 }
 
 type records[T any] struct {
@@ -247,9 +258,10 @@ type singles[T, Tx any] struct {
 	each func(context.Context, Tx, waltz.Record[T]) error
 }
 
-func (s *singles[T, Tx]) apply(ctx context.Context, tx Tx, from, to int) error {
+func (s *singles[T, Tx]) apply(ctx context.Context, tx any, from, to int) error {
+	typed := handleOf[Tx](tx)
 	for i := from; i < to; i++ {
-		if err := s.each(ctx, tx, s.all[i]); err != nil {
+		if err := s.each(ctx, typed, s.all[i]); err != nil {
 			return err
 		}
 	}
@@ -261,8 +273,8 @@ type runs[T, Tx any] struct {
 	run func(context.Context, Tx, []waltz.Record[T]) error
 }
 
-func (r *runs[T, Tx]) apply(ctx context.Context, tx Tx, from, to int) error {
-	return r.run(ctx, tx, r.all[from:to:to])
+func (r *runs[T, Tx]) apply(ctx context.Context, tx any, from, to int) error {
+	return r.run(ctx, handleOf[Tx](tx), r.all[from:to:to])
 }
 
 // decoded holds the records of an [OnHeaders] handler.
@@ -282,8 +294,8 @@ func (d *decoded[R, Tx]) add(c waltz.Committed) error {
 
 func (d *decoded[R, Tx]) len() int { return len(d.all) }
 
-func (d *decoded[R, Tx]) apply(ctx context.Context, tx Tx, from, to int) error {
-	return d.write(ctx, tx, d.all[from:to:to])
+func (d *decoded[R, Tx]) apply(ctx context.Context, tx any, from, to int) error {
+	return d.write(ctx, handleOf[Tx](tx), d.all[from:to:to])
 }
 
 func (d *decoded[R, Tx]) reset() {

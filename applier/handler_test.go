@@ -20,6 +20,6 @@ func TestAHandlerIsRefusedForATagWithANewMeaning(t *testing.T) {
 		On(kind, func(context.Context, any, waltz.Record[priced]) error { return nil }),
 		OnBatch(kind, func(context.Context, any, []waltz.Record[priced]) error { return nil }),
 	} {
-		require.ErrorContains(t, checkHandlers(Options{}.Policy, []Handler[any]{h}), `kind "priced": the field Price`)
+		require.ErrorContains(t, checkHandlers(Options{}.Policy, []handler{h.handler}), `kind "priced": the field Price`)
 	}
 }

@@ -27,7 +27,7 @@ func TestOnHeaders(t *testing.T) {
 			func(c waltz.Committed) (string, error) { return fmt.Sprintf("%d:%d", c.ID, c.Header), nil },
 			func(_ context.Context, _ int, rs []string) error { got = append(got, rs...); return nil },
 			func(r string) []string { return []string{r} })
-		b := newBatch([]Handler[int]{h}, reading{})
+		b := newBatch([]handler{h.handler}, reading{})
 		for id, header := range []waltz.Header{1, 2, 3, 1} {
 			b.add(waltz.Committed{ID: waltz.ID(id), Header: header})
 			b.mark = waltz.ID(id)
@@ -42,11 +42,11 @@ func TestOnHeaders(t *testing.T) {
 // Without idempotency keys, a context can't find out whether it was done already. So it is refused
 // and not told that it was not.
 func TestNoKeysRefusesContexts(t *testing.T) {
-	a := &Applier[int, int]{o: Options{Name: "report", NoKeys: true}, byNumber: []*partition[int, int]{{}}}
+	a := &Applier[int, int]{engine: &engine{o: Options{Name: "report", NoKeys: true}, byNumber: []*partition{{}}}}
 	err := a.Snapshot(t.Context(), 0, "order-7", func(context.Context, int, txcontext.State) error { return nil })
 	require.ErrorContains(t, err, "view report has no idempotency keys")
 	require.ErrorContains(t, a.EachKey(t.Context(), 0, nil), "view report has no idempotency keys")
-	b := newBatch([]Handler[int]{}, reading{})
+	b := newBatch([]handler{}, reading{})
 	b.noKeys = true
 	b.add(waltz.Committed{Key: "order-7"})
 	require.Empty(t, b.keys)

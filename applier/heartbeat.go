@@ -22,7 +22,7 @@ type Heartbeat struct {
 }
 
 // prepareHeartbeat creates the table, if the applier may. If that fails, the writer warns.
-func (a *Applier[Tx, S]) prepareHeartbeat(ctx context.Context) error {
+func (a *engine) prepareHeartbeat(ctx context.Context) error {
 	db, err := a.o.Heartbeat.OpenDB()
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (a *Applier[Tx, S]) prepareHeartbeat(ctx context.Context) error {
 }
 
 // runWithHeartbeat writes heartbeats while the partitions run, and records how they have ended.
-func (a *Applier[Tx, S]) runWithHeartbeat(ctx context.Context) error {
+func (a *engine) runWithHeartbeat(ctx context.Context) error {
 	db, err := a.o.Heartbeat.OpenDB()
 	if err != nil {
 		return fmt.Errorf("view %s: Options.Heartbeat: %w", a.o.Name, err)

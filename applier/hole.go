@@ -14,7 +14,7 @@ import (
 
 // crossHole moves the mark over the hole that follows it, if an operator has agreed. Then it ends the
 // worker with errAgain. The consent is an open letter, so the view stays incomplete (I7).
-func (w *worker[Tx, S]) crossHole(ctx context.Context) error {
+func (w *worker) crossHole(ctx context.Context) error {
 	if w.row.HolesAhead == 0 {
 		return nil
 	}
@@ -32,9 +32,9 @@ func (w *worker[Tx, S]) crossHole(ctx context.Context) error {
 		return err
 	}
 	w.a.logger.Warn("crossing a hole in the log, the view stays incomplete", "partition", h.Partition, "first", next, "last", h.Last)
-	step := &driver.Step[Tx]{
+	step := &driver.Step[any]{
 		Ref: w.ref, Old: next - 1, New: h.Last, Epoch: w.row.Epoch, Owner: w.row.Owner, Release: w.row.Release,
-		Work: func(context.Context, Tx) error { return nil },
+		Work: func(context.Context, any) error { return nil },
 	}
 	// The database may have lost the consent since it was read. The digest shows that.
 	step.Expected = driver.Expectation{Compare: true, Digest: w.row.Digest + digest.Of(h.Last), Through: h.Last}

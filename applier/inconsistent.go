@@ -44,7 +44,7 @@ func (e *inconsistentError) Unwrap() error { return ErrInconsistent }
 // ReportGap records in the database that a partition's tables lack a transaction below their
 // high-water mark. All instances then stop, and the view must be rebuilt. Package memory calls it
 // when it has proof. The result is always an [ErrInconsistent], unless the view has no such partition.
-func (a *Applier[Tx, S]) ReportGap(ctx context.Context, p waltz.Partition) error {
+func (a *engine) ReportGap(ctx context.Context, p waltz.Partition) error {
 	part, err := a.partition(p)
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func (a *Applier[Tx, S]) ReportGap(ctx context.Context, p waltz.Partition) error
 
 // invalidate ends all snapshots of this instance, and stores the reason for the other instances and
 // for later starts. It returns the reason as an error.
-func (p *partition[Tx, S]) invalidate(ctx context.Context, code string) error {
+func (p *partition) invalidate(ctx context.Context, code string) error {
 	reason := &inconsistentError{p.ref, code}
 	p.a.inconsistent.Store(reason)
 	db, can := p.a.db.(driver.Invalidator)
@@ -75,7 +75,7 @@ func (p *partition[Tx, S]) invalidate(ctx context.Context, code string) error {
 }
 
 // loadingDump calls [driver.DumpDetector], if the database is one.
-func (a *Applier[Tx, S]) loadingDump(ctx context.Context) (bool, error) {
+func (a *engine) loadingDump(ctx context.Context) (bool, error) {
 	db, can := a.db.(driver.DumpDetector)
 	if !can {
 		return false, nil
@@ -84,7 +84,7 @@ func (a *Applier[Tx, S]) loadingDump(ctx context.Context) (bool, error) {
 }
 
 // refuseDump returns an error if a view can't be opened, because a dump is being loaded.
-func (a *Applier[Tx, S]) refuseDump(ctx context.Context) error {
+func (a *engine) refuseDump(ctx context.Context) error {
 	if loading, _ := a.loadingDump(ctx); !loading { // a database that can't tell is still usable
 		return nil
 	}
@@ -96,14 +96,14 @@ func (a *Applier[Tx, S]) refuseDump(ctx context.Context) error {
 const dumpsEvery = 5 * time.Second
 
 // watchDumps keeps a [driver.DumpDetector] up to date, until ctx ends.
-func (a *Applier[Tx, S]) watchDumps(ctx context.Context) {
+func (a *engine) watchDumps(ctx context.Context) {
 	for retry.Sleep(ctx, dumpsEvery) == nil {
 		_, _ = a.loadingDump(ctx) // the partitions report trouble
 	}
 }
 
 // checkDump invalidates the view if a dump is the reason why its mark has gone back or is missing.
-func (p *partition[Tx, S]) checkDump(ctx context.Context, retry retryFunc) error {
+func (p *partition) checkDump(ctx context.Context, retry retryFunc) error {
 	var loading bool
 	_ = retry(ctx, func() (err error) { // a database that can't tell is still usable
 		loading, err = p.a.loadingDump(ctx)
@@ -121,7 +121,7 @@ var missingTableCodes = []string{"42P01", "1146", "42P10"}
 
 // explainMissing adds the likely cause to an error that stops the partition, if a table or the row of
 // the mark is missing.
-func (p *partition[Tx, S]) explainMissing(ctx context.Context, err error) error {
+func (p *partition) explainMissing(ctx context.Context, err error) error {
 	f, _ := p.a.db.Fault(err)
 	code, _, _ := strings.Cut(f.Code, " ")
 	_, ofHandler := errors.AsType[*TransactionError](err)
@@ -144,4 +144,4 @@ func (p *partition[Tx, S]) explainMissing(ctx context.Context, err error) error 
 const dumpLooks = 20
 
 // dumpPause is the time between two attempts to catch up with a dump.
-func (a *Applier[Tx, S]) dumpPause() time.Duration { return min(a.o.RetryMin, 50*time.Millisecond) }
+func (a *engine) dumpPause() time.Duration { return min(a.o.RetryMin, 50*time.Millisecond) }

@@ -28,13 +28,13 @@ const (
 //
 // Only one goroutine uses a letterRetry. Its result is valid as long as the row's epoch
 // and digest are the same. Every change and removal of a letter raises the epoch.
-type letterRetry[Tx, S any] struct {
-	*partition[Tx, S]
+type letterRetry struct {
+	*partition
 	retry      retryFunc
 	late       context.Context // context of SQL transactions; it ends later than the retry's, by StopGrace
 	row        driver.Row      // the row, which was read before the letters
 	quarantine *quarantine     // keys of the letters that stay
-	batch      *batch[Tx]      // the decoded letters in toApply, one item for each
+	batch      *batch          // the decoded letters in toApply, one item for each
 	toApply    []Letter
 	keys       [][]string // keys of the letters in toApply
 	taken      waltz.ID   // the last letter that was taken
@@ -46,7 +46,7 @@ type retryFunc func(ctx context.Context, do func() error) error
 // retryLetters applies the letters that may be applied, and returns those that stay. If
 // somebody else changes something in the meantime, it begins again. row must just
 // have been read. late is the context of SQL transactions.
-func (p *partition[Tx, S]) retryLetters(ctx, late context.Context, row driver.Row, repeat retryFunc) (*letterRetry[Tx, S], error) {
+func (p *partition) retryLetters(ctx, late context.Context, row driver.Row, repeat retryFunc) (*letterRetry, error) {
 	for {
 		r := p.newLetterRetry(late, row, newQuarantine(), repeat)
 		r.row.Open, r.row.Held, r.row.FirstOpen = row.HolesAhead, 0, waltz.None
@@ -67,13 +67,13 @@ func (p *partition[Tx, S]) retryLetters(ctx, late context.Context, row driver.Ro
 	}
 }
 
-func (p *partition[Tx, S]) newLetterRetry(late context.Context, row driver.Row, q *quarantine, retry retryFunc) *letterRetry[Tx, S] {
+func (p *partition) newLetterRetry(late context.Context, row driver.Row, q *quarantine, retry retryFunc) *letterRetry {
 	b := newBatch(p.a.handlers, reading{letters: true, strict: p.a.o.Edition >= edition.Second})
-	return &letterRetry[Tx, S]{partition: p, late: late, retry: retry, row: row, quarantine: q, batch: b}
+	return &letterRetry{partition: p, late: late, retry: retry, row: row, quarantine: q, batch: b}
 }
 
 // run goes over the letters from an ID on, up to the row's mark.
-func (r *letterRetry[Tx, S]) run(ctx context.Context, from waltz.ID) error {
+func (r *letterRetry) run(ctx context.Context, from waltz.ID) error {
 	for {
 		page, err := r.list(ctx, LetterQuery{From: from, Limit: lettersListed})
 		if err != nil {
@@ -92,7 +92,7 @@ func (r *letterRetry[Tx, S]) run(ctx context.Context, from waltz.ID) error {
 	}
 }
 
-func (r *letterRetry[Tx, S]) list(ctx context.Context, q LetterQuery) (page []Letter, err error) {
+func (r *letterRetry) list(ctx context.Context, q LetterQuery) (page []Letter, err error) {
 	err = r.retry(ctx, func() error {
 		page, err = r.a.db.List(ctx, r.ref, q)
 		return err
@@ -101,7 +101,7 @@ func (r *letterRetry[Tx, S]) list(ctx context.Context, q LetterQuery) (page []Le
 }
 
 // take decides whether a letter stays or is applied.
-func (r *letterRetry[Tx, S]) take(ctx context.Context, l Letter) error {
+func (r *letterRetry) take(ctx context.Context, l Letter) error {
 	r.taken = l.ID
 	if l.Code == driver.CodeHole {
 		r.stays(&l, nil)
@@ -130,14 +130,14 @@ func (r *letterRetry[Tx, S]) take(ctx context.Context, l Letter) error {
 	return nil
 }
 
-func (r *letterRetry[Tx, S]) stays(l *Letter, keys []string) {
+func (r *letterRetry) stays(l *Letter, keys []string) {
 	r.quarantine.addLetter(l, keys)
 	countOpen(&r.row, l)
 }
 
 // flush applies the letters in toApply: all in one SQL transaction, or one by one if
 // that fails.
-func (r *letterRetry[Tx, S]) flush(ctx context.Context) error {
+func (r *letterRetry) flush(ctx context.Context) error {
 	defer func() {
 		r.batch.reset()
 		r.toApply, r.keys = r.toApply[:0], r.keys[:0]
@@ -159,7 +159,7 @@ func (r *letterRetry[Tx, S]) flush(ctx context.Context) error {
 // applyOne applies a letter, unless it must wait behind one of toApply that has just
 // failed. Other letters that stay don't matter here. The earlier ones were checked when
 // the letter was taken, and the later ones must wait behind this letter.
-func (r *letterRetry[Tx, S]) applyOne(ctx context.Context, i int, failed *quarantine) error {
+func (r *letterRetry) applyOne(ctx context.Context, i int, failed *quarantine) error {
 	if failed.blocks(r.keys[i]) {
 		failed.add(r.keys[i])
 		r.stays(&r.toApply[i], r.keys[i])
@@ -178,7 +178,7 @@ func (r *letterRetry[Tx, S]) applyOne(ctx context.Context, i int, failed *quaran
 
 // causedByLetter reports whether the letter itself has caused the error. A wrong
 // configuration counts, too, because a retry must not stop a view that works without it.
-func (r *letterRetry[Tx, S]) causedByLetter(err error) bool {
+func (r *letterRetry) causedByLetter(err error) bool {
 	for _, other := range []error{driver.ErrLost, ErrImplicitCommit, errCutOff, context.Canceled, context.DeadlineExceeded} {
 		if errors.Is(err, other) {
 			return false
@@ -188,8 +188,8 @@ func (r *letterRetry[Tx, S]) causedByLetter(err error) bool {
 }
 
 // apply applies letters and deletes them, in one SQL transaction.
-func (r *letterRetry[Tx, S]) apply(ctx context.Context, from, to int) error {
-	s := &driver.Step[Tx]{Ref: r.ref, Old: r.row.HighWaterMark, New: r.row.HighWaterMark, Epoch: r.row.Epoch, Owner: r.a.o.Instance, Transactions: to - from, Reached: r.reached()}
+func (r *letterRetry) apply(ctx context.Context, from, to int) error {
+	s := &driver.Step[any]{Ref: r.ref, Old: r.row.HighWaterMark, New: r.row.HighWaterMark, Epoch: r.row.Epoch, Owner: r.a.o.Instance, Transactions: to - from, Reached: r.reached()}
 	s.Decisive = true
 	s.Seen = r.row.HighWaterMark
 	s.SeenStamp = r.row.Stamp
@@ -201,7 +201,7 @@ func (r *letterRetry[Tx, S]) apply(ctx context.Context, from, to int) error {
 		open += digest.Of(l.ID)
 	}
 	s.Expected = r.expect(open, r.taken)
-	s.Work = func(ctx context.Context, tx Tx) error {
+	s.Work = func(ctx context.Context, tx any) error {
 		_, err := r.batch.run(ctx, tx, part{from: from, to: to})
 		return err
 	}
@@ -227,7 +227,7 @@ func (r *letterRetry[Tx, S]) apply(ctx context.Context, from, to int) error {
 }
 
 // retried records and logs that letters were applied.
-func (r *letterRetry[Tx, S]) retried(ids []waltz.ID) {
+func (r *letterRetry) retried(ids []waltz.ID) {
 	r.update(func(s *PartitionStatus) { s.Retried += uint64(len(ids)) })
 	r.a.logger.Info("dead letters were applied", "partition", r.ref.Partition, "letters", len(ids), "first", ids[0], "last", ids[len(ids)-1])
 	if hook := r.a.o.Hooks.Retried; hook != nil {
@@ -236,7 +236,7 @@ func (r *letterRetry[Tx, S]) retried(ids []waltz.ID) {
 }
 
 // failed records that a letter still can't be applied.
-func (r *letterRetry[Tx, S]) failed(ctx context.Context, i int, cause error) error {
+func (r *letterRetry) failed(ctx context.Context, i int, cause error) error {
 	l := r.toApply[i]
 	f := ofHandler(fault(cause, r.a.db.Fault))
 	r.a.logger.Warn("a dead letter still can't be applied", "partition", r.ref.Partition, "transaction_id", l.ID, "class", f.Class, "code", f.Code, "text", f.Text)
@@ -253,7 +253,7 @@ func (r *letterRetry[Tx, S]) failed(ctx context.Context, i int, cause error) err
 // loadLetters updates what the worker knows about the letters, after the row was read.
 // If the epoch is still the same, only letters above lettersMark can be new. Other
 // instances have added them.
-func (w *worker[Tx, S]) loadLetters(ctx context.Context) error {
+func (w *worker) loadLetters(ctx context.Context) error {
 	if w.quarantine != nil && w.row.Epoch == w.epoch {
 		return w.loadLettersAbove(ctx)
 	}
@@ -265,13 +265,13 @@ func (w *worker[Tx, S]) loadLetters(ctx context.Context) error {
 }
 
 // reloadLetters reads all letters again.
-func (w *worker[Tx, S]) reloadLetters(ctx context.Context) error {
+func (w *worker) reloadLetters(ctx context.Context) error {
 	w.quarantine = nil
 	return w.loadLetters(ctx)
 }
 
 // loadLettersAbove reads only the letters above lettersMark.
-func (w *worker[Tx, S]) loadLettersAbove(ctx context.Context) error {
+func (w *worker) loadLettersAbove(ctx context.Context) error {
 	if w.row.Open > 0 && w.row.HighWaterMark > w.lettersMark {
 		r := w.newLetterRetry(w.late, w.row, w.quarantine, w.retry)
 		err := r.run(ctx, w.lettersMark+1)
@@ -292,7 +292,7 @@ func (w *worker[Tx, S]) loadLettersAbove(ctx context.Context) error {
 }
 
 // adopt stores a row and the keys of its open letters.
-func (w *worker[Tx, S]) adopt(ctx context.Context, row driver.Row, q *quarantine) error {
+func (w *worker) adopt(ctx context.Context, row driver.Row, q *quarantine) error {
 	w.quarantine = q
 	w.epoch = row.Epoch
 	w.lettersMark = row.HighWaterMark

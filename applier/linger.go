@@ -13,7 +13,7 @@ const (
 )
 
 // noteAsked records that somebody reads the tables.
-func (p *partition[Tx, S]) noteAsked() {
+func (p *partition) noteAsked() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.askedAt = time.Now()
@@ -21,7 +21,7 @@ func (p *partition[Tx, S]) noteAsked() {
 
 // unread reports whether nobody has asked this instance for the tables lately. Then even small batches may wait for
 // each other. Otherwise that would delay the next call, which would more often find the tables behind.
-func (w *worker[Tx, S]) unread() bool {
+func (w *worker) unread() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return time.Since(w.askedAt) >= unreadAfter
@@ -29,7 +29,7 @@ func (w *worker[Tx, S]) unread() bool {
 
 // linger lets the next batch grow, if the partition is busy or unread, and nobody waits for the tables. began is when
 // the last batch was taken, and n its number of transactions. So a transaction after a quiet period never waits.
-func (w *worker[Tx, S]) linger(ctx context.Context, began time.Time, n int) {
+func (w *worker) linger(ctx context.Context, began time.Time, n int) {
 	left := w.a.o.Linger - time.Since(began)
 	if left <= 0 {
 		return
@@ -47,7 +47,7 @@ func (w *worker[Tx, S]) linger(ctx context.Context, began time.Time, n int) {
 }
 
 // wantedWithin reports whether somebody waits for the tables, or has begun to wait within some time.
-func (w *worker[Tx, S]) wantedWithin(d time.Duration) bool {
+func (w *worker) wantedWithin(d time.Duration) bool {
 	select {
 	case <-w.wanted: // of a call that has its answer, unless it is among the waiters
 	default:
@@ -58,7 +58,7 @@ func (w *worker[Tx, S]) wantedWithin(d time.Duration) bool {
 }
 
 // pause waits for some time, or until somebody begins to wait for the tables.
-func (w *worker[Tx, S]) pause(ctx context.Context, d time.Duration) {
+func (w *worker) pause(ctx context.Context, d time.Duration) {
 	over := time.NewTimer(d)
 	defer over.Stop()
 	select {

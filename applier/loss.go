@@ -19,7 +19,7 @@ var errFailingOver = fmt.Errorf("%w: the view and the log were read from differe
 	"if this outlasts a failover, check that both addresses lead to the primary", waltz.ErrUnavailable)
 
 // noteLoss reports a loss if err is [history.ErrLost]. It returns the error.
-func (p *partition[Tx, S]) noteLoss(err error) error {
+func (p *partition) noteLoss(err error) error {
 	if !errors.Is(err, history.ErrLost) {
 		return err
 	}
@@ -37,7 +37,7 @@ func (p *partition[Tx, S]) noteLoss(err error) error {
 }
 
 // checkSeen ends a worker if the log has lost what the partition has seen above the mark.
-func (w *worker[Tx, S]) checkSeen(ctx context.Context) error {
+func (w *worker) checkSeen(ctx context.Context) error {
 	last, stamp := w.seen.Last()
 	if last <= w.row.HighWaterMark {
 		return nil
@@ -51,7 +51,7 @@ func (w *worker[Tx, S]) checkSeen(ctx context.Context) error {
 
 // confirmDiverged returns the log's verdict on a row, unless the row was read before a failover, or
 // from another server than the log.
-func (p *partition[Tx, S]) confirmDiverged(ctx context.Context, row driver.Row, verdict error) error {
+func (p *partition) confirmDiverged(ctx context.Context, row driver.Row, verdict error) error {
 	if db, can := p.a.db.(driver.LogHost); can {
 		if has, err := db.LogHas(ctx, row); has || fault(err, p.a.db.Fault).Class.Transient() {
 			return errFailingOver
@@ -65,7 +65,7 @@ func (p *partition[Tx, S]) confirmDiverged(ctx context.Context, row driver.Row, 
 }
 
 // afterLoss turns an error that a lost tail explains into errAgain.
-func (p *partition[Tx, S]) afterLoss(ctx context.Context, err error) error {
+func (p *partition) afterLoss(ctx context.Context, err error) error {
 	if !errors.Is(err, history.ErrLost) && !errors.Is(err, errFailingOver) {
 		return err
 	}
@@ -74,7 +74,7 @@ func (p *partition[Tx, S]) afterLoss(ctx context.Context, err error) error {
 }
 
 // continues reports whether a batch is known to be of the history that a row has.
-func (b *batch[Tx]) continues(row *driver.Row) bool {
+func (b *batch) continues(row *driver.Row) bool {
 	if row.HighWaterMark == waltz.None || row.Stamp == 0 || b.stamp == 0 {
 		return true
 	}

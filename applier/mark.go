@@ -17,7 +17,7 @@ import (
 // accept takes a row whose read began at asOf. It is the only way in which a mark gets from the
 // database to a worker. A lower mark ends the worker, because its feed has passed transactions that
 // the database now lacks. The next worker subscribes from that mark.
-func (w *worker[Tx, S]) accept(ctx context.Context, row driver.Row, asOf time.Time) error {
+func (w *worker) accept(ctx context.Context, row driver.Row, asOf time.Time) error {
 	if err := w.noteLoss(w.seen.Add(row.HighWaterMark, row.Stamp)); err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (w *worker[Tx, S]) accept(ctx context.Context, row driver.Row, asOf time.Ti
 // checkStep returns an error unless a step may move the mark over a part of a batch. The batch must
 // have everything that the feed gave for that range, and the part must have all of its items there.
 // Every step that moves a mark passes this check, except for those of [Applier.StartAfter] and crossHole.
-func (b *batch[Tx]) checkStep(p part) error {
+func (b *batch) checkStep(p part) error {
 	covered := b.after <= p.old && p.old < p.new && p.new <= b.mark
 	if covered && p.from == b.above(p.old).from && p.to == b.above(p.new).from {
 		return nil
@@ -51,7 +51,7 @@ func (b *batch[Tx]) checkStep(p part) error {
 var errSkips = errors.New("a step would move the high-water mark past transactions that it does not apply")
 
 // reload reads the row again. It waits as long as the database has trouble.
-func (w *worker[Tx, S]) reload(ctx context.Context) error {
+func (w *worker) reload(ctx context.Context) error {
 	began := w.now()
 	row, err := w.read(ctx, w.retry)
 	if err != nil {
@@ -67,7 +67,7 @@ type glance struct {
 }
 
 // watchRows gives each worker a glance once in [Options.LettersEvery], until ctx ends.
-func (a *Applier[Tx, S]) watchRows(ctx context.Context) {
+func (a *engine) watchRows(ctx context.Context) {
 	var rows []driver.Row
 	for retry.Sleep(ctx, a.o.LettersEvery) == nil {
 		began := time.Now()
@@ -90,7 +90,7 @@ func (a *Applier[Tx, S]) watchRows(ctx context.Context) {
 
 // review refreshes an idle worker, unless a glance shows that nothing has changed. A glance may be older than
 // the worker's row, so it is never accepted.
-func (w *worker[Tx, S]) review(ctx context.Context, seen glance) error {
+func (w *worker) review(ctx context.Context, seen glance) error {
 	if seen.row != w.row || w.row.Open > 0 || w.row.Epoch != w.epoch || !w.verified.Load() {
 		return w.refresh(ctx)
 	}
@@ -100,7 +100,7 @@ func (w *worker[Tx, S]) review(ctx context.Context, seen glance) error {
 }
 
 // read reads the row. It waits as long as the database has trouble.
-func (p *partition[Tx, S]) read(ctx context.Context, retry retryFunc) (row driver.Row, err error) {
+func (p *partition) read(ctx context.Context, retry retryFunc) (row driver.Row, err error) {
 	err = retry(ctx, func() error {
 		if row, err = p.a.db.Read(ctx, p.ref); err != nil {
 			return err

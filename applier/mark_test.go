@@ -9,7 +9,7 @@ import (
 )
 
 func TestStepNeedsItsWholeRange(t *testing.T) {
-	b := &batch[*memoryTx]{after: 3, mark: 9, items: []item{{c: waltz.Committed{ID: 5}}, {c: waltz.Committed{ID: 7}}}}
+	b := &batch{after: 3, mark: 9, items: []item{{c: waltz.Committed{ID: 5}}, {c: waltz.Committed{ID: 7}}}}
 	for _, p := range []part{{0, 2, 3, 9}, {0, 0, 3, 4}, {0, 1, 4, 6}, {2, 2, 7, 9}} {
 		require.NoError(t, b.checkStep(p), p)
 	}

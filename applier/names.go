@@ -10,7 +10,7 @@ import (
 
 // learnKind asks the log for the names of its kinds, and remembers those that the view may skip because of their
 // names. It reports whether a kind is one of them.
-func (a *Applier[Tx, S]) learnKind(ctx context.Context, kind waltz.Header) bool {
+func (a *engine) learnKind(ctx context.Context, kind waltz.Header) bool {
 	release := &a.kinds.Release
 	for h, name := range concern.KindNames(ctx, a.log) {
 		own := release.Strict && concern.IsOwnName(name) // the records of old captures lack their marker
@@ -25,7 +25,7 @@ func (a *Applier[Tx, S]) learnKind(ctx context.Context, kind waltz.Header) bool 
 
 // learnKindRarely is learnKind for an instance that may have no feed, as one that stands by. After a kind
 // that it may not skip, it doesn't ask for a second.
-func (a *Applier[Tx, S]) learnKindRarely(h waltz.Header) bool {
+func (a *engine) learnKindRarely(h waltz.Header) bool {
 	missed := a.nameMissed.Load()
 	if len(a.kinds.Release.IgnoredPrefixes) == 0 || missed != nil && time.Since(*missed) < time.Second {
 		return false

@@ -32,7 +32,7 @@ func (unknownPart) Unwrap() error { return ErrOutdated }
 
 // awaits reports whether an item makes the instance wait for a release that can apply it. Data that can't be
 // decoded may come from a newer release or be wrong. If a policy is there for wrong data, it decides.
-func (w *worker[Tx, S]) awaits(it *item) bool {
+func (w *worker) awaits(it *item) bool {
 	if w.a.o.Edition < edition.Second {
 		return false
 	}
@@ -41,7 +41,7 @@ func (w *worker[Tx, S]) awaits(it *item) bool {
 }
 
 // ignoresNow reports whether an item has no handler, but may be skipped because of its kind's name.
-func (w *worker[Tx, S]) ignoresNow(ctx context.Context, b *batch[Tx], it *item) bool {
+func (w *worker) ignoresNow(ctx context.Context, b *batch, it *item) bool {
 	h := it.c.Header
 	if len(b.handlersOf(h)) > 0 || w.reading.facts.Has(h, viewstate.Handled) {
 		return false
@@ -54,7 +54,7 @@ var errAwaited = errors.New("another instance has applied the transaction")
 
 // awaitOther waits until another instance has applied an item, which must follow the mark. If an operator
 // discards the item or declares it void, or if its kind gets an ignored name, the worker ends.
-func (w *worker[Tx, S]) awaitOther(ctx context.Context, b *batch[Tx], it *item) error {
+func (w *worker) awaitOther(ctx context.Context, b *batch, it *item) error {
 	reason := &OutdatedError{View: w.a.o.Name, Partition: it.c.Partition, ID: it.c.ID, Header: it.c.Header, Kind: b.kindOf(it.c.Header), Err: it.err}
 	w.awaited.Store(reason)
 	defer w.awaited.Store(nil)
@@ -90,7 +90,7 @@ func (w *worker[Tx, S]) awaitOther(ctx context.Context, b *batch[Tx], it *item) 
 }
 
 // yieldLease ends the lease, so that a newer instance need not wait for it.
-func (w *worker[Tx, S]) yieldLease(ctx context.Context) error {
+func (w *worker) yieldLease(ctx context.Context) error {
 	if w.a.o.Mode != ModeLease {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (w *worker[Tx, S]) yieldLease(ctx context.Context) error {
 }
 
 // reportWait shows a wait in the partition's state and in the database.
-func (w *worker[Tx, S]) reportWait(ctx context.Context, reason OutdatedError) error {
+func (w *worker) reportWait(ctx context.Context, reason OutdatedError) error {
 	if err := w.checkSeen(ctx); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (w *worker[Tx, S]) reportWait(ctx context.Context, reason OutdatedError) er
 
 // passAwaited returns when the tables have the transaction before which this instance waits, if there is one.
 // Until then, they fall ever further behind the log, and must not serve.
-func (p *partition[Tx, S]) passAwaited(ctx context.Context) error {
+func (p *partition) passAwaited(ctx context.Context) error {
 	if reason := p.awaited.Load(); reason != nil {
 		return p.waitFor(ctx, reason.ID)
 	}

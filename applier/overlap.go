@@ -29,7 +29,7 @@ type overlap struct {
 const overlapWait = 10 * time.Second
 
 // findOverlap looks for views that may share tables with this one.
-func (a *Applier[Tx, S]) findOverlap(ctx context.Context, rows []driver.Row) (o overlap, _ error) {
+func (a *engine) findOverlap(ctx context.Context, rows []driver.Row) (o overlap, _ error) {
 	db, can := a.db.(kinds.Database)
 	if !can || a.o.OwnTables {
 		return o, nil
@@ -61,7 +61,7 @@ func (a *Applier[Tx, S]) findOverlap(ctx context.Context, rows []driver.Row) (o 
 }
 
 // ofOwnPartitions returns the marks that have passed transactions which this view would get.
-func (a *Applier[Tx, S]) ofOwnPartitions(ctx context.Context, marks []viewstate.Mark) (own []viewstate.Mark, _ error) {
+func (a *engine) ofOwnPartitions(ctx context.Context, marks []viewstate.Mark) (own []viewstate.Mark, _ error) {
 	for _, m := range marks {
 		sameLog := m.LogID == a.identity.LogID || m.Code == viewstate.CodeDropped // a dropped view has lost its log's ID
 		if !sameLog {
@@ -81,7 +81,7 @@ func (a *Applier[Tx, S]) ofOwnPartitions(ctx context.Context, marks []viewstate.
 
 // awaitOverlap waits for some time until this process has opened all overlapping views. It returns one that remains,
 // or nil.
-func (a *Applier[Tx, S]) awaitOverlap(ctx context.Context, wait time.Duration) *viewstate.Mark {
+func (a *engine) awaitOverlap(ctx context.Context, wait time.Duration) *viewstate.Mark {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for _, m := range a.overlap.marks {
@@ -98,7 +98,7 @@ func (a *Applier[Tx, S]) awaitOverlap(ctx context.Context, wait time.Duration) *
 }
 
 // warnOfOverlap logs a warning unless this process opens the overlapping views soon.
-func (a *Applier[Tx, S]) warnOfOverlap(ctx context.Context) {
+func (a *engine) warnOfOverlap(ctx context.Context) {
 	if other := a.awaitOverlap(ctx, a.o.LettersEvery); other != nil && ctx.Err() == nil {
 		a.logger.Warn("another view has applied the same kinds in this schema, and tables that both write would count everything twice: "+
 			"if the view was renamed, verify it; if the two share no table, set Options.OwnTables", "other", other.Name, "other_version", other.Version)
@@ -106,7 +106,7 @@ func (a *Applier[Tx, S]) warnOfOverlap(ctx context.Context) {
 }
 
 // refuseOverlap returns an [ErrSecondView] unless this process opens the overlapping views soon.
-func (a *Applier[Tx, S]) refuseOverlap(ctx context.Context) error {
+func (a *engine) refuseOverlap(ctx context.Context) error {
 	other := a.awaitOverlap(ctx, overlapWait)
 	if other == nil || ctx.Err() != nil {
 		return nil //nolint:nilerr // Run returns nil when its context ends

@@ -19,7 +19,7 @@ type quarantined struct{ error }
 func (q quarantined) Unwrap() error { return q.error }
 
 // poison lets the policy decide about a transaction that can't be applied.
-func (w *worker[Tx, S]) poison(ctx context.Context, b *batch[Tx], p part, err error) error {
+func (w *worker) poison(ctx context.Context, b *batch, p part, err error) error {
 	it := &b.items[p.from]
 	stop := &TransactionError{
 		View: w.a.o.Name, Partition: w.ref.Partition, ID: it.c.ID, Header: it.c.Header, Kind: b.kindOf(it.c.Header),
@@ -56,7 +56,7 @@ const inARowMax = 10
 
 // checkConfiguration returns an error if the configuration seems to be wrong and not the
 // data. The transaction must not be set aside then.
-func (w *worker[Tx, S]) checkConfiguration(stop *TransactionError) error {
+func (w *worker) checkConfiguration(stop *TransactionError) error {
 	switch {
 	case !w.proven && w.row.Release != w.a.o.Release:
 		stop.First = true
@@ -71,7 +71,7 @@ func (w *worker[Tx, S]) checkConfiguration(stop *TransactionError) error {
 
 // decide returns what the policy does with a transaction that can't be applied. Its
 // error means that the view must stop.
-func (w *worker[Tx, S]) decide(ctx context.Context, b *batch[Tx], p part, stop *TransactionError) (*setAside, error) {
+func (w *worker) decide(ctx context.Context, b *batch, p part, stop *TransactionError) (*setAside, error) {
 	if err := w.checkConfiguration(stop); err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (w *worker[Tx, S]) decide(ctx context.Context, b *batch[Tx], p part, stop *
 }
 
 // deadLetter makes a dead letter of a transaction. If it is keyed, later ones with its keys wait.
-func (w *worker[Tx, S]) deadLetter(b *batch[Tx], p part, stop *TransactionError, keyed bool) (*setAside, error) {
+func (w *worker) deadLetter(b *batch, p part, stop *TransactionError, keyed bool) (*setAside, error) {
 	var keys []string
 	if keyed {
 		if b.items[p.from].err != nil { // it has no decoded data, so nobody knows which keys it changes
@@ -113,7 +113,7 @@ const (
 )
 
 // letter returns a letter with the description of an error.
-func (a *Applier[Tx, S]) letter(f Fault, err error) Letter {
+func (a *engine) letter(f Fault, err error) Letter {
 	return Letter{Class: f.Class.String(), Code: cut(f.Code, codeMax), Text: cut(err.Error(), textMax), Instance: a.o.Instance, Attempts: 1}
 }
 
@@ -130,7 +130,7 @@ func cut(text string, most int) string {
 }
 
 // checkDeadMax returns an error if there are too many dead letters already.
-func (w *worker[Tx, S]) checkDeadMax(ctx context.Context, stop *TransactionError) error {
+func (w *worker) checkDeadMax(ctx context.Context, stop *TransactionError) error {
 	var n int
 	err := w.retry(ctx, func() (err error) {
 		n, err = w.a.db.DeadSince(ctx, w.a.identity, w.a.o.DeadWindow)
@@ -146,7 +146,7 @@ func (w *worker[Tx, S]) checkDeadMax(ctx context.Context, stop *TransactionError
 }
 
 // noteSetAside records what a step has set aside.
-func (w *worker[Tx, S]) noteSetAside(aside *setAside) {
+func (w *worker) noteSetAside(aside *setAside) {
 	if aside.items() == 0 {
 		return
 	}
@@ -170,7 +170,7 @@ func countOpen(r *driver.Row, l *Letter) {
 }
 
 // reportSetAside logs that a transaction was set aside, and calls the hook.
-func (w *worker[Tx, S]) reportSetAside(e *TransactionError, aside *setAside) {
+func (w *worker) reportSetAside(e *TransactionError, aside *setAside) {
 	if w.code != e.Fault.Code {
 		w.inARow, w.code = 0, e.Fault.Code
 	}

@@ -73,7 +73,7 @@ func decodeKeys(text string) ([]string, error) {
 
 // keysChanged returns the keys that an item changes, in the form that they have after
 // they were stored in the database: valid UTF-8, sorted, and each only once.
-func (b *batch[Tx]) keysChanged(item int) (keys []string, err error) {
+func (b *batch) keysChanged(item int) (keys []string, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = &PanicError{v, debug.Stack()}
@@ -105,7 +105,7 @@ func (s *setAside) items() int { return len(s.letters) + s.skipped }
 // that must wait behind these items. The other items have no key in common with them, so
 // they may be applied first. If the function for Keyed fails for an item, hold returns
 // that item and the error.
-func (b *batch[Tx]) hold(p part, q *quarantine, instance string) (aside setAside, at int, err error) {
+func (b *batch) hold(p part, q *quarantine, instance string) (aside setAside, at int, err error) {
 	if len(q.keys) == 0 && !b.holding {
 		return aside, unknown, nil
 	}
@@ -157,8 +157,8 @@ func (q *quarantine) matches(row driver.Row) bool {
 
 // expect returns the expectation of a step that knows the digest of the letters up to a transaction.
 // If no handler has keys, nothing ever waits behind a letter, and the step does not depend on them.
-func (p *partition[Tx, S]) expect(known int64, through waltz.ID) driver.Expectation {
-	keyed := slices.ContainsFunc(p.a.handlers, func(h Handler[Tx]) bool { return h.keys != nil })
+func (p *partition) expect(known int64, through waltz.ID) driver.Expectation {
+	keyed := slices.ContainsFunc(p.a.handlers, func(h handler) bool { return h.keys != nil })
 	return driver.Expectation{Compare: keyed, Digest: known, Through: through}
 }
 

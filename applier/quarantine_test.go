@@ -163,7 +163,7 @@ func TestKeysSurviveTheDatabase(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		named := rapid.SliceOf(rapid.OneOf(rapid.String(), rapid.Map(rapid.SliceOf(rapid.Byte()), func(b []byte) string { return string(b) }))).Draw(t, "keys")
 		h := Keyed(On(single, func(context.Context, *memoryTx, waltz.Record[word]) error { return nil }), func(waltz.Record[word]) []string { return slices.Clone(named) })
-		b := newBatch([]Handler[*memoryTx]{h}, reading{unknown: StopUnknown})
+		b := newBatch([]handler{h.handler}, reading{unknown: StopUnknown})
 		b.add(waltz.Committed{Header: single.Header})
 		keys, err := b.keysChanged(0)
 		require.NoError(t, err)
@@ -185,8 +185,8 @@ func TestKeysSurviveTheDatabase(t *testing.T) {
 // After a deadlock, the next attempt comes at once, with a short random pause. After
 // other trouble, the pauses grow.
 func TestPauses(t *testing.T) {
-	a := &Applier[*memoryTx, *effects]{o: Options{RetryMin: 50 * time.Millisecond, RetryMax: 10 * time.Second}}
-	p := &partition[*memoryTx, *effects]{a: a}
+	a := &engine{o: Options{RetryMin: 50 * time.Millisecond, RetryMax: 10 * time.Second}}
+	p := &partition{a: a}
 	quick, slow := p.backOff(), p.backOff()
 	seen := make(map[time.Duration]bool)
 	for n := range 40 {

@@ -15,7 +15,7 @@ import (
 // applies them. It has one batch, which grows until it is taken. So everything that
 // arrives while a batch is being written becomes the next batch. When the queue is full,
 // the receiver waits, and so does the feed (I9).
-type queue[Tx any] struct {
+type queue struct {
 	transactionsMax int
 	bytesMax        int
 	backlogFactor   int
@@ -24,7 +24,7 @@ type queue[Tx any] struct {
 	last waltz.ID // everything up to it was added; only the receiver uses it
 
 	mu      sync.Mutex
-	filling *batch[Tx]
+	filling *batch
 	err     error         // why the feed has ended, or nil
 	news    chan struct{} // gets a token when the batch has grown, or the feed has ended
 	space   chan struct{} // gets a token when the batch was taken
@@ -39,10 +39,10 @@ type queue[Tx any] struct {
 // checks again whether the batch is wanted.
 const chunk = 256
 
-func newQueue[Tx any](o Options, filling *batch[Tx], mark waltz.ID) *queue[Tx] {
+func newQueue(o Options, filling *batch, mark waltz.ID) *queue {
 	filling.after = mark
 	filling.mark = mark
-	return &queue[Tx]{
+	return &queue{
 		transactionsMax: o.BatchTransactionsMax, bytesMax: o.BatchBytesMax, complete: o.UnknownHeaders == StopUnknown,
 		backlogFactor: o.BacklogFactor, last: mark, filling: filling, end: mark,
 		news: make(chan struct{}, 1), space: make(chan struct{}, 1),
@@ -50,7 +50,7 @@ func newQueue[Tx any](o Options, filling *batch[Tx], mark waltz.ID) *queue[Tx] {
 }
 
 // read puts everything from the feed into the queue, until ctx or the feed ends. see checks each batch first.
-func (q *queue[Tx]) read(ctx context.Context, view string, feed driver.Feed, see func(*waltz.Batch) error) {
+func (q *queue) read(ctx context.Context, view string, feed driver.Feed, see func(*waltz.Batch) error) {
 	for {
 		in, err := feed.Next(ctx, chunk)
 		if err == nil {
@@ -72,7 +72,7 @@ func (q *queue[Tx]) read(ctx context.Context, view string, feed driver.Feed, see
 // put adds the transactions that have arrived. It returns an error if a transaction is
 // missing between them and the earlier ones (I6), because the view would be wrong
 // without it.
-func (q *queue[Tx]) put(ctx context.Context, view string, in waltz.Batch) error {
+func (q *queue) put(ctx context.Context, view string, in waltz.Batch) error {
 	if n := int(in.HighWaterMark-q.last) - len(in.Transactions) - in.Omitted; !q.complete && n != 0 {
 		return gapError(view, in.Partition, q.last, in.HighWaterMark, n)
 	}
@@ -95,7 +95,7 @@ func (q *queue[Tx]) put(ctx context.Context, view string, in waltz.Batch) error 
 }
 
 // fill adds transactions until the batch is full. It returns how many it has added.
-func (q *queue[Tx]) fill(view string, in waltz.Batch) (int, error) {
+func (q *queue) fill(view string, in waltz.Batch) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	defer func() { q.report(in.Committed) }()
@@ -113,7 +113,7 @@ func (q *queue[Tx]) fill(view string, in waltz.Batch) (int, error) {
 }
 
 // check returns an error unless c may follow the last transaction.
-func (q *queue[Tx]) check(view string, c waltz.Committed) error {
+func (q *queue) check(view string, c waltz.Committed) error {
 	if c.ID <= q.last || q.complete && c.ID != q.last+1 {
 		return gapError(view, c.Partition, q.last, c.ID, 0)
 	}
@@ -122,7 +122,7 @@ func (q *queue[Tx]) check(view string, c waltz.Committed) error {
 
 // pass raises the mark past transactions that the feed has left out after the last
 // one.
-func (q *queue[Tx]) pass(view string, in waltz.Batch) error {
+func (q *queue) pass(view string, in waltz.Batch) error {
 	if in.HighWaterMark < q.last || q.complete && in.HighWaterMark != q.last {
 		return gapError(view, in.Partition, q.last, in.HighWaterMark, 0)
 	}
@@ -137,7 +137,7 @@ func (q *queue[Tx]) pass(view string, in waltz.Batch) error {
 // backlogMin is the number of missing transactions above which [Options.BacklogFactor] applies.
 const backlogMin = 50_000
 
-func (q *queue[Tx]) fullLocked(behind waltz.ID) bool {
+func (q *queue) fullLocked(behind waltz.ID) bool {
 	factor := 1
 	if behind > backlogMin {
 		factor = q.backlogFactor
@@ -148,7 +148,7 @@ func (q *queue[Tx]) fullLocked(behind waltz.ID) bool {
 // take returns the batch and replaces it by an empty one. It returns nil if the batch
 // would not move the mark. If the feed has ended, it returns the reason after
 // everything else was taken, or at once if the log has lost its tail.
-func (q *queue[Tx]) take(empty *batch[Tx]) (*batch[Tx], error) {
+func (q *queue) take(empty *batch) (*batch, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	b := q.filling
@@ -165,7 +165,7 @@ func (q *queue[Tx]) take(empty *batch[Tx]) (*batch[Tx], error) {
 }
 
 // report updates what reported returns. q.mu must be locked.
-func (q *queue[Tx]) report(committed waltz.ID) {
+func (q *queue) report(committed waltz.ID) {
 	q.reporting.Lock()
 	defer q.reporting.Unlock()
 	q.end = max(q.end, committed)
@@ -174,7 +174,7 @@ func (q *queue[Tx]) report(committed waltz.ID) {
 
 // reported returns the last transaction of the log, and the commit time of the oldest
 // one that is waiting.
-func (q *queue[Tx]) reported() (end waltz.ID, oldest time.Time) {
+func (q *queue) reported() (end waltz.ID, oldest time.Time) {
 	q.reporting.Lock()
 	defer q.reporting.Unlock()
 	return q.end, q.oldest

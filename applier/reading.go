@@ -30,7 +30,7 @@ type reading struct {
 	voidsUpTo waltz.ID
 }
 
-func (a *Applier[Tx, S]) newReading(facts viewstate.KindFacts) reading {
+func (a *engine) newReading(facts viewstate.KindFacts) reading {
 	return reading{
 		strict: a.o.Edition >= edition.Second, unknown: a.o.UnknownHeaders, remembers: a.kinds.Remembers(),
 		ignores: a.kinds.Release.Ignores, byName: &a.ignoredByName, facts: facts,
@@ -88,7 +88,7 @@ func (r *reading) equal(other *reading, mark waltz.ID) bool {
 
 // loadReading reads the rules again if the epoch has changed, as every change of them makes it. It ends a
 // worker whose feed has used other rules.
-func (w *worker[Tx, S]) loadReading(ctx context.Context) error {
+func (w *worker) loadReading(ctx context.Context) error {
 	if w.recorder != nil && w.readingEpoch == w.row.Epoch {
 		return nil
 	}
@@ -121,7 +121,7 @@ func (w *worker[Tx, S]) loadReading(ctx context.Context) error {
 }
 
 // discardsAhead returns the transactions above the mark that an operator has discarded.
-func (w *worker[Tx, S]) discardsAhead(ctx context.Context) (map[waltz.ID]waltz.Committed, error) {
+func (w *worker) discardsAhead(ctx context.Context) (map[waltz.ID]waltz.Committed, error) {
 	all := map[waltz.ID]waltz.Committed{}
 	query := LetterQuery{From: w.row.HighWaterMark + 1, Limit: lettersListed, Data: true, Discarded: true}
 	for {
@@ -143,7 +143,7 @@ func (w *worker[Tx, S]) discardsAhead(ctx context.Context) (map[waltz.ID]waltz.C
 
 // forgetLostDiscards deletes the discards of lost transactions before the mark passes their IDs. Below the mark,
 // a letter means that the tables lack the transaction with its ID.
-func (w *worker[Tx, S]) forgetLostDiscards(ctx context.Context, b *batch[Tx]) error {
+func (w *worker) forgetLostDiscards(ctx context.Context, b *batch) error {
 	db, can := w.a.db.(driver.Discarder)
 	if !can {
 		return nil
@@ -164,7 +164,7 @@ func (w *worker[Tx, S]) forgetLostDiscards(ctx context.Context, b *batch[Tx]) er
 // Understands reports whether this release knows all that a transaction does to the view. If it does not,
 // a newer instance may apply the transaction, so drop whatever you have cached of the tables. Package
 // applier/memory does so. With edition 2, c must have its data.
-func (a *Applier[Tx, S]) Understands(c *waltz.Committed) bool {
+func (a *engine) Understands(c *waltz.Committed) bool {
 	if c.Header == void.Header { // the tables may lack a transaction that a cache has counted
 		return false
 	}

@@ -20,7 +20,7 @@ import (
 // This file has what Open does because other releases and versions of a view exist.
 
 // newRegister collects what the options and handlers declare about kinds.
-func (a *Applier[Tx, S]) newRegister() (*kinds.Register, error) {
+func (a *engine) newRegister() (*kinds.Register, error) {
 	r := kinds.Release{
 		Handles: map[waltz.Header]string{}, FromNowOn: map[waltz.Header]bool{}, Ignores: map[waltz.Header]bool{},
 		Types: map[waltz.Header][]kinds.Type{}, Strict: a.o.Edition >= edition.Second,
@@ -58,7 +58,7 @@ func (a *Applier[Tx, S]) newRegister() (*kinds.Register, error) {
 }
 
 // searchKinds implements [kinds.Register.Search].
-func (a *Applier[Tx, S]) searchKinds(ctx context.Context, m viewstate.Mark, headers []waltz.Header) (map[waltz.Header]waltz.ID, error) {
+func (a *engine) searchKinds(ctx context.Context, m viewstate.Mark, headers []waltz.Header) (map[waltz.Header]waltz.ID, error) {
 	end, err := a.log.HighWaterMark(ctx, m.Partition)
 	last := min(m.HighWaterMark, end) // the log may have lost its tail, which Run reports
 	if err != nil || last == waltz.None {
@@ -88,7 +88,7 @@ func (a *Applier[Tx, S]) searchKinds(ctx context.Context, m viewstate.Mark, head
 }
 
 // announce tells the other views of this process that this one is open, and logs an old edition.
-func (a *Applier[Tx, S]) announce() {
+func (a *engine) announce() {
 	if a.o.hosted {
 		return
 	}
@@ -100,7 +100,7 @@ func (a *Applier[Tx, S]) announce() {
 
 // enterRelease stores the kinds of this release. After a transient error, or if an overlap holds the view, Run does
 // that before its first batch.
-func (a *Applier[Tx, S]) enterRelease(ctx context.Context) error {
+func (a *engine) enterRelease(ctx context.Context) error {
 	if a.overlap.holds {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (a *Applier[Tx, S]) enterRelease(ctx context.Context) error {
 }
 
 // checkVersion looks for another version beside a new one. Both would apply the log to the same tables.
-func (a *Applier[Tx, S]) checkVersion(ctx context.Context) error {
+func (a *engine) checkVersion(ctx context.Context) error {
 	strict := a.o.Edition >= edition.Second
 	if a.o.OwnTables || !strict && a.o.Version == 1 {
 		return nil
@@ -138,7 +138,7 @@ func (a *Applier[Tx, S]) checkVersion(ctx context.Context) error {
 }
 
 // inheritDiscards makes a version skip what an operator has discarded in the other versions of its database.
-func (a *Applier[Tx, S]) inheritDiscards(ctx context.Context, rows []driver.Row) error {
+func (a *engine) inheritDiscards(ctx context.Context, rows []driver.Row) error {
 	db, can := a.db.(driver.Discarder)
 	if !can || a.o.Edition < edition.Second {
 		return nil
@@ -162,7 +162,7 @@ func (a *Applier[Tx, S]) inheritDiscards(ctx context.Context, rows []driver.Row)
 }
 
 // declareKinds tells the log the names of this release's kinds, so that the status of other views can name them.
-func (a *Applier[Tx, S]) declareKinds(ctx context.Context) {
+func (a *engine) declareKinds(ctx context.Context) {
 	log, can := a.log.(clientLog)
 	if !can || a.o.Edition < edition.Second {
 		return

@@ -22,7 +22,7 @@ type Descendant interface {
 }
 
 // load returns the rows of the view. If they name an ancestor of the log, it moves them to the log.
-func (a *Applier[Tx, S]) load(ctx context.Context) ([]driver.Row, error) {
+func (a *engine) load(ctx context.Context) ([]driver.Row, error) {
 	for {
 		rows, err := a.loadRows(ctx)
 		if err != nil {

@@ -16,7 +16,7 @@ type Retried struct {
 }
 
 // Letters returns letters of a partition, in ascending order.
-func (a *Applier[Tx, S]) Letters(ctx context.Context, p waltz.Partition, q LetterQuery) ([]Letter, error) {
+func (a *engine) Letters(ctx context.Context, p waltz.Partition, q LetterQuery) ([]Letter, error) {
 	part, err := a.partition(p)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (a *Applier[Tx, S]) Letters(ctx context.Context, p waltz.Partition, q Lette
 // Retry works whether or not Run is running, here or in another process, and returns
 // when it is done. If the database has trouble, it tries again. If ctx ends first,
 // the letters stay marked, and the next applier that runs applies them.
-func (a *Applier[Tx, S]) Retry(ctx context.Context, p waltz.Partition, first, last waltz.ID) (Retried, error) {
+func (a *engine) Retry(ctx context.Context, p waltz.Partition, first, last waltz.ID) (Retried, error) {
 	part, err := a.partition(p)
 	if err != nil {
 		return Retried{}, err
@@ -63,7 +63,7 @@ func (a *Applier[Tx, S]) Retry(ctx context.Context, p waltz.Partition, first, la
 }
 
 // outcome counts the letters that are left after a retry.
-func (p *partition[Tx, S]) outcome(ctx context.Context, first, last waltz.ID) (r Retried, err error) {
+func (p *partition) outcome(ctx context.Context, first, last waltz.ID) (r Retried, err error) {
 	for from := first; ; {
 		page, err := p.a.db.List(ctx, p.ref, LetterQuery{From: from, Limit: lettersListed})
 		if err != nil {
@@ -90,7 +90,7 @@ func (p *partition[Tx, S]) outcome(ctx context.Context, first, last waltz.ID) (r
 // view no longer counts as incomplete because of it. An applier that runs then
 // applies the transactions that wait behind it. Discard returns false if there is no
 // such letter.
-func (a *Applier[Tx, S]) Discard(ctx context.Context, p waltz.Partition, id waltz.ID, reason string) (bool, error) {
+func (a *engine) Discard(ctx context.Context, p waltz.Partition, id waltz.ID, reason string) (bool, error) {
 	part, err := a.partition(p)
 	if err != nil {
 		return false, err
@@ -106,7 +106,7 @@ func (a *Applier[Tx, S]) Discard(ctx context.Context, p waltz.Partition, id walt
 	return found, a.about(p, "read mark", err)
 }
 
-func (a *Applier[Tx, S]) about(p waltz.Partition, what string, err error) error {
+func (a *engine) about(p waltz.Partition, what string, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 
 // retry calls do again as long as the database has trouble that passes. The partition's
 // state shows the trouble.
-func (p *partition[Tx, S]) retry(ctx context.Context, do func() error) error {
+func (p *partition) retry(ctx context.Context, do func() error) error {
 	b := p.backOff()
 	defer b.job.Reset()
 	before, troubled := p.snapshotStatus(), false
@@ -40,7 +40,7 @@ func (p *partition[Tx, S]) retry(ctx context.Context, do func() error) error {
 
 // retryQuietly does the same as retry, but does not change the partition's state. It is
 // for calls outside of Run.
-func (p *partition[Tx, S]) retryQuietly(ctx context.Context, do func() error) error {
+func (p *partition) retryQuietly(ctx context.Context, do func() error) error {
 	b := p.backOff()
 	for {
 		err := do()
@@ -61,7 +61,7 @@ type pauses struct {
 	job     retry.Job // only reports: the pause depends on the class, and setState warns
 }
 
-func (p *partition[Tx, S]) backOff() *pauses {
+func (p *partition) backOff() *pauses {
 	return &pauses{backOff: retry.Backoff{Min: p.a.o.RetryMin, Max: p.a.o.RetryMax, Factor: 1.5, Jitter: 0.5}}
 }
 
@@ -80,7 +80,7 @@ func (p *pauses) next(c Class, most time.Duration) time.Duration {
 }
 
 // trouble shows the trouble in the partition's state, and pauses.
-func (p *partition[Tx, S]) trouble(ctx context.Context, b *pauses, f Fault, err error) error {
+func (p *partition) trouble(ctx context.Context, b *pauses, f Fault, err error) error {
 	pause := b.next(f.Class, p.a.o.RetryMin)
 	p.update(func(s *PartitionStatus) { s.Retries++ })
 	p.setRetrying(ctx, &b.job, f, err)
@@ -93,7 +93,7 @@ func (p *partition[Tx, S]) trouble(ctx context.Context, b *pauses, f Fault, err 
 
 // setRetrying shows a failure in the partition's state, and on the board of ctx. The board does not get
 // the text of the error, which may have values of rows.
-func (p *partition[Tx, S]) setRetrying(ctx context.Context, job *retry.Job, f Fault, err error) {
+func (p *partition) setRetrying(ctx context.Context, job *retry.Job, f Fault, err error) {
 	job.Name = fmt.Sprint("apply the transactions of partition ", p.ref.Partition)
 	job.Failed(ctx, fmt.Errorf("%s (%s)", cmp.Or(f.Text, "an error of the class "+f.Class.String()), f.Code))
 	p.setState(StateRetrying, f, err)

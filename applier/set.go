@@ -34,12 +34,12 @@ func ParsePartitions(text string) ([]waltz.Partition, error) {
 }
 
 // Partitions returns the partitions that the view has, in ascending order.
-func (a *Applier[Tx, S]) Partitions() []waltz.Partition {
+func (a *engine) Partitions() []waltz.Partition {
 	return slices.Clone(a.set.In(len(a.byNumber)))
 }
 
 // loadRows returns the rows of the view. A new view gets those of the set.
-func (a *Applier[Tx, S]) loadRows(ctx context.Context) ([]driver.Row, error) {
+func (a *engine) loadRows(ctx context.Context) ([]driver.Row, error) {
 	if a.set == nil {
 		return a.db.Load(ctx, a.identity, a.log.Partitions())
 	}
@@ -51,7 +51,7 @@ func (a *Applier[Tx, S]) loadRows(ctx context.Context) ([]driver.Row, error) {
 }
 
 // checkSet returns an error unless the rows are those of the partitions that are to be applied.
-func (a *Applier[Tx, S]) checkSet(rows []driver.Row) error {
+func (a *engine) checkSet(rows []driver.Row) error {
 	var stored partset.Set
 	for _, row := range rows {
 		stored = append(stored, row.Partition)

@@ -31,7 +31,7 @@ const sizePause = 10
 
 // shrink halves the size, after an SQL transaction with n items and keys was too
 // large.
-func (w *worker[Tx, S]) shrink(n int, f Fault, took time.Duration) {
+func (w *worker) shrink(n int, f Fault, took time.Duration) {
 	now := time.Now()
 	pause := sizePause * took
 	repeated := now.Sub(w.size.since) < 2*pause
@@ -46,7 +46,7 @@ func (w *worker[Tx, S]) shrink(n int, f Fault, took time.Duration) {
 func (s *size) expire() { s.until = time.Time{} }
 
 // grow doubles the size, if it is time to try that.
-func (w *worker[Tx, S]) grow() {
+func (w *worker) grow() {
 	if w.size.most == 0 || time.Now().Before(w.size.until) {
 		return
 	}
@@ -64,11 +64,11 @@ func (w *worker[Tx, S]) grow() {
 }
 
 // weight returns the number of items and keys of a part, which is a measure of its size.
-func (b *batch[Tx]) weight(p part) int { return p.to - p.from + len(b.keysOf(p)) }
+func (b *batch) weight(p part) int { return p.to - p.from + len(b.keysOf(p)) }
 
 // first returns the beginning of a part. It has at most the given number of items and
 // keys, but always at least one transaction.
-func (b *batch[Tx]) first(p part, most int) part {
+func (b *batch) first(p part, most int) part {
 	if most == 0 || b.weight(p) <= most {
 		return p
 	}

@@ -11,7 +11,7 @@ const standBackLingers = 4
 // standBack leaves a batch to the instance that has won the last race, because a lost race costs the
 // database several statements. It returns when that instance has applied the batch, when
 // the mark stops moving, or when somebody waits for the tables. The caller applies what is left.
-func (w *worker[Tx, S]) standBack(ctx context.Context, b *batch[Tx]) error {
+func (w *worker) standBack(ctx context.Context, b *batch) error {
 	longest := standBackLingers * w.a.o.Linger
 	if longest <= 0 {
 		return nil

@@ -13,7 +13,7 @@ import (
 // StartAfter makes a new view skip the transactions of a partition up to mark, on purpose. It changes
 // nothing if the partition has a high-water mark already. Call it after each Open, and before Run. If the
 // database loses the new mark, Run stores it again.
-func (a *Applier[Tx, S]) StartAfter(ctx context.Context, p waltz.Partition, mark waltz.ID) error {
+func (a *engine) StartAfter(ctx context.Context, p waltz.Partition, mark waltz.ID) error {
 	part, err := a.partition(p)
 	if err != nil {
 		return err
@@ -28,7 +28,7 @@ func (a *Applier[Tx, S]) StartAfter(ctx context.Context, p waltz.Partition, mark
 	return nil
 }
 
-func (p *partition[Tx, S]) beforeStart(row driver.Row) bool {
+func (p *partition) beforeStart(row driver.Row) bool {
 	return row.HighWaterMark == waltz.None && p.start != waltz.None
 }
 
@@ -36,10 +36,10 @@ func (p *partition[Tx, S]) beforeStart(row driver.Row) bool {
 const startOwner = "start"
 
 // moveToStart stores the first mark of a row, unless another instance has changed the row.
-func (p *partition[Tx, S]) moveToStart(ctx context.Context, row driver.Row) error {
-	err := p.step(ctx, &driver.Step[Tx]{
+func (p *partition) moveToStart(ctx context.Context, row driver.Row) error {
+	err := p.step(ctx, &driver.Step[any]{
 		Ref: p.ref, Old: waltz.None, New: p.start, Epoch: row.Epoch, Owner: startOwner,
-		Work: func(context.Context, Tx) error { return nil },
+		Work: func(context.Context, any) error { return nil },
 	})
 	if errors.Is(err, driver.ErrLost) {
 		return nil
@@ -48,7 +48,7 @@ func (p *partition[Tx, S]) moveToStart(ctx context.Context, row driver.Row) erro
 }
 
 // reachStart stores the first mark again, if the database has lost it.
-func (w *worker[Tx, S]) reachStart(ctx context.Context) error {
+func (w *worker) reachStart(ctx context.Context) error {
 	if !w.beforeStart(w.row) {
 		return nil
 	}

@@ -97,13 +97,13 @@ func (s PartitionStatus) Lag(now time.Time) Lag {
 
 // Status returns the status of the view's partitions, in order. With Options.Partitions, the index
 // of one need not be its number.
-func (a *Applier[Tx, S]) Status() []PartitionStatus {
-	return xslices.Map(a.partitions, (*partition[Tx, S]).snapshotStatus)
+func (a *engine) Status() []PartitionStatus {
+	return xslices.Map(a.partitions, (*partition).snapshotStatus)
 }
 
 // Lag returns how far a partition is behind the log, as far as this instance knows.
 // If a view is stuck, its lag grows.
-func (a *Applier[Tx, S]) Lag(p waltz.Partition) (Lag, error) {
+func (a *engine) Lag(p waltz.Partition) (Lag, error) {
 	part, err := a.partition(p)
 	if err != nil {
 		return Lag{}, err

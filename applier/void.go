@@ -42,7 +42,7 @@ type voidSearch struct {
 const longSearch = 100_000
 
 // beginWithVoids searches the log, and closes the letters of void transactions before a retry can apply one.
-func (w *worker[Tx, S]) beginWithVoids(ctx context.Context) error {
+func (w *worker) beginWithVoids(ctx context.Context) error {
 	if err := w.findVoids(ctx); err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (w *worker[Tx, S]) beginWithVoids(ctx context.Context) error {
 }
 
 // findVoids extends the search from the worker's mark to the end of the log.
-func (w *worker[Tx, S]) findVoids(ctx context.Context) error {
+func (w *worker) findVoids(ctx context.Context) error {
 	s := &w.voids
 	mark := w.row.HighWaterMark
 	usable := s.found != nil && s.from <= mark && mark < s.upTo.ID
@@ -100,7 +100,7 @@ func (w *worker[Tx, S]) findVoids(ctx context.Context) error {
 
 // voidSource returns nil if the log must not be searched. A program's own log may, for example, deliver each
 // transaction only once, or only after the last one was applied.
-func (a *Applier[Tx, S]) voidSource() Log {
+func (a *engine) voidSource() Log {
 	if source, is := a.log.(VoidSource); is {
 		return source.VoidSource()
 	}
@@ -109,13 +109,13 @@ func (a *Applier[Tx, S]) voidSource() Log {
 
 // becameVoid reports whether a transaction before which the worker waits is void by now. The feed may never reach
 // the record, because its queue is full.
-func (w *worker[Tx, S]) becameVoid(ctx context.Context, c *waltz.Committed) bool {
+func (w *worker) becameVoid(ctx context.Context, c *waltz.Committed) bool {
 	return w.findVoids(ctx) == nil && w.voids.found.Has(c)
 }
 
 // settleVoids makes sure that the void transactions of a batch, and those that its records name, have their letters
 // at the worker's epoch. It ends the worker if the batch would apply a void transaction.
-func (w *worker[Tx, S]) settleVoids(ctx context.Context, b *batch[Tx]) error {
+func (w *worker) settleVoids(ctx context.Context, b *batch) error {
 	settled := b.settled && b.settledEpoch == w.row.Epoch
 	if settled || len(b.voided)+len(b.voidRecords) == 0 {
 		return nil
@@ -147,7 +147,7 @@ func (w *worker[Tx, S]) settleVoids(ctx context.Context, b *batch[Tx]) error {
 }
 
 // addToSearch adds the records of a batch that reaches beyond the search.
-func (w *worker[Tx, S]) addToSearch(b *batch[Tx]) {
+func (w *worker) addToSearch(b *batch) {
 	for _, r := range b.voidRecords {
 		w.voids.found.Add(w.ref.Partition, r)
 	}
@@ -158,7 +158,7 @@ func (w *worker[Tx, S]) addToSearch(b *batch[Tx]) {
 }
 
 // storeVoids stores the letters that a batch needs, and reports whether one was missing.
-func (w *worker[Tx, S]) storeVoids(ctx context.Context, b *batch[Tx]) (stored bool, _ error) {
+func (w *worker) storeVoids(ctx context.Context, b *batch) (stored bool, _ error) {
 	for i := range b.voided {
 		c := &b.voided[i]
 		r, _ := w.reading.voids.Find(c)
@@ -181,7 +181,7 @@ func (w *worker[Tx, S]) storeVoids(ctx context.Context, b *batch[Tx]) (stored bo
 }
 
 // settleRecord is storeVoid for the transaction that a record names.
-func (w *worker[Tx, S]) settleRecord(ctx context.Context, r void.Record, code string) (changed bool, _ error) {
+func (w *worker) settleRecord(ctx context.Context, r void.Record, code string) (changed bool, _ error) {
 	c := waltz.Committed{Partition: w.ref.Partition, ID: r.ID, Header: r.Header, Time: r.Time, Skipped: true}
 	if log := w.a.voidSource(); log != nil {
 		found, err := peek(ctx, log, w.ref.Partition, r.ID)
@@ -201,7 +201,7 @@ func (w *worker[Tx, S]) settleRecord(ctx context.Context, r void.Record, code st
 }
 
 // storeVoid stores the letter of a void transaction, and reports whether that has changed anything.
-func (w *worker[Tx, S]) storeVoid(ctx context.Context, c *waltz.Committed, r void.Record, code string) (changed bool, _ error) {
+func (w *worker) storeVoid(ctx context.Context, c *waltz.Committed, r void.Record, code string) (changed bool, _ error) {
 	db, can := w.a.db.(driver.Voider)
 	if !can { // nothing tells a skipped transaction from an applied one, except this worker's own search
 		if w.wouldApply(c) && !w.reading.voids.Has(c) {
@@ -225,16 +225,16 @@ func (w *worker[Tx, S]) storeVoid(ctx context.Context, c *waltz.Committed, r voi
 	return stored != "", err
 }
 
-func (w *worker[Tx, S]) logAppliedVoid(c *waltz.Committed) {
+func (w *worker) logAppliedVoid(c *waltz.Committed) {
 	w.a.logger.Error("the view has applied a transaction that is void now, so its tables and decisions may be wrong: rebuild the view; waltz status says more",
 		"partition", c.Partition, "transaction_id", c.ID, "header", c.Header)
 }
 
 // wouldApply reports whether the tables have a transaction, if the mark has passed it without a letter.
-func (w *worker[Tx, S]) wouldApply(c *waltz.Committed) bool {
+func (w *worker) wouldApply(c *waltz.Committed) bool {
 	facts := w.reading.facts
 	if last, excused := facts.ExcusedMarks(c.Header)[c.Partition]; c.ID <= w.start || excused && c.ID <= last {
 		return false
 	}
-	return facts.EverHandled(c.Header) || slices.ContainsFunc(w.a.handlers, func(h Handler[Tx]) bool { return h.applies(c.Header) })
+	return facts.EverHandled(c.Header) || slices.ContainsFunc(w.a.handlers, func(h handler) bool { return h.applies(c.Header) })
 }

@@ -12,20 +12,7 @@ import (
 // snapshots are read with an S. All methods may be called concurrently, but Apply only for
 // different partitions. If a context ends, methods return its error like any other.
 type Database[Tx, S any] interface {
-	Letters
-
-	// Load returns the rows of a view, by partition. Before that it inserts the rows
-	// that are missing, with mark -1 and epoch 0, in one SQL transaction that is
-	// durable on return. If a row of the view names another log, Load inserts nothing
-	// and returns the rows as they are. Instances may call it at the same time.
-	Load(ctx context.Context, v Identity, partitions int) ([]Row, error)
-
-	// Read returns one row as it is now.
-	Read(ctx context.Context, r Ref) (Row, error)
-
-	// EachKey calls each with every idempotency key of a partition. It need not be one state:
-	// keys that are stored during the call may be missing.
-	EachKey(ctx context.Context, r Ref, each func(key string)) error
+	Marks
 
 	// Apply does one step in one SQL transaction, in this order:
 	//
@@ -66,6 +53,24 @@ type Database[Tx, S any] interface {
 	// for a table that read has used. In a transaction context, it may also return the error
 	// of a query that read has ignored.
 	Snapshot(ctx context.Context, r Ref, key string, read func(ctx context.Context, s S, at txcontext.State) error) error
+}
+
+// Marks has the methods of a [Database] that don't depend on the types of its handles.
+type Marks interface {
+	Letters
+
+	// Load returns the rows of a view, by partition. Before that it inserts the rows
+	// that are missing, with mark -1 and epoch 0, in one SQL transaction that is
+	// durable on return. If a row of the view names another log, Load inserts nothing
+	// and returns the rows as they are. Instances may call it at the same time.
+	Load(ctx context.Context, v Identity, partitions int) ([]Row, error)
+
+	// Read returns one row as it is now.
+	Read(ctx context.Context, r Ref) (Row, error)
+
+	// EachKey calls each with every idempotency key of a partition. It need not be one state:
+	// keys that are stored during the call may be missing.
+	EachKey(ctx context.Context, r Ref, each func(key string)) error
 
 	// Acquire takes or extends the lease of a row for owner. It does so if no other
 	// instance has the lease, or if the other one's lease has run out by the
@@ -158,6 +163,12 @@ type Row struct {
 
 // Step is one SQL transaction that moves a mark and stores everything that belongs to it.
 type Step[Tx any] struct {
+	Change
+	Work func(ctx context.Context, tx Tx) error
+}
+
+// Change is all that a [Step] does beside its Work.
+type Change struct {
 	Ref
 	Old, New     waltz.ID
 	Stamp        waltz.Stamp // stamp of the transaction at New, or 0 if it is not known
@@ -167,11 +178,10 @@ type Step[Tx any] struct {
 	Transactions int           // number of transactions with effects
 	Skipped      int           // number of transactions that applier.PolicySkip leaves out
 	Release      string        // to be stored in the row
-	Work         func(ctx context.Context, tx Tx) error
-	Keys         []Key       // in ascending order of their IDs; the first transaction of a key counts
-	Letters      []Letter    // letters to insert, in ascending order; all are open
-	Retried      []waltz.ID  // letters that Work applies, in ascending order; nil in a step that moves the mark
-	Reached      func(Stage) // called at each stage; may be nil
+	Keys         []Key         // in ascending order of their IDs; the first transaction of a key counts
+	Letters      []Letter      // letters to insert, in ascending order; all are open
+	Retried      []waltz.ID    // letters that Work applies, in ascending order; nil in a step that moves the mark
+	Reached      func(Stage)   // called at each stage; may be nil
 	Expected     Expectation
 	// OldStamp is the stamp that the row must have with the mark Old, or 0 for any.
 	OldStamp waltz.Stamp

@@ -2,8 +2,9 @@
 
 SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
+GO := source scripts/go-flags.sh && go
 BUF := scripts/linter.sh buf
-LINTER := GOMEMLIMIT=6GiB "$(CURDIR)/scripts/linter.sh" golangci-lint
+LINTER := source "$(CURDIR)/scripts/go-flags.sh" && GOMEMLIMIT=6GiB "$(CURDIR)/scripts/linter.sh" golangci-lint
 PKGS ?= ./...
 BIN ?= bin
 TEST_TIMEOUT ?= 40m
@@ -18,17 +19,16 @@ MAINS := ./cmd/waltz ./examples/ledger
 help: ## list the targets
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z0-9-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-# The compiler has a small heap, which it would collect all the time without GOGC.
 .PHONY: build
 build: ## build bin/waltz and bin/ledger
 	@echo "building (the first time takes several minutes)"
 	@go mod download
-	@GOGC=400 go build -o $(BIN)/ $(MAINS)
+	@$(GO) build -o $(BIN)/ $(MAINS)
 
 .PHONY: demo
 demo: ## build bin/ledger, and run its demo on an embedded log and SQLite; LOG=zk://... takes a cluster's log
 	@echo "building the ledger (the first time takes a few minutes)"
-	@GOGC=400 go build -o $(BIN)/ ./examples/ledger
+	@$(GO) build -o $(BIN)/ ./examples/ledger
 	@$(BIN)/ledger demo --edition 2 $(if $(LOG),--log "$(LOG)")
 
 # With go run, make would return at Ctrl-C before the demo has cleaned up.
@@ -79,14 +79,13 @@ else
 endif
 
 .PHONY: check
-check: ## what a release must pass beside .ci/run (hours): continues where it was stopped; PART=long runs one suite, PART=list prints the parts that are left
-	@scripts/check.sh $(PART)
-
-RELEASES ?= all
+check: ## what a release must pass beside .ci/run (an hour); PART=drills runs one part, or any suite of scripts/suite.sh
+	@scripts/timed.sh "make check" scripts/parts.sh $(or $(PART),drills databases upgrade package)
 
 .PHONY: compat
-compat: install-deps ## programs and data of earlier releases still work; RELEASES=newest or older checks only those
-	scripts/test.sh -tags compat -count 1 -timeout $(TEST_TIMEOUT) $(TESTFLAGS) ./internal/test/compat -releases=$(RELEASES)
+compat: install-deps ## the data of every release opens, the last release's documented programs work, and so does a rolling upgrade from it
+	WALTZ_TEST_BIN=$$(scripts/test-programs.sh) && export WALTZ_TEST_BIN && WALTZ_CHECK=1 scripts/test.sh -tags compat -count 1 \
+		-run '^Test(StoredDataOpens|TheLastReleasesProgramsWork|RollingUpgrade)$$' $(GO_TEST_FLAGS) ./internal/test/compat ./docs
 
 .PHONY: check-dist
 check-dist: dist ## compile the examples for PLATFORMS, too, and run a log and a sink from the Debian package
@@ -98,11 +97,11 @@ fuzz: ## run every fuzz target for FUZZTIME; PART=storage runs those in one fold
 	@scripts/fuzz.sh $(FUZZTIME) $(PART)
 
 .PHONY: soak
-soak: install-deps ## the long form of the tests (hours): continues where it was stopped; PART=storage runs one part
+soak: install-deps ## the long form of the tests (hours); PART=storage runs one part
 	go run ./scripts/soak $(PART)
 
 .PHONY: mutants
-mutants: install-deps ## plant every bug of scripts/mutants/mutants.tsv and demand that its test catches it (hours): continues where it was stopped
+mutants: install-deps ## plant every bug of scripts/mutants/mutants.tsv and demand that its test catches it (hours); PART names some
 	go run ./scripts/mutants $(PART)
 
 .PHONY: sim

@@ -1,5 +1,3 @@
-//go:build !quick
-
 package applier_test
 
 import (

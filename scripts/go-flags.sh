@@ -1,6 +1,11 @@
 # shellcheck shell=bash
-# .ci/run and make check source this file. They compile with the flags of scripts/dist.sh, so each package is
-# compiled once, and once more for the race detector. Without paths in them, compiled packages also serve the
-# temporary copies of earlier releases. Results of tests are never taken from the cache.
-GOFLAGS="$(go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false -count=1"
-export GOFLAGS CGO_ENABLED=0 GOGC=400
+# The Makefile and the scripts source this file, so that each package is compiled once for the demo, the tests, the
+# linter and the Debian package. Without paths in them, compiled packages also serve copies of the source.
+if [[ ${GOFLAGS:-} != *-dwarf=false* ]]; then
+	GOFLAGS="$(go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false"
+fi
+export GOFLAGS CGO_ENABLED=0
+
+# The compiler and the tests have small heaps, which the default would collect all the time. The soak measures
+# time and memory, so it runs as users do.
+[ -n "${WALTZ_SOAK:-}" ] || export GOGC=${GOGC:-400}

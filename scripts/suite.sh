@@ -1,20 +1,23 @@
 #!/usr/bin/env bash
-# Runs one suite of make check or .ci/run, and installs what it needs. Each function suite_NAME below is
-# a suite. The tests say themselves to which they belong: see internal/test/testrun.
+# Runs one suite, and installs what it needs. Each function suite_NAME below is a suite.
 #
 #   scripts/suite.sh NAME
-#   SHARD=2/4 scripts/suite.sh NAME      the second quarter of it
 set -euo pipefail
 cd "$(dirname "$0")/.."
-unset WALTZ_SKIP_LONG WALTZ_KEEP_LONG WALTZ_TEST_QUICK
+source scripts/go-flags.sh
+unset WALTZ_SKIP_LONG WALTZ_TEST_QUICK
 
-# marked runs this shard of the tests that have a mark. Their packages keep the order of scripts/findtests.
-marked() {
+# run_tests runs the tests in its input, which has a package and a name on each line. The packages keep their order.
+run_tests() {
 	local found names
-	found=$(go run ./scripts/findtests "$1" | scripts/shard.sh)
+	found=$(grep '^\./')
 	names=$(cut -d ' ' -f 2 <<<"$found" | paste -s -d '|' -)
-	cut -d ' ' -f 1 <<<"$found" | uniq | xargs scripts/test.sh -timeout 45m -run "^($names)\$"
+	cut -d ' ' -f 1 <<<"$found" | uniq | xargs scripts/test.sh -timeout 2h -run "^($names)\$"
 }
+
+# marked prints the tests that have one of some marks of package testrun. With a pattern, it prints those of matching packages.
+# shellcheck disable=SC2086 # the marks are split into words
+marked() { go run ./scripts/findtests $1 | grep -E "^\./(${2:-.*}) "; }
 
 # share_programs builds waltz and ledger once for all packages, like make test ALL=1.
 share_programs() {
@@ -33,83 +36,130 @@ use_mysql() {
 	"$WALTZ_TEST_MYSQLD" --no-defaults --version
 }
 
-# on_other_server runs the tests with this mark, and the module of sqlc and sqlx.
+use_mysql9() {
+	local mysqld
+	mysqld=$(scripts/get-mysql.sh)
+	use_mysql "$mysqld"
+}
+
+use_postgresql18() {
+	WALTZ_TEST_POSTGRES_BIN=$(scripts/get-conda.sh postgresql=18)
+	export WALTZ_TEST_POSTGRES_BIN
+}
+
+# on_other_server runs all tests with this mark, and the module of sqlc and sqlx.
 on_other_server() {
 	share_programs
-	marked "$1"
+	marked "$1" | run_tests
 	cd applier/sqltools
 	../../scripts/test.sh .
 }
 
-# concurrent prints those packages of the log, the connector, the applier, services and the gateway that start
-# goroutines. It skips those whose tests are mostly about SQL or sinks. Single tests can ask for testrun.WithRace.
-concurrent() {
-	local folders=(waltz txcontext server storage pglog internal/{pglog,rpc,sql/pgdial,gateway} applier)
-	echo ./applier/sqlite # it runs the applier's suite
-	git grep --untracked -lE '^[[:space:]]+go [[:alpha:]]|\.Go\(|AfterFunc\(' -- "${folders[@]/%//*.go}" ':!*_test.go' ':!*/testdata/*' |
-		sed 's|/[^/]*$||; s|^|./|' | sort -u | grep -vxE './(applier/(service|mysql|postgres)|internal/gateway/reports)'
-}
+## The parts of .ci/run.
 
-## The suites of .ci/run.
+suite_build() { make -j 2 install-deps build; }
+
+suite_test() { make test ALL=1; }
 
 # The adapter, and the tests that compare the databases with each other, on MySQL 8.4.
-suite_mysql_short() {
-	use_mysql
-	WALTZ_SKIP_LONG=1 marked OnMySQLInCI
-}
-
-suite_race_short() {
-	share_programs
-	export RACE=1 WALTZ_SKIP_LONG=1
-	(use_disk && concurrent | xargs scripts/test.sh -timeout 30m)
-	marked WithRace
-}
-
-suite_compile_race_short() {
-	{ concurrent && go run ./scripts/findtests WithRace; } | cut -d ' ' -f 1 | uniq | RACE=1 xargs scripts/test.sh -compile
-}
-
-## The suites of make check.
-
-# A plain make test, in which most tests get no server.
-suite_quick() { make test; }
-
-# The long tests, in their short form.
-suite_long() {
-	share_programs
-	marked Long
-}
-
-# The long tests and the longer forms, on every database, with the race detector also in their programs.
-suite_stress() {
-	echo "bank rows: ${WALTZ_TEST_BANK_DIR:-generated, because WALTZ_TEST_BANK_DIR is not set}"
-	RACE=1 WALTZ_CHECK=1 marked InCheck
-}
-
-# All tests but the long ones, with the race detector.
-suite_race() {
-	use_disk
-	make test ALL=1 LONG=0 RACE=1
-}
-
-# The promises to the releases before the newest.
-suite_compat() { make compat RELEASES=older; }
-
 suite_mysql() {
 	use_mysql
+	marked OnMySQLInCI | WALTZ_SKIP_LONG=1 run_tests
+}
+
+concurrent_core=(./storage ./server/... ./applier/sqlite ./pglog ./applier/memory ./applier ./txcontext ./waltz ./metadata/local)
+
+suite_race() {
+	use_disk
+	RACE=1 WALTZ_SKIP_LONG=1 scripts/test.sh -timeout 30m "${concurrent_core[@]}"
+}
+
+suite_compile_race() { RACE=1 scripts/test.sh -compile "${concurrent_core[@]}"; }
+
+suite_lint() { make lint; }
+
+## The parts of make check.
+
+# Slowness has revealed more faults than the race detector, so a busy loop competes with the drills.
+suite_drills() {
+	echo "bank rows: ${WALTZ_TEST_BANK_DIR:-generated, because WALTZ_TEST_BANK_DIR is not set}"
+	share_programs
+	while :; do :; done &
+	busy=$!
+	trap 'kill "$busy"' EXIT
+	WALTZ_CHECK=1 run_tests <scripts/drills.txt
+}
+
+# The adapters, and the comparisons of reports and queries with the databases' own results, on MySQL 9 and PostgreSQL 18.
+suite_databases() {
+	local packages='applier/(mysql|postgres|verify)|migrations|internal/(sql|matview)/.*|sinks|sinks/internal/translate'
+	use_mysql9
+	use_postgresql18
+	share_programs
+	{
+		marked 'OnMySQL OnPostgreSQL' "$packages"
+		marked OnMySQLInCI applier/service
+	} | run_tests
+}
+
+suite_upgrade() { make compat; }
+
+# The archive and the Debian package for this machine, the demo on a cluster, the site, and whether other systems compile.
+suite_package() {
+	local platform
+	make check-dist PLATFORMS="$(go env GOOS)/$(go env GOARCH)"
+	scripts/install-deps.sh units
+	scripts/test.sh -run '^TestPackageInstallsAndUpgrades$' ./packaging
+	make demo-cluster docs
+
+	for platform in darwin/arm64 windows/amd64; do
+		echo "vetting for $platform"
+		GOOS=${platform%/*} GOARCH=${platform#*/} go vet -gcflags='all=-dwarf=false -N -l' ./cmd/waltz ./examples/ledger
+	done
+}
+
+## The nightly suites. Each also runs when its packages change.
+
+# changes_in reports whether some folders differ from the commit in BASE.
+changes_in() { ! git diff --quiet "$BASE" -- "$@"; }
+
+# The long tests of each package that differs from the commit in BASE, and the nightly suites that are about it.
+suite_changed() {
+	local packages suites=()
+	BASE=$(git merge-base "${BASE:-origin/main}" HEAD)
+	packages=$(go list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | sed "s|^$PWD|.|")
+	packages=$(for package in $packages; do ! changes_in ":(glob)$package/*" "$package/testdata" || echo "$package"; done | xargs)
+	if changes_in README.md docs examples; then packages+=" ./docs"; fi
+
+	if changes_in applier/mysql; then suites+=(all_on_mysql8 all_on_mysql9); fi
+	if changes_in applier/postgres internal/pglog internal/capture; then suites+=(all_on_postgresql18); fi
+	if changes_in internal/test/regions; then suites+=(regions); fi
+	if changes_in internal/archive/objectstore/s3 embedded/s3archive; then suites+=(s3); fi
+	if changes_in examples/broker; then suites+=(broker); fi
+	if changes_in packaging/prometheus packaging/grafana; then suites+=(alerts); fi
+	if changes_in internal/gateway/console internal/gateway/testdata/client examples/node; then suites+=(browser); fi
+	if changes_in packaging scripts/dist.sh tools/nfpm; then suites+=(dist); fi
+	if changes_in internal/test/platforms internal/base/vfs; then suites+=(arm64 arm64_short windows); fi
+
+	[ -z "$packages" ] || make test PKGS="$packages" LONG=1 TEST_TIMEOUT=2h
+	[ ${#suites[@]} -eq 0 ] || scripts/parts.sh "${suites[@]}"
+}
+
+# Every test without a build tag, in its longer form.
+suite_long() { WALTZ_CHECK=1 make test LONG=1 TEST_TIMEOUT=4h; }
+
+suite_all_on_mysql8() {
+	use_mysql
 	on_other_server OnMySQL
 }
 
-suite_mysql9() {
-	local mysqld
-	mysqld=$(scripts/get-mysql.sh)
-	use_mysql "$mysqld"
+suite_all_on_mysql9() {
+	use_mysql9
 	on_other_server OnMySQL
 }
 
-suite_postgresql18() {
-	WALTZ_TEST_POSTGRES_BIN=$(scripts/get-conda.sh postgresql=18)
-	export WALTZ_TEST_POSTGRES_BIN
+suite_all_on_postgresql18() {
+	use_postgresql18
 	on_other_server OnPostgreSQL
 }
 
@@ -119,12 +169,12 @@ suite_regions() {
 	scripts/test.sh -tags regions -count 1 -timeout 25m -skip '^TestMeasure' ./internal/test/regions
 }
 
-# Backups on SeaweedFS, with the race detector.
+# Backups on SeaweedFS.
 suite_s3() {
 	local bin
 	bin=$(scripts/get-conda.sh seaweedfs=4.18)
 	use_disk
-	PATH=$bin:$PATH RACE=1 scripts/test.sh -tags s3 -run SeaweedFS ./internal/archive/objectstore/s3 ./embedded/s3archive ./internal/test/e2e ./cmd/waltz
+	PATH=$bin:$PATH scripts/test.sh -tags s3 -run SeaweedFS ./internal/archive/objectstore/s3 ./embedded/s3archive ./internal/test/e2e ./cmd/waltz
 }
 
 # A subscription feeds NATS JetStream, through kills, deploys, failovers and outages.
@@ -156,19 +206,8 @@ suite_browser() {
 	done
 }
 
-# The archive and the Debian package for this machine, and this shard's other platforms.
-suite_dist() {
-	local platforms
-	platforms=$(printf '%s\n' linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 | scripts/shard.sh)
-	platforms=$(printf '%s\n' "$(go env GOOS)/$(go env GOARCH)" "$platforms" | sort -u | xargs)
-	make check-dist PLATFORMS="$platforms"
-}
-
-# The systemd units of an installed package, with systemd-analyze verify.
-suite_units() {
-	scripts/install-deps.sh units
-	scripts/test.sh -run '^TestPackageInstallsAndUpgrades$' ./packaging
-}
+# The archives for all platforms.
+suite_dist() { make check-dist; }
 
 # The demo and services for Linux arm64 under qemu-user, alone and together with those for amd64.
 suite_arm64() {
@@ -194,20 +233,7 @@ suite_windows() {
 	PATH=$bin:$PATH scripts/test.sh -tags platforms -timeout 28m -run '^TestWindows$' ./internal/test/platforms
 }
 
-# What go get -u does to the service seats, in a copy of go.mod.
-suite_newest() {
-	local packages=(./examples/seats ./applier/{postgres,mysql,tracing} ./sinks)
-	copy=$(mktemp -d)
-	trap 'rm -rf "$copy"' EXIT
-	cp go.mod go.sum "$copy"
-	export GOFLAGS="${GOFLAGS:-} -modfile=$copy/go.mod"
-
-	go get -u -t "${packages[@]}"
-	go build "${packages[@]}"
-	scripts/test.sh ./examples/seats
-}
-
 suites=$(compgen -A function suite_ | sed 's/^suite_//' | xargs)
 [[ " $suites " == *" ${1:-} "* ]] || { echo "usage: $0 NAME, which is one of: $suites" >&2; exit 2; }
-[ "$1" = compile_race_short ] || scripts/install-deps.sh # that one runs beside other parts, which install
+[[ $1 =~ ^(build|compile_race|lint)$ ]] || scripts/install-deps.sh # those install by themselves, or run beside other parts
 "suite_$1"

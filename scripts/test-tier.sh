@@ -2,21 +2,25 @@
 # Runs make test over the whole project. Further arguments are for go test.
 #
 #   scripts/test-tier.sh quick [FLAG...]      a plain make test
-#   scripts/test-tier.sh all [FLAG...]        make test ALL=1, with the variables LONG and SHARD
+#   scripts/test-tier.sh all [FLAG...]        make test ALL=1, or with LONG=1 every test
 #
 # shellcheck disable=SC2086 # lists of packages are split into words
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source scripts/go-flags.sh
+
+# These test benchmarks and simulators, or have only long tests. So only LONG=1 links them.
+only_in_long=(./bench ./internal/lab/... ./examples/tpcc/...)
 
 # The tests of these packages mostly need servers, or run whole programs, simulations or benchmarks, so make test
 # does not even link them. In the other packages, a test is skipped when it asks for what make test lacks.
 only_in_all=(
 	./internal/capture/{capturer,pgsource} ./sinks/internal/{captured,crosscheck,sourcetypes,translate}
 	./pglog ./internal/pglog/... ./metadata/zk ./internal/sql/pgdial ./internal/sqldb
-	./internal/test/{contexts/...,dbtest,deploys,e2e/...,failover,fairness,forwarding,hosted,losttail,nginxtest,publishing}
+	./internal/test/{compat/...,contexts/...,dbtest,deploys,e2e/...,failover,fairness,forwarding,hosted,losttail,nginxtest,publishing}
 	./cmd/waltz/... ./internal/gateway/... ./internal/ops/... ./internal/servicestate/fixednames ./sinks/internal/binding
-	./bench ./internal/lab/... ./scripts/... ./applier/internal/sim ./internal/test/sim/...
-	./examples/{cinema,legacy,payments,privacy,tpcc}/...
+	./scripts/... ./applier/internal/sim ./internal/test/sim/...
+	./examples/{cinema,legacy,payments,privacy}/...
 
 	# The tests of services take as long as all of make test. It has their parts, and examples/seats.
 	./applier/service ./applier/service/personal
@@ -35,58 +39,37 @@ packages() {
 	go list -e -find "${longest[@]}" ./... | grep -vxF -e "$unwanted"
 }
 
-# essential prints the tests that each change runs even if they are long: the README's commands, the
-# failover drill of its service, and all that catch a mutant.
-essential() {
-	printf '%s\n' TestCommands TestNoSeatIsSoldTwiceWithTheLogInPostgreSQL
-	grep -v '^#' scripts/mutants/mutants.tsv | cut -f 3 | sort -u
-}
-
 # with_tests prints those of the packages that have tests.
 with_tests() { go list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
 
 quick() {
-	local wanted left_packages left_tests code=0
-	wanted=$(packages "${only_in_all[@]}")
+	local wanted code=0
+	wanted=$(packages "${only_in_all[@]}" "${only_in_long[@]}")
 	# go test would also compile the packages without tests, many of which are whole programs.
 	wanted=$(with_tests $wanted)
-	WALTZ_TEST_BIN=$(scripts/test-programs.sh)
-	export WALTZ_TEST_BIN
 
-	# The tag leaves out the few test files for which Go would compile many packages a second time.
-	export WALTZ_TEST_QUICK=1 WALTZ_SKIP_LONG=1
-	scripts/timed.sh "make test" scripts/test.sh -tags quick "$@" $wanted || code=$?
-
-	left_packages=$(($(with_tests "${only_in_all[@]}" | wc -l) + 1)) # and the module applier/sqltools
-	left_tests=$(go run ./scripts/testreport left "$WALTZ_TEST_RESULTS")
-	echo "== left to make test ALL=1 and make check: $left_packages packages, such as services and commands, and $left_tests tests that are long or need servers"
+	WALTZ_TEST_QUICK=1 WALTZ_SKIP_LONG=1 scripts/timed.sh "make test" scripts/test.sh "$@" $wanted || code=$?
+	echo "== make test ALL=1 adds services, commands and most tests that need servers, and LONG=1 the long tests"
 	return "$code"
 }
 
 all() {
 	local wanted code=0
-	wanted=$(packages | scripts/shard.sh)
-	WALTZ_TEST_BIN=$(scripts/test-programs.sh)
-	export WALTZ_TEST_BIN
-
-	export WALTZ_TEST_QUICK='' WALTZ_SKIP_LONG=1 WALTZ_KEEP_LONG=''
-	case ${LONG:-} in
-	'') WALTZ_KEEP_LONG=$(essential) ;;
-	1) WALTZ_SKIP_LONG= ;;
-	esac
+	export WALTZ_TEST_QUICK='' WALTZ_SKIP_LONG=''
+	if [ "${LONG:-}" = 1 ]; then
+		wanted=$(packages)
+	else
+		wanted=$(packages "${only_in_long[@]}")
+		WALTZ_SKIP_LONG=1
+	fi
+	wanted=$(with_tests $wanted)
 
 	scripts/test.sh "$@" $wanted || code=$?
 	(cd applier/sqltools && ../../scripts/test.sh "$@" .) || code=$?
-
-	# No test may fall between this run and make check.
-	go run ./scripts/findtests Long | go run ./scripts/testreport complete "$WALTZ_TEST_RESULTS" || code=$?
 	return "$code"
 }
 
 [[ ${1:-} =~ ^(quick|all)$ ]] || { echo "usage: $0 quick|all [FLAG...]" >&2; exit 2; }
-if [ -z "${WALTZ_TEST_RESULTS:-}" ]; then
-	WALTZ_TEST_RESULTS=$(mktemp)
-	trap 'rm -f "$WALTZ_TEST_RESULTS"' EXIT
-fi
-export WALTZ_TEST_RESULTS
+WALTZ_TEST_BIN=$(scripts/test-programs.sh)
+export WALTZ_TEST_BIN
 "$@"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Runs go test with any further arguments. RACE=1 turns on the race detector. Without it, the tests
 # share the build cache of make build. If the first argument is -compile, it only fills that cache.
-# If WALTZ_TEST_RESULTS names a file, the result of each test is appended to it: see scripts/testreport.
 set -euo pipefail
+source "$(dirname "$0")/go-flags.sh"
 
 # No test may use this machine's credentials for S3, or ask its sources for some.
 unset "${!AWS_@}"
@@ -10,9 +10,6 @@ export AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
 
 # The soak measures time and memory, so it runs as users do.
 if [ -z "${WALTZ_SOAK:-}" ]; then
-	# Tests and the compiler have small heaps, which the default would collect all the time.
-	export GOGC=${GOGC:-400}
-
 	# The tests create, sync and drop many databases and logs, which is faster in memory. A killed
 	# process finds the same files there as on a disk. The longer forms keep their logs on the disk.
 	free_kib=$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 {print $4}' || true)
@@ -35,10 +32,10 @@ case ${RACE:-0} in
 0)
 	at_once=(-p $((cores + 3)) -parallel $((cores + 1)))
 	[ -z "${WALTZ_TEST_QUICK:-}" ] || at_once=(-p $((cores + 1))) # without servers, few tests wait
+	[ -z "${WALTZ_CHECK:-}" ] || at_once=(-p "$cores") # with more, the longer forms miss the product's own timeouts
 	;;
 1)
 	at_once=(-p $((cores + 2)))
-	[ -z "${WALTZ_CHECK:-}" ] || at_once=(-p "$cores") # with more, the longer forms miss the product's own timeouts
 	export CGO_ENABLED=1
 
 	# With the race detector, each process sleeps for a second before it ends, to see races of
@@ -75,17 +72,4 @@ WALTZ_TEST_INSTALLED=$({ LC_ALL=C ls -ilnL "${installed[@]}" 2>/dev/null || true
 WALTZ_TEST_BIN_SUM=$([ -z "${WALTZ_TEST_BIN:-}" ] || cksum "$WALTZ_TEST_BIN"/{waltz,ledger} 2>/dev/null || true)
 export WALTZ_TEST_INSTALLED WALTZ_TEST_BIN_SUM
 
-go_test=("${go[@]}" test -vet=off "${at_once[@]}" ${flags[@]+"${flags[@]}"})
-results=${WALTZ_TEST_RESULTS:-}
-unset WALTZ_TEST_RESULTS # a test may run this script, too
-if [ -z "$results" ]; then
-	"${go_test[@]}" "$@"
-	exit
-fi
-
-case " $* " in
-*" -json "*) format=json ;;
-*" -v "*) format=v ;;
-*) format=plain ;;
-esac
-"${go_test[@]}" -json "$@" | go run -C "$(dirname "$0")" ./testreport -format "$format" record "$results"
+"${go[@]}" test -vet=off "${at_once[@]}" ${flags[@]+"${flags[@]}"} "$@"

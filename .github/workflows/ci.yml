@@ -28,12 +28,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [docs, demo, test, mysql, compat, race, lint]
+        part: [test, mysql, race, lint]
     steps:
       - &checkout
         uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # make compat builds the releases from the history
+          fetch-depth: 0 # make compat builds the last release, and the job changed needs its base
           persist-credentials: false
       - &trust
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -62,27 +62,32 @@ jobs:
     secrets:
       RELEASE_TOKEN: ${{ secrets.RELEASE_TOKEN }}
 
-  parts:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-    runs-on: ubuntu-latest
-    outputs:
-      names: ${{ steps.list.outputs.names }}
-    steps:
-      - *checkout
-      - id: list
-        shell: bash
-        run: scripts/check.sh list | jq -Rnr '"names=\([inputs])"' >>"$GITHUB_OUTPUT"
-
-  check:
-    needs: parts
-    name: check ${{ matrix.part }}
+  changed:
+    if: github.event_name == 'pull_request' || github.event_name == 'push'
     runs-on: ubuntu-latest
     container: *debian
-    timeout-minutes: 60
+    timeout-minutes: 360
+    steps:
+      - *checkout
+      - *trust
+      - uses: mamba-org/setup-micromamba@v2
+      - *node
+      - run: make check PART=changed
+        env:
+          BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    name: nightly ${{ matrix.part }}
+    runs-on: ubuntu-latest
+    container: *debian
+    timeout-minutes: 360
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(needs.parts.outputs.names) }}
+        part:
+          [drills, databases, upgrade, package, long, all_on_mysql8, all_on_mysql9, all_on_postgresql18,
+           regions, s3, broker, alerts, browser, dist, arm64, arm64_short, windows]
     steps:
       - *checkout
       - *trust

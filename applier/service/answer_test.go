@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -212,7 +211,6 @@ func TestRepeatWithoutTimeIsUnknown(t *testing.T) {
 
 // Money moves between two wallets on two instances, so each answer must have the same sum.
 func TestAnswersAreOfOneMoment(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	t.Parallel()
 	at := onSQLite(t, 1)
 	instances := []*running{at.start(bank...), at.start(bank...)}

@@ -145,7 +145,6 @@ func (r *running) awaitDuplicates() {
 }
 
 func TestAnIndexIsAddedToALiveService(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	t.Parallel()
 	onEachSystem(t, 1, func(t *testing.T, s site) {
 		old := s.start(newRoster().kind())

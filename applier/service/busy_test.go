@@ -41,7 +41,6 @@ func TestOneFlushCommitsMany(t *testing.T) {
 // The first transaction is refused, because another program has taken the money. So the second one, which rests on it, must not commit.
 // And a decline or a panic that rests on it must not reach the caller.
 func TestNothingRestsOnARefusedTransaction(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		r := s.start(bank...)
@@ -78,7 +77,6 @@ func TestNothingRestsOnARefusedTransaction(t *testing.T) {
 
 // With own SQL, the new value is not known. Decisions then commit in the order in which they have come, without a conflict.
 func TestDecisionsTakeTurns(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1).tables(createPurses)
 		r := s.start(fundedOn(purses))
@@ -140,7 +138,6 @@ func testNoStarving(t *testing.T, memoryMax int, limit time.Duration) {
 // Two instances fight for few rows, while the log loses requests and answers. Each transaction says which balance its decision
 // has read. The log, read from its start, must agree with each of them, and with each answer.
 func TestChainsAreSerializable(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	type moved struct {
 		Request  int
 		From, To string

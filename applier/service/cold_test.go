@@ -17,7 +17,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // coldMemory has no room for the keys of age, so the instance never becomes warm.
@@ -190,7 +189,6 @@ func TestOldRepeatsPayNothing(t *testing.T) {
 // A request has two keys in each generation: with its caller, and without.
 func TestARequestLooksUpItsKeysOnce(t *testing.T) {
 	t.Parallel()
-	testrun.Also(testrun.WithRace)
 	s := onSQLite(t, 1).clocked().expiring()
 	post := func(r *running, key, caller string) string {
 		return send(asCaller(service.Handle(r.Service, fundPath)), "POST /wallets/nobody", `{"Amount":-1}`, "Idempotency-Key", key, "User", caller)

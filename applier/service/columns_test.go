@@ -275,7 +275,6 @@ func TestAColumnFromOldDataIsRefused(t *testing.T) {
 
 // The check at the start finds nothing. Then an old instance applies what the new one would not.
 func TestAnOldInstanceMissesAValue(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onAnySystem(t, 1, func(t *testing.T, s site) {
 		old := s.start(onPlainCards)
 		old.put(addA)

@@ -218,7 +218,6 @@ func TestKeysOfSettledTasksExpire(t *testing.T) {
 
 // An instance pauses in an attempt. Another one settles the task, and its keys expire.
 func TestPausedAttemptCommitsNothingAfterExpiry(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	for _, task := range []string{"answer", "greet"} {
 		synctest.Test(t, func(t *testing.T) {
 			s := onSQLite(t, 2).clocked().expiring().withoutMemory()

@@ -15,7 +15,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -67,7 +66,6 @@ func (r *running) requireFenced(value any) {
 }
 
 func TestACorrectedFunctionTakesOverAndIsRolledBack(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onAnySystem(t, 2, func(t *testing.T, s site) {
 		mails := make(chan string, 16)
 		mailing := func(by string) service.Event {
@@ -154,7 +152,6 @@ func TestTheFenceHoldsForAnInstanceThatHasNotSeenIt(t *testing.T) {
 }
 
 func TestNothingOfAChainCommitsAfterTheFence(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		old := s.start(bank...)

@@ -58,7 +58,6 @@ func (r *running) requireOrders(plan string, want int64) {
 }
 
 func TestFollowCountsAcrossPartitions(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onAnySystem(t, 4, func(t *testing.T, s site) {
 		shop := s.emptied().named("shop").start(onShopOrder)
 		followers := []*running{s.start(followOrders), s.start(followOrders)}

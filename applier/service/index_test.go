@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -72,7 +71,6 @@ func TestAListHasNoPhantoms(t *testing.T) {
 }
 
 func TestAListWaitsForAMemberInFlight(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		r := s.start(onShelved, onFunded)
@@ -204,7 +202,6 @@ func testLongListOfOneMoment(t *testing.T, foreign bool) {
 }
 
 func TestAValueThatIsGivenUpInFlightFindsNoRow(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		r := s.start(onShelved, onFunded)

@@ -39,7 +39,6 @@ func (p *postOffice) requireOneKeyEach(t *testing.T, books int) {
 
 func TestReactionsMoveAmongServicesUnderLoad(t *testing.T) {
 	testrun.Long(t)
-	testrun.Also(testrun.WithRace)
 	for seed := range uint64(testrun.Size(1, 1, 10)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			onAnySystem(t, 2, func(t *testing.T, s site) { moveAtRandom(t, s.leased(300*time.Millisecond), seed) })

@@ -19,7 +19,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/test/poll"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -131,7 +130,6 @@ func books(from, to int) (all []any, once map[string]int) {
 }
 
 func TestEffectRunsOnceThroughInstancesDeploysAndRebuilds(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onAnySystem(t, 3, func(t *testing.T, s site) {
 		s = s.clocked()
 		past, _ := books(100, 105)

@@ -191,7 +191,6 @@ func TestAPlanChecksEachSampleOnce(t *testing.T) {
 
 func TestARestartChecksItsColumnsInTheBackground(t *testing.T) {
 	testrun.Long(t)
-	testrun.Also(testrun.WithRace)
 	t.Parallel()
 	for _, missedBy := range []string{"", "an old instance", "a rollback"} {
 		s := newSite(t, "postgresql", 1).inEdition(2)

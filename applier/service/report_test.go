@@ -384,7 +384,6 @@ func aBill(number, cents int64) billSet {
 func (s site) asStranger(values ...any) { s.after(shopWith(), values...) }
 
 func TestAReportIsNeverOutdatedUnnoticed(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onAnySystem(t, 2, func(t *testing.T, s site) {
 		s.after(shopWith(inBills), aBill(1, 10))
 		s.Logger = slog.New(slog.DiscardHandler)

@@ -57,7 +57,6 @@ func releases() []release {
 // Instances of neighbouring releases start and stop at random, while callers use them. Some are refused, and some end by themselves.
 // At the end, the tables of both versions are what a rebuild gives, and what the log says.
 func TestDeploysUnderLoad(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	for seed := range uint64(testrun.Size(1, 2, 100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			onAnySystem(t, 1+int(seed%2)*3, func(t *testing.T, s site) { playDeploys(t, s, seed) })

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 type struck struct{ At string }
@@ -39,7 +38,6 @@ func (s site) struck(n int) (all []string) {
 }
 
 func TestScheduleRunsOnceForEachInstant(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	onAnySystem(t, 1, func(t *testing.T, s site) {
 		s = s.clocked()
 		s.advanceTo(time.March, 25, 12)

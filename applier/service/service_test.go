@@ -134,7 +134,6 @@ func databases() map[string]func(*testing.T) service.Database {
 
 // Two instances sell the last three pieces to twenty customers, on each database.
 func TestNothingIsSoldTwice(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	for name, d := range databases() {
 		t.Run(name, func(t *testing.T) {
 			log, d := waltztest.New(t, 4), d(t)
@@ -172,7 +171,6 @@ func TestNothingIsSoldTwice(t *testing.T) {
 // Two instances move money between few accounts, with and without memory, and with and without a rule
 // for the new values. No account goes below zero, and no money is lost.
 func TestDecisionsOnHotEntities(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	type transfer struct {
 		From, To int
 		Amount   int64
@@ -525,7 +523,6 @@ func TestTablesChange(t *testing.T) {
 // An old instance passes over the transactions of other services. But it ends before it would leave a kind
 // of its own next version out of the tables (I7).
 func TestOldInstanceEnds(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	for name, d := range databases() {
 		for _, key := range []string{"", "key"} { // the log omits the first, and sends the second without its data
 			t.Run(name+"/"+key, func(t *testing.T) {
@@ -611,7 +608,6 @@ func TestMistakes(t *testing.T) {
 
 // Close ends Run, which returns nil.
 func TestCloseWhileRunning(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	log := waltztest.New(t, 4)
 	for range testrun.Size(20, 200, 1000) {
 		s, err := service.Open(t.Context(), options(log, file(t)), nothing[order]("ordered"))
@@ -627,7 +623,6 @@ func TestCloseWhileRunning(t *testing.T) {
 
 // A request ends after RequestMax, also if the log does not answer.
 func TestRequestsAreLimited(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	log := waltztest.New(t, 1)
 	o := options(log, file(t), createItems)
 	o.RequestMax = 50 * time.Millisecond

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -115,7 +114,6 @@ func TestAReservationDoesNotReplaceTheLocks(t *testing.T) {
 // Two instances write one row all the time. They alternate, so few transactions are refused, and each
 // round trip commits many.
 func TestInstancesAlternateOnAContendedRow(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	synctest.Test(t, func(t *testing.T) {
 		const callers, each = 12, 20
 		s := onSQLite(t, 1)

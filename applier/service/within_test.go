@@ -12,11 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func TestGetTakesTheLockWithAnyContext(t *testing.T) {
-	testrun.Also(testrun.WithRace)
 	contexts := map[string]func(outer context.Context, d *service.Decision) context.Context{
 		"request":    func(_ context.Context, d *service.Decision) context.Context { return d.Request().Context() },
 		"outer":      func(outer context.Context, _ *service.Decision) context.Context { return outer },

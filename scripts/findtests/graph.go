@@ -5,7 +5,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"io/fs"
 	"path"
 	"regexp"
@@ -149,15 +148,8 @@ func inOtherModule(root fs.FS, dir string) bool {
 	return dir != "." && (err == nil || inOtherModule(root, path.Dir(dir)))
 }
 
-// implied has the further marks that a test gets by using a name of package testrun.
-var implied = map[symbol][]string{
-	{testrun, "Long"}:        {"InCheck"},
-	{testrun, "NeedsMounts"}: {"InCheck", "Long"},
-	{testrun, "BankDir"}:     {"InCheck", "Long"},
-	{testrun, "Short"}:       {"InCheck"},
-	{testrun, "Size"}:        {"InCheck"},
-	{testrun, "OnMySQLInCI"}: {"OnMySQL"},
-}
+// implied has the further marks that a test gets with a mark.
+var implied = map[symbol][]string{{testrun, "OnMySQLInCI"}: {"OnMySQL"}}
 
 // addUses notes everything that the declaration of user names.
 func (g *graph) addUses(user symbol, declaration ast.Node, imports map[string][]string) {
@@ -173,8 +165,6 @@ func (g *graph) addUses(user symbol, declaration ast.Node, imports map[string][]
 	}
 	ast.Inspect(declaration, func(n ast.Node) bool {
 		switch n := n.(type) {
-		case *ast.CallExpr:
-			return !onlySoakDiffers(n)
 		case *ast.Ident:
 			use(n.Name, user.pkg)
 		case *ast.SelectorExpr:
@@ -201,16 +191,4 @@ func (g *graph) addMethodUse(user symbol, name string, pkgs []string) {
 	}
 
 	g.users[between] = append(g.users[between], user)
-}
-
-// onlySoakDiffers reports whether a call is like testrun.Size(2, 2, 60).
-func onlySoakDiffers(call *ast.CallExpr) bool {
-	if len(call.Args) != 3 || !strings.HasPrefix(types.ExprString(call.Fun), "testrun.Size") {
-		return false
-	}
-	switch call.Args[0].(type) {
-	case *ast.BasicLit, *ast.Ident: // ExprString shortens others
-		return types.ExprString(call.Args[0]) == types.ExprString(call.Args[1])
-	}
-	return false
 }

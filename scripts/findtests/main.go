@@ -2,9 +2,7 @@
 // It finds them in the source, by what they use of package testrun, directly or through other
 // functions. So there is no list in which a new test could be missing.
 //
-//	go run ./scripts/findtests Long       the long tests
-//	go run ./scripts/findtests InCheck    those, and the tests with a longer form
-//	go run ./scripts/findtests OnMySQL    those that call testrun.Also with this step
+//	go run ./scripts/findtests OnMySQL    the tests that call testrun.Also with this step
 package main
 
 import (
@@ -26,7 +24,7 @@ func main() {
 
 func run(root fs.FS, steps []string, out io.Writer) error {
 	if len(steps) == 0 {
-		return errors.New("want a step, such as InCheck")
+		return errors.New("want a step, such as OnMySQL")
 	}
 	g, err := read(root)
 	if err != nil {

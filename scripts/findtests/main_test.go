@@ -19,24 +19,21 @@ func TestFindsTestsByWhatTheyUse(t *testing.T) {
 		"suite/suite.go": source(`
 			func Run() { each(table) }
 			var table = []func(){S.large}
-			func (S) large() { testrun.Size[int](1, 2, 3) }
-			func (S) Kill() { testrun.Short() }`),
+			func (S) large() { testrun.Also(testrun.OnPostgreSQL) }
+			func (S) Kill() { testrun.Also(testrun.OnPostgreSQL) }`),
 		"a/a_test.go": source(`
-			func TestLong() { t.Run("", func() { testrun.Long(t) }) }
-			func TestInCI() { testrun.Also(testrun.OnMySQLInCI) }
+			func TestInCI() { t.Run("", func() { testrun.Also(testrun.OnMySQLInCI) }) }
 			func TestSuite() { shared.Run() }
 			func TestMethod() { s.Kill() }
-			func TestSlices() { testrun.Size([]int{1}, []int{2}, nil) }
-			func TestShort() { t.Run(testrun.Size(1, 1, 9), testrun.Soak(), testrun.ProgramFlags()) }
-			func BenchmarkSized() { testrun.Size(1, 2, 3) }`),
+			func TestLong() { testrun.Long(t) }
+			func BenchmarkMarked() { testrun.Also(testrun.OnPostgreSQL) }`),
 		"b/b_test.go": source(`
 			func TestMain() { testrun.Also(testrun.OnMySQL) }
-			func TestOne() { testrun.Also(testrun.InCheck) }
+			func TestOne() { testrun.Also(testrun.OnPostgreSQL) }
 			func FuzzTwo() {}`),
 	}
 	for steps, want := range map[string]string{
-		"InCheck":             "./a TestLong\n./a TestMethod\n./a TestSlices\n./a TestSuite\n./b TestOne\n",
-		"Long":                "./a TestLong\n",
+		"OnPostgreSQL":        "./a TestMethod\n./a TestSuite\n./b TestOne\n",
 		"OnMySQL":             "./b FuzzTwo\n./b TestOne\n./a TestInCI\n",
 		"OnMySQL OnMySQLInCI": "./a TestInCI\n./b FuzzTwo\n./b TestOne\n",
 	} {
@@ -47,18 +44,17 @@ func TestFindsTestsByWhatTheyUse(t *testing.T) {
 	require.EqualError(t, run(root, []string{"OnMysql"}, io.Discard), "no test uses testrun.OnMysql")
 }
 
-func TestALongFormThatWouldNotRunIsAnError(t *testing.T) {
+func TestAMarkThatWouldNotRunIsAnError(t *testing.T) {
 	for want, root := range map[string]fstest.MapFS{
-		".ServeHTTP in a": {"a/a_test.go": source(`func (h) ServeHTTP() { testrun.Short() }; func TestA() {}`)},
-		"TestA in a/b":    {"a/go.mod": {}, "a/b/b_test.go": source(`func TestA() { testrun.Long(t) }`)},
+		".ServeHTTP in a": {"a/a_test.go": source(`func (h) ServeHTTP() { testrun.Also(testrun.OnMySQL) }; func TestA() {}`)},
+		"TestA in a/b":    {"a/go.mod": {}, "a/b/b_test.go": source(`func TestA() { testrun.Also(testrun.OnMySQL) }`)},
 	} {
-		require.ErrorContains(t, run(root, []string{"InCheck"}, io.Discard), want+" asks for the step InCheck")
+		require.ErrorContains(t, run(root, []string{"OnMySQL"}, io.Discard), want+" asks for the step OnMySQL")
 	}
 }
 
-func TestEveryLongFormOfTheProjectHasATest(t *testing.T) {
+func TestEveryMarkOfTheProjectHasATest(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run(os.DirFS("../.."), []string{"InCheck", "OnMySQL", "OnPostgreSQL", "WithRace"}, &out))
-	require.Contains(t, out.String(), " TestTorture")
-	require.Contains(t, out.String(), "./"+testrun+" TestNeedsDecideWhatIsSkipped\n")
+	require.NoError(t, run(os.DirFS("../.."), []string{"OnMySQL", "OnPostgreSQL"}, &out))
+	require.Contains(t, out.String(), "./applier/mysql TestGuarantees\n")
 }

@@ -13,8 +13,6 @@ import (
 	"regexp"
 	"strings"
 	"time"
-
-	"github.com/waltz-log/waltz/scripts/passed"
 )
 
 // hunt is one run of the command. It remembers which tests pass without a bug.
@@ -22,20 +20,6 @@ type hunt struct {
 	out   io.Writer
 	dir   string
 	sound map[string]error // result without a bug, by package and test
-	done  *passed.Parts
-	again bool // check mutants again that were caught before
-}
-
-// checkOnce checks a mutant, unless it has already been caught at this commit.
-func (h *hunt) checkOnce(ctx context.Context, m mutant) error {
-	if h.done.Has(m.name) && !h.again {
-		fmt.Fprintf(h.out, "caught before: %s\n", m.name)
-		return nil
-	}
-	if err := h.check(ctx, m); err != nil {
-		return err
-	}
-	return h.done.Add(m.name)
 }
 
 // check returns an error unless the mutant's test fails with the bug and passes without

@@ -3,9 +3,6 @@
 // test passes with its bug, or fails without any. Each bug is a patch in this folder. It
 // is applied only to a copy of the code.
 //
-// The command remembers which bugs were caught at this commit. You can stop it at any
-// time, and start it again to continue.
-//
 //	go run ./scripts/mutants [NAME...]            run the tests of all, or of some
 //	go run ./scripts/mutants -build [NAME...]     only compile them
 //	go run ./scripts/mutants -by internal/test/e2e.TestTorture NAME...    run another test than the table's
@@ -23,8 +20,6 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
-
-	"github.com/waltz-log/waltz/scripts/passed"
 )
 
 const (
@@ -72,17 +67,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // it is a temporary folder
-	done, err := passed.Open("bin/passed-mutants")
-	if err != nil {
-		return err
-	}
-	h := hunt{out: out, dir: dir, sound: map[string]error{}, done: done, again: flags.NArg() > 0}
-	do := h.checkOnce
+	h := hunt{out: out, dir: dir, sound: map[string]error{}}
+	do := h.check
 	switch {
 	case *fit:
 		do = func(_ context.Context, m mutant) error { return refresh(m.name) }
-	case *by != "":
-		do = h.check // what it catches does not count for the table
 	case *build:
 		do = h.compile
 	case *sim:

@@ -1,16 +1,14 @@
-// Command soak runs the tests in their long form, in parts of at most an hour. It
-// remembers which parts have passed for this commit. You can stop it at any time, and
-// start it again to go on.
+// Command soak runs the tests in their long form, in parts of at most an hour.
 //
 // A part is usually a package. If a package has tests with a long form, each of its tests
 // is a part.
 //
 // The tests are built without the race detector, which makes some long forms take more than
-// an hour. make check runs the shorter forms with it.
+// an hour.
 //
-//	go run ./scripts/soak                            all parts that have not passed yet
+//	go run ./scripts/soak                            all parts
 //	go run ./scripts/soak storage                    the parts of one package
-//	go run ./scripts/soak internal/test/e2e.TestKill9     one part, even if it has passed
+//	go run ./scripts/soak internal/test/e2e.TestKill9     one part
 //	go run ./scripts/soak -list                      print the names of all parts
 package main
 
@@ -28,8 +26,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/waltz-log/waltz/scripts/passed"
 )
 
 // partMax is the longest time for a part. A part that takes longer fails, and must be
@@ -68,10 +64,6 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if len(chosen) == 0 {
 		return fmt.Errorf("no part is named %s; go run ./scripts/soak -list prints the names", strings.Join(flags.Args(), " or "))
 	}
-	done, err := passed.Open("bin/passed-soak")
-	if err != nil {
-		return err
-	}
 	dir, err := os.MkdirTemp("", "waltz-soak-")
 	if err != nil {
 		return err
@@ -81,19 +73,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	var failed []string
 	for i, p := range chosen {
 		name := p.name()
-		switch {
-		case *list:
+		if *list {
 			fmt.Fprintln(out, name)
-			continue
-		case done.Has(name) && !slices.Contains(flags.Args(), name):
-			fmt.Fprintf(out, "passed before: %s\n", name)
 			continue
 		}
 		fmt.Fprintf(out, "part %d of %d: %s\n", i+1, len(chosen), name)
 		began := time.Now()
 		err := r.run(ctx, p)
 		if ctx.Err() != nil {
-			return fmt.Errorf("stopped; start it again to go on with %s", name)
+			return fmt.Errorf("stopped in %s", name)
 		}
 		took := time.Since(began).Round(time.Second)
 		if err != nil {
@@ -102,9 +90,6 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			continue
 		}
 		fmt.Fprintf(out, "passed in %v: %s\n", took, name)
-		if err := done.Add(name); err != nil {
-			return err
-		}
 	}
 	if len(failed) > 0 {
 		return fmt.Errorf("failed: %s", strings.Join(failed, ", "))

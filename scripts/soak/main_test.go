@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -32,16 +31,14 @@ func TestPartsCoverEveryPackage(t *testing.T) {
 	require.ErrorContains(t, run(context.Background(), []string{"-list", "nothing"}, &out), "no part")
 }
 
-// A part that fails makes the run fail, and is the only one that the next run repeats.
-func TestFailedPartRunsAgain(t *testing.T) {
+func TestAFailedPartFailsTheRunButDoesNotStopIt(t *testing.T) {
 	testrun.NeedsBuildTools(t)
 	separateSubtests["a.TestBad"] = []string{"long"}
 	defer delete(separateSubtests, "a.TestBad")
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("a", 0o755))
 	for name, text := range map[string]string{
-		".gitignore": "/bin/",
-		"go.mod":     "module example.com/m\ngo 1.27",
+		"go.mod": "module example.com/m\ngo 1.27",
 		"a/a_test.go": "package a // has a long form: testrun" + ".Soak\n" +
 			`import ("os"; "testing")` + "\n" +
 			`func TestBad(t *testing.T) { t.Run("long", func(t *testing.T) { if os.Getenv("WALTZ_SOAK") != "" { t.Fail() } }) }` + "\n" +
@@ -49,12 +46,8 @@ func TestFailedPartRunsAgain(t *testing.T) {
 	} {
 		require.NoError(t, os.WriteFile(name, []byte(text), 0o644))
 	}
-	said, err := exec.Command("sh", "-c", "git init -q && git add . && git -c user.name=a -c user.email=a@example.com commit -qm one").CombinedOutput()
-	require.NoError(t, err, "%s", said)
 
-	for _, want := range []string{"passed in ", "passed before: a.TestGood"} {
-		var out bytes.Buffer
-		require.EqualError(t, run(t.Context(), nil, &out), "failed: a.TestBad/long")
-		require.Contains(t, out.String(), want)
-	}
+	var out bytes.Buffer
+	require.EqualError(t, run(t.Context(), nil, &out), "failed: a.TestBad/long")
+	require.Regexp(t, `passed in \S+: a.TestGood`, out.String())
 }

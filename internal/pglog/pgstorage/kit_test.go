@@ -21,7 +21,7 @@ import (
 var servers dbtest.Servers
 
 func TestMain(m *testing.M) {
-	testrun.Also(testrun.OnPostgreSQL, testrun.WithRace)
+	testrun.Also(testrun.OnPostgreSQL)
 	os.Exit(servers.Run(m))
 }
 

@@ -1,10 +1,7 @@
 package archtest
 
 import (
-	"maps"
 	"regexp"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -21,14 +18,25 @@ func TestTheMainJobNamesItsTests(t *testing.T) {
 	}
 }
 
-// After a rename, CI would skip such a test like any other long one.
-func TestTheEssentialLongTestsExist(t *testing.T) {
-	tests := strings.Join(slices.Collect(maps.Keys(testFunctions(t))), "\n") + "\n"
-	script := strings.ReplaceAll(readPage(t, "scripts/test-tier.sh"), ".TestGoFiles", "") // a field of go list
-	names := regexp.MustCompile(`\bTest\w+`).FindAllString(script, -1)
-	require.NotEmpty(t, names)
+// After a rename, make check would leave a drill out.
+func TestTheDrillsExist(t *testing.T) {
+	tests := testFunctions(t)
+	drills := regexp.MustCompile(`(?m)^\./(\S+) (\w+)$`).FindAllStringSubmatch(readPage(t, "scripts/drills.txt"), -1)
+	require.NotEmpty(t, drills)
 
-	for _, name := range names {
-		require.True(t, strings.Contains(tests, "."+name+"\n"), "scripts/test-tier.sh names %s, which does not exist", name)
+	for _, drill := range drills {
+		require.True(t, tests[drill[1]+"."+drill[2]], "scripts/drills.txt names %s, which does not exist", drill[0])
+	}
+}
+
+// A suite that no command and no job names would never run.
+func TestEachSuiteRuns(t *testing.T) {
+	callers := readPage(t, ".ci/run") + readPage(t, ".github/workflows/ci.yml")
+	callers += regexp.MustCompile(`scripts/parts\.sh .*`).FindString(readPage(t, "Makefile"))
+	suites := regexp.MustCompile(`(?m)^suite_(\w+)\(\)`).FindAllStringSubmatch(readPage(t, "scripts/suite.sh"), -1)
+	require.NotEmpty(t, suites)
+
+	for _, suite := range suites {
+		require.True(t, regexp.MustCompile(`\b`+suite[1]+`\b`).MatchString(callers), "nothing runs the suite %s", suite[1])
 	}
 }

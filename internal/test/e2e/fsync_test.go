@@ -20,7 +20,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/lab/torture/history"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -171,7 +170,6 @@ func ioctl(fd int, request uintptr, arg unsafe.Pointer) error {
 // once with exit code 1, and say why. The last append must not be acknowledged.
 // Everything that was acknowledged must be there after the next start.
 func TestFailedFsyncEndsTheProcess(t *testing.T) {
-	testrun.Also(testrun.InCheck) // with the race detector in the process
 	s := unstarted(t, 2, command)
 	gate := newSyncGate(t)
 	s.in = gate.launch
@@ -219,7 +217,6 @@ func requireDiskFailure(t *testing.T, gate *syncGate, p *child, dir string) {
 
 // TestFailedFsyncEndsTheStorage does the same to a storage that has a process of its own.
 func TestFailedFsyncEndsTheStorage(t *testing.T) {
-	testrun.Also(testrun.InCheck) // with the race detector in the process
 	binary, dir := command(t, "./cmd/waltz"), t.TempDir()
 	storage, server := dbtest.FreeAddress(t), dbtest.FreeAddress(t)
 	leader := start(t, "server", nil, binary, "server", "run", "--create", "--metadata", "file://"+filepath.Join(dir, "m"),

@@ -35,7 +35,7 @@ const identities = `{"identities": [{"name": "tester", "credentials": [{"accessK
 func Start(t *testing.T) string {
 	t.Helper()
 	weed, err := exec.LookPath("weed")
-	require.NoError(t, err, "scripts/check.sh s3 fetches SeaweedFS, and runs this test")
+	require.NoError(t, err, "make check PART=s3 fetches SeaweedFS, and runs this test")
 
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600))

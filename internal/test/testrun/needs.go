@@ -8,7 +8,7 @@ import (
 )
 
 // LeftPrefix begins the line with which a test says that this run has left out all or a part of it.
-// The reason follows. scripts/testreport reads these lines.
+// The reason follows.
 const LeftPrefix = "left to a longer run: "
 
 // MainJob returns the tests that keep their servers in make test, as package and name. They cover what

@@ -3,9 +3,8 @@
 //
 // What a test needs decides whether make test runs it, or leaves it to CI: see [NeedsServer].
 //
-// The same test is short in make test, longer in make check, and as long as it can be in
-// make soak. make check runs every test that uses [Long], [Size] or [Short], directly or through
-// other functions, and those that ask for it with [Also].
+// The same test is short in make test, longer in the drills of make check and in the nightly workflow, and as
+// long as it can be in make soak: see [Size].
 package testrun
 
 import (

@@ -72,10 +72,6 @@ func TestNeedsDecideWhatIsSkipped(t *testing.T) {
 		"WALTZ_SKIP_LONG=1 go test": {"Mounts", "Slow"},
 
 		"WALTZ_SKIP_LONG=1 WALTZ_TEST_QUICK=1 go test": {"Server", "Mounts", "Slow"},
-
-		"WALTZ_SKIP_LONG=1 WALTZ_KEEP_LONG='TestOther TestSlow' go test": {"Mounts"},
-		"WALTZ_SKIP_LONG=1 WALTZ_KEEP_LONG=TestSlow/a go test":           {"Mounts", "Slow/ab"},
-		"WALTZ_SKIP_LONG=1 WALTZ_KEEP_LONG=TestSlower go test":           {"Mounts", "Slow"},
 	} {
 		out := outputOf(t, command+" -vet=off -v -skip Child ./sample")
 

@@ -1,5 +1,5 @@
 // Package webdriver drives a headless Chromium, for the tests of pages. It needs chromium and
-// chromedriver in PATH, which scripts/check.sh browser installs.
+// chromedriver in PATH, which make check PART=browser installs.
 package webdriver
 
 import (
@@ -48,7 +48,7 @@ type Browser struct {
 // violation of its policy.
 func Start(t testing.TB, base string, flags ...string) *Browser {
 	chromium, err := exec.LookPath("chromium")
-	require.NoError(t, err, "scripts/check.sh browser installs it")
+	require.NoError(t, err, "make check PART=browser installs it")
 	dir, port := t.TempDir(), dbtest.FreePort(t)
 	driver, err := process.Start(exec.Command("chromedriver", fmt.Sprint("--port=", port)), process.Options{Log: filepath.Join(dir, "log"), Orphan: syscall.SIGKILL})
 	require.NoError(t, err)

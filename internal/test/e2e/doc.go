@@ -6,5 +6,5 @@
 // started again with WALTZ_E2E_WORKER set. Every process ends with its test.
 //
 // In make soak, the tests run with the counts and durations that the project promises. In
-// CI and make check they are shorter; see package testrun.
+// other runs they are shorter; see package testrun.
 package e2e

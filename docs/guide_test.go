@@ -136,7 +136,8 @@ func TestListings(t *testing.T) {
 	}
 }
 
-// sequels has, for a page, the one that continues with its files and processes.
+// sequels has, for a page, the one that continues with its files and processes. Like untested and
+// the addresses of a reader, it also serves the pages of the last release, so keep what those need.
 var sequels = map[string]string{
 	"sinks/tutorial.md":                "sinks/versions.md",
 	"production/running.md":            "production/backup-and-restore.md",
@@ -146,15 +147,14 @@ var sequels = map[string]string{
 // Every command of the README does what it says.
 func TestCommands(t *testing.T) {
 	testrun.Long(t)
+	install(t, "./cmd/waltz")
 	testCommands(t, []string{readme})
 }
 
 // So does every command of the other pages.
 func TestCommandsOfLongPages(t *testing.T) {
 	testrun.Long(t)
-	// The pages run in parallel and share these programs. Once they are up to date, no page's
-	// go install or make build rewrites a file that another page is running.
-	newReader(t).inCheckout("make", "build")
+	install(t, "./cmd/waltz", "./examples/ledger")
 	testCommands(t, slices.DeleteFunc(pages(t), func(page string) bool { return page == readme }))
 }
 
@@ -406,7 +406,8 @@ func (r *reader) environment() []string {
 	usual, err := goFlags()
 	require.NoError(r, err)
 
-	flags := append(strings.Fields(string(usual)), "-buildvcs=false")
+	// Without -vet=off, a page's go test would analyse every package that it imports.
+	flags := append(strings.Fields(string(usual)), "-buildvcs=false", "-vet=off")
 	for _, flag := range testrun.ProgramFlags() {
 		flags = append(flags, "'"+flag+"'") // its value may have spaces
 	}

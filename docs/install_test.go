@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -59,34 +58,46 @@ func (r *reader) useRepository() {
 }
 
 var (
-	goInstall = regexp.MustCompile(`go install ` + regexp.QuoteMeta(module) + `(\S+)@latest`)
-	goModInit = regexp.MustCompile(`go mod init .*`)
+	goInstall    = regexp.MustCompile(`go install ` + regexp.QuoteMeta(module) + `(\S+)@latest`)
+	goModInit    = regexp.MustCompile(`go mod init .*`)
+	goBuild      = regexp.MustCompile(`(?m)^(\w+=\S+ )*go (build|test)\b.*`)
+	goBuildWaltz = regexp.MustCompile(`(?m)^go build .*-o "\$PWD" \./cmd/waltz$`)
 )
 
-// installed makes the readers share one go install, which takes seconds even if it has nothing to do.
-var installed sync.Once
+// dryRunFirst replaces a match of goBuild. A workspace hides a forgotten go get, so a dry run goes without one.
+const dryRunFirst = `GOWORK=off GOFLAGS="$$GOFLAGS -n" $0 &>/dev/null || { echo "a go get is missing" >&2; exit 1; }` + "\n$0"
 
-// useCheckout gives the reader the command waltz, and a clone in the folder waltz. The checkout
-// stands in for the published module, because the build cache has its packages already.
+// useCheckout gives the reader a clone in the folder waltz. The checkout stands in for the published
+// module, because the build cache has its packages already.
 func (r *reader) useCheckout() {
 	checkout, err := filepath.Abs("..")
 	require.NoError(r, err)
 	require.NoError(r, os.Symlink(checkout, filepath.Join(r.folder, "waltz")))
-	installed.Do(func() { r.inCheckout("go", "install", "./cmd/waltz") })
 
-	// With -trimpath, Go compiles a replaced module again, but not a module of the workspace. A workspace
-	// would hide a forgotten go get, so make check runs the pages without one.
-	useLibrary := "go mod edit -require " + module + "@v0.0.0 -replace '" + module + "=" + checkout + "'"
-	if testrun.SkipsLong() {
-		useLibrary += "\ngo work init . '" + checkout + "'"
-		r.env = append(r.env, "GOWORK=auto")
-	}
+	// With -trimpath, Go compiles a replaced module again, but not a module of the workspace.
+	useLibrary := "go mod edit -require " + module + "@v0.0.0 -replace '" + module + "=" + checkout + "'\n" +
+		"go work init . '" + checkout + "'"
+	r.env = append(r.env, "GOWORK=auto")
 
 	r.adapt = func(text string) string {
 		text = strings.ReplaceAll(text, "go get "+module+"@latest\n", "go get "+module+"@v0.0.0\n")
 		text = goInstall.ReplaceAllString(text, "go -C '"+checkout+"' install .$1")
+		text = goBuildWaltz.ReplaceAllString(text, "cp '"+r.tools+"/waltz' .\n$0") // which saves linking it again
+		text = goBuild.ReplaceAllString(text, dryRunFirst)
 		return goModInit.ReplaceAllString(text, "$0\n"+useLibrary)
 	}
+}
+
+// install brings these programs of the checkout up to date, before the pages run in parallel and share them.
+// No page's go install or make build then rewrites a file that another page is running.
+func install(t *testing.T, programs ...string) {
+	r := newReader(t)
+	if shared := os.Getenv("WALTZ_TEST_BIN"); shared != "" {
+		for _, program := range programs { // Go does not link a program again if this copy is the same.
+			r.inCheckout("cp", filepath.Join(shared, filepath.Base(program)), r.tools)
+		}
+	}
+	r.inCheckout("go", append([]string{"install"}, programs...)...)
 }
 
 // inCheckout runs a program in the checkout, and returns what it prints.

@@ -6,10 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -108,6 +110,10 @@ func compileExamples(t *testing.T) {
 	r.inCheckout("go", "list", "-export", "./examples/broker")
 }
 
+// missingHelper matches the compiler's headings, and its error for a name that another test file declares.
+// A name of the library would have its package in front.
+var missingHelper = regexp.MustCompile(`(?m)^# .*|^\S+_test\.go:\d+:\d+: undefined: \w+$`)
+
 // compileTests compiles test files without the other tests of their folders, and links none.
 func compileTests(t *testing.T, files []string) {
 	require.NotEmpty(t, files)
@@ -122,6 +128,8 @@ func compileTests(t *testing.T, files []string) {
 			program := r.inCheckout("go", "list", "-f", "{{range .GoFiles}}"+folder+"/{{.}} {{end}}", "./"+folder)
 			files = append(files, strings.Fields(program)...)
 		}
-		r.inCheckout("go", append([]string{"list", "-export", "-test"}, files...)...)
+		list := []string{"list", "-e", "-export", "-test", "-gcflags=-e", "-f", "{{with .Error}}{{.Err}}{{end}}{{range .DepsErrors}}{{.Err}}{{end}}"}
+		failures := r.inCheckout("go", append(list, files...)...)
+		assert.Empty(t, strings.TrimSpace(missingHelper.ReplaceAllString(failures, "")), folder)
 	}
 }

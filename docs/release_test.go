@@ -128,8 +128,8 @@ func compileTests(t *testing.T, files []string) {
 			program := r.inCheckout("go", "list", "-f", "{{range .GoFiles}}"+folder+"/{{.}} {{end}}", "./"+folder)
 			files = append(files, strings.Fields(program)...)
 		}
-		list := []string{"list", "-e", "-export", "-test", "-gcflags=-e", "-f", "{{with .Error}}{{.Err}}{{end}}{{range .DepsErrors}}{{.Err}}{{end}}"}
+		list := []string{"list", "-e", "-export", "-test", "-deps", "-gcflags=-e", "-f", "{{with .Error}}{{.Err}}{{end}}"}
 		failures := r.inCheckout("go", append(list, files...)...)
-		assert.Empty(t, strings.TrimSpace(missingHelper.ReplaceAllString(failures, "")), folder)
+		assert.Empty(t, oneLine(missingHelper.ReplaceAllString(failures, "")), folder)
 	}
 }

@@ -23,7 +23,7 @@ func TestSkippedAndDiscardedDataFillsTheQueue(t *testing.T) {
 		o, err := Options{Name: "view", BatchBytesMax: 10_000}.filled()
 		require.NoError(t, err)
 
-		added, err := newQueue(o, newBatch[*memoryTx](nil, rules), waltz.None).fill("view", in)
+		added, err := newQueue(o, newBatch(nil, rules), waltz.None).fill("view", in)
 
 		require.NoError(t, err)
 		require.Equal(t, 8, added)

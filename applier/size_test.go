@@ -106,7 +106,7 @@ func TestStepsStaySmallIfLargeOnesAlwaysLoseTheirConnection(t *testing.T) {
 
 func TestBatchesAreLargerOnlyFarBehindTheLog(t *testing.T) {
 	for committed, want := range map[waltz.ID]int{backlogMin: 10, 2 * backlogMin: 30} {
-		q := newQueue(Options{BatchTransactionsMax: 10, BatchBytesMax: 1 << 20, BacklogFactor: 3}, newBatch[*memoryTx](nil, reading{unknown: StopUnknown}), waltz.None)
+		q := newQueue(Options{BatchTransactionsMax: 10, BatchBytesMax: 1 << 20, BacklogFactor: 3}, newBatch(nil, reading{unknown: StopUnknown}), waltz.None)
 		in := waltz.Batch{Committed: committed}
 		for id := range waltz.ID(100) {
 			in.Transactions = append(in.Transactions, waltz.Committed{ID: id})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
@@ -76,7 +77,7 @@ func TestANewVersionFindsOtherTablesButNoOldOnes(t *testing.T) {
 			if native, is := v.Native().(*postgres.Snapshot); is {
 				return native.QueryRow(ctx, query).Scan(new(int))
 			}
-			return v.Native().(service.StandardHandle).QueryRowContext(ctx, query).Scan(new(int))
+			return v.Native().(anydb.StandardHandle).QueryRowContext(ctx, query).Scan(new(int))
 		})
 		require.ErrorContains(t, err, "wallets")
 	})

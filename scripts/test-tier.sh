@@ -9,28 +9,30 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/go-flags.sh
 
-# These test benchmarks and simulators, or have only long tests. So only LONG=1 links them.
-only_in_long=(./bench ./internal/lab/... ./examples/tpcc/...)
+# These have benchmarks and drills, and hardly any other tests. So only LONG=1 links them.
+only_in_long=(
+	./bench ./internal/lab/... ./examples/tpcc/...
+	./internal/test/{contexts/...,deploys,failover,hosted,longlog,overload,reads}
+)
 
-# The tests of these packages mostly need servers, or run whole programs, simulations or benchmarks, so make test
-# does not even link them. In the other packages, a test is skipped when it asks for what make test lacks.
+# make test does not even link these. In the other packages, a test is skipped when it asks for what make test lacks.
 only_in_all=(
-	./internal/capture/{capturer,pgsource} ./sinks/internal/{captured,crosscheck,sourcetypes,translate}
+	# Their tests mostly need servers, or run whole programs or simulations.
+	./internal/capture/... ./sinks/internal/{binding,captured,crosscheck,publish,sourcetypes,translate} ./internal/matview/ivm
 	./pglog ./internal/pglog/... ./metadata/zk ./internal/sql/pgdial ./internal/sqldb
-	./internal/test/{compat/...,contexts/...,dbtest,deploys,e2e/...,failover,fairness,forwarding,hosted,losttail,nginxtest,publishing}
-	./cmd/waltz/... ./internal/gateway/... ./internal/ops/... ./internal/servicestate/fixednames ./sinks/internal/binding
-	./scripts/... ./applier/internal/sim ./internal/test/sim/...
-	./examples/{cinema,legacy,payments,privacy}/...
+	./internal/test/{compat/...,dbtest,e2e/...,fairness,forwarding,losttail,nginxtest,publishing,sim/...}
+	./cmd/waltz/... ./internal/gateway/... ./internal/ops/... ./scripts/... ./applier/internal/sim
 
-	# The tests of services take as long as all of make test. It has their parts, and examples/seats.
-	./applier/service ./applier/service/personal
-	# Each of these compiles or links the whole framework once more, for a few tests.
-	./applier/service/internal/{deciding/portable,deploying/deploy} ./applier/{metrics,tracing}
-	./app ./internal/backup/... ./examples/{bank,billing,transfers} ./internal/test/{longlog,overload,reads}
+	# Each of these links the whole framework once more, for a few tests.
+	./applier/{metrics,tracing} ./internal/backup/... ./examples/ledger/{berka,load}
+
+	# The tests of declared services take as long as all of make test.
+	./applier/service/... ./internal/servicestate/... ./app ./admission
+	./examples/{bank,billing,cinema,legacy,payments,privacy,seats,transfers}/...
 )
 
 # These take longest, so they start first.
-longest=(./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./docs ./internal/test/hosted ./applier/mysql ./applier/postgres ./examples/ledger)
+longest=(./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./docs ./applier/service/personal ./app ./applier/mysql ./applier/postgres ./examples/ledger)
 
 # packages prints every package but those in the arguments.
 packages() {

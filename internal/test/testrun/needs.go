@@ -31,9 +31,8 @@ func MainJob() []string {
 		"examples/ledger/view.TestManyOpenAtOnce",
 		"examples/ledger.TestTheLedgerRunsOnAClusterWithPostgreSQLAndMariaDB",
 
-		// A sink, and a service on a log in PostgreSQL.
+		// A sink.
 		"sinks.TestTablesAreExact",
-		"examples/seats.TestTwoInstancesOnALogInPostgreSQL",
 	}
 }
 

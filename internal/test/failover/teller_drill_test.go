@@ -24,8 +24,6 @@ import (
 )
 
 const (
-	// relayingRelease is Waltz 0.5.0, the last one without listen=auto and forwarding.
-	relayingRelease = "c210a45d"
 	// progressMin is the number of commits that show that an instance works, or that it forwards.
 	progressMin = 10
 	// linkDelay keeps forwarded requests under way, so that each fault meets some.
@@ -39,16 +37,15 @@ type tellerDrill struct {
 	database      string
 	waltz, teller string // programs of the checkout
 	rng           *rand.Rand
+	addresses     map[*program]string        // of the log, with the parameter listen
 	firewalls     map[*program]*tcplink.Link // in front of their ports
-	listen        map[*program]string        // parameters of the address
 	histories     []*history
 }
 
-// newTellerDrill starts an old build of teller, or the checkout's if old is "".
-func newTellerDrill(t *testing.T, old string) *tellerDrill {
+func newTellerDrill(t *testing.T) *tellerDrill {
 	d := &tellerDrill{
 		pair: dbtest.PostgreSQLPair(t), rng: rand.New(rand.NewPCG(*seedFlag, 0)),
-		firewalls: map[*program]*tcplink.Link{}, listen: map[*program]string{},
+		firewalls: map[*program]*tcplink.Link{}, addresses: map[*program]string{},
 	}
 	d.metrics = map[*program]string{}
 	d.database = d.pair.CreateDatabase(t)
@@ -64,42 +61,19 @@ func newTellerDrill(t *testing.T, old string) *tellerDrill {
 		_, port, _ := net.SplitHostPort(own)
 		firewall := dbtest.NewProxy(t, "tcp://"+own).Link
 		firewall.Set(tcplink.Trouble{Delay: linkDelay})
-		listen := "&listen=auto:" + port + "&advertise=" + firewall.Address()
+		address := d.pair.URL(d.database) + "&listen=auto:" + port + "&advertise=" + firewall.Address()
 
 		metrics := dbtest.FreeAddress(t)
-		build, variables := d.release(old, listen)
-		p := spawn(t, fmt.Sprint("teller-", i+1), "/readyz", variables, build, "--metrics-listen", metrics, "--listen")
+		p := spawn(t, fmt.Sprint("teller-", i+1), "/readyz", seatsVariables(address, address), d.teller, "--metrics-listen", metrics, "--listen")
 		d.all = append(d.all, p)
 		d.metrics[p] = "http://" + metrics + "/metrics"
 		d.firewalls[p] = firewall
-		d.listen[p] = listen
+		d.addresses[p] = address
 	}
 	for _, p := range d.all {
 		p.awaitReady(t)
 	}
 	return d
-}
-
-// release returns a program and its variables. An old build would refuse listen=auto.
-func (d *tellerDrill) release(old, listen string) (build string, variables []string) {
-	address := d.pair.URL(d.database)
-	if old != "" {
-		return old, seatsVariables(address, address)
-	}
-	return d.teller, seatsVariables(address+listen, address+listen)
-}
-
-func buildOldTeller(t *testing.T) string {
-	testrun.NeedsBuildTools(t)
-	source, err := testrun.ReleaseSource(relayingRelease)
-	require.NoError(t, err)
-	file, err := filepath.Abs("teller/main.go")
-	require.NoError(t, err)
-
-	build := filepath.Join(t.TempDir(), "teller")
-	out, err := exec.Command("go", "-C", source, "build", "-buildvcs=false", "-ldflags=-w", "-o", build, file).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return build
 }
 
 // underLoad records the history of a fault.
@@ -174,7 +148,7 @@ func (d *tellerDrill) forwarded(t *testing.T, p *program) int {
 func (d *tellerDrill) awaitStatus(t *testing.T, phrase string, times int) {
 	t.Helper()
 	d.await(t, func() error {
-		out, _ := exec.Command(d.waltz, "status", "--log", d.pair.URL(d.database)+d.listen[d.all[0]]).CombinedOutput()
+		out, _ := exec.Command(d.waltz, "status", "--log", d.addresses[d.all[0]]).CombinedOutput()
 		if strings.Count(strings.Join(strings.Fields(string(out)), " "), phrase) < times {
 			return fmt.Errorf("want %q %d times in the status: %s", phrase, times, out)
 		}

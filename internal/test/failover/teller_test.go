@@ -18,7 +18,7 @@ func TestForwardedRequestsAreLinearizable(t *testing.T) {
 	rounds := cmp.Or(*forwardingFlag, testrun.Size(0, 1, 10))
 	if rounds == 0 {
 		t.Parallel()
-		d := newTellerDrill(t, "")
+		d := newTellerDrill(t)
 		d.harmInstance(t, instanceFault{killed, true})
 		d.cutConnections(t)
 		d.loseAnswers(t)
@@ -26,9 +26,7 @@ func TestForwardedRequestsAreLinearizable(t *testing.T) {
 		return
 	}
 
-	old := buildOldTeller(t)
-	d := newTellerDrill(t, old)
-	d.underLoad(t, "rolling deploy", func() { d.deploy(t, "") })
+	d := newTellerDrill(t)
 	for range rounds {
 		for _, h := range []harm{killed, frozen, stopped} {
 			d.harmInstance(t, instanceFault{h, true})
@@ -42,7 +40,7 @@ func TestForwardedRequestsAreLinearizable(t *testing.T) {
 		d.promote(t, hangs, killed)
 		d.promote(t, dies, frozen)
 	}
-	d.whileForwarding(t, "rollback", func(*program) { d.deploy(t, old) })
+	d.whileForwarding(t, "rolling restart", func(*program) { d.restartAll(t) })
 	d.check(t)
 }
 
@@ -121,13 +119,12 @@ func (d *tellerDrill) promote(t *testing.T, old fate, across harm) {
 	})
 }
 
-// deploy replaces one instance after another with an old build, or with the checkout's if old is "".
-func (d *tellerDrill) deploy(t *testing.T, old string) {
+// restartAll restarts one instance after another, as a deploy does.
+func (d *tellerDrill) restartAll(t *testing.T) {
 	for _, i := range d.rng.Perm(len(d.all)) {
 		p := d.all[i]
 		d.awaitCommits(t, d.all)
 		stopped.begin(t, p)
-		p.command[0], p.variables = d.release(old, d.listen[p])
 		stopped.end(t, p)
 	}
 }

@@ -1,10 +1,9 @@
-// Command teller is the service of the forwarding drill. It also compiles with the library of Waltz 0.5.0.
+// Command teller is the service of the forwarding drill.
 package main
 
 import (
 	"fmt"
 	"net/http"
-	"reflect"
 
 	"github.com/waltz-log/waltz/app"
 	"github.com/waltz-log/waltz/applier/service"
@@ -67,9 +66,5 @@ func routes(s *service.Service, mux *http.ServeMux) {
 }
 
 func main() {
-	o := service.Options{Name: "teller"}
-	if forward := reflect.ValueOf(&o).Elem().FieldByName("ForwardRequests"); forward.IsValid() {
-		forward.SetBool(true)
-	}
-	app.Main(o, routes, transferred)
+	app.Main(service.Options{Name: "teller", ForwardRequests: true}, routes, transferred)
 }

@@ -1,30 +1,157 @@
-//go:build compat
-
 package compat
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
+	"os"
+	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/ops/admin"
-	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/metadata/local"
+	"github.com/waltz-log/waltz/metadata/zk"
 )
 
-// awaitHealth waits until a release's cluster status says that all is well, and returns that status.
-func awaitHealth(t *testing.T, r *release, c *localcluster.Cluster) (s admin.Status) {
-	t.Helper()
-	waltz := r.waltz(t)
-	require.NoError(t, process.Until(patient(t), nil, func(ctx context.Context) error {
-		out, err := try(ctx, waltz, "cluster", "status", "--server", c.Servers[0].Address, "-o", "json")
+// cluster is a cluster with three storages in the folder of a fixture. The fixture's system has its metadata.
+type cluster struct {
+	*localcluster.Cluster
+	f *fixture
+}
+
+// planCluster plans a cluster on free ports. It starts nothing.
+func (f *fixture) planCluster(servers int) cluster {
+	o := localcluster.Options{
+		Dir: f.path("cluster"), Layout: localcluster.OneServer, Temporary: true,
+		Storages: 3, Servers: servers, Replicas: 3, Partitions: partitions,
+	}
+	if f.system == "zookeeper" {
+		testrun.NeedsServer(f.t, "ZooKeeper")
+		o.Layout = localcluster.WithZooKeeper
+	}
+	o.Waltz = f.runs.waltz(f.t)
+
+	c, err := localcluster.New(o)
+	require.NoError(f.t, err)
+	f.t.Cleanup(func() {
+		for _, p := range c.All() {
+			_, err := p.Kill(context.Background())
+			require.NoError(f.t, err)
+			if f.t.Failed() {
+				f.t.Log(p.LastWords())
+			}
+		}
+	})
+
+	var addresses []string
+	for _, p := range c.Servers {
+		addresses = append(addresses, p.Address)
+	}
+	f.log = "waltz://" + strings.Join(addresses, ",")
+	return cluster{c, f}
+}
+
+// start starts the cluster, and waits until it is well.
+func (c cluster) start() admin.Status {
+	c.f.t.Helper()
+	require.NoError(c.f.t, c.Start(patient(c.f.t)))
+	return c.awaitHealth()
+}
+
+// places returns the folder and the addresses that the metadata may name.
+func (c cluster) places() []string {
+	places := []string{c.f.dir}
+	for _, p := range slices.Concat(c.Storages, c.Servers) {
+		places = append(places, p.Address)
+	}
+	return places
+}
+
+// kill kills all processes, and leaves only their data.
+func (c cluster) kill() {
+	t := c.f.t
+	for _, p := range slices.Concat(c.Servers, c.All()) {
+		_, err := p.Kill(patient(t))
+		require.NoError(t, err)
+	}
+
+	for _, pattern := range []string{"*.log", "*.pid", "*.cfg", "cluster.json"} {
+		files, err := filepath.Glob(filepath.Join(c.f.path("cluster"), pattern))
+		require.NoError(t, err)
+		for _, file := range files {
+			require.NoError(t, os.Remove(file))
+		}
+	}
+	c.f.note("places", c.places())
+}
+
+// storedCluster plans the cluster of a fixture. Its metadata gets the new folder and ports instead of the writer's.
+func (f *fixture) storedCluster() cluster {
+	c := f.planCluster(1)
+	var pairs []string
+	for i, place := range noted[[]string](f, "places") {
+		pairs = append(pairs, place, c.places()[i])
+	}
+
+	store, err := c.openMetadata()
+	require.NoError(f.t, err)
+	defer store.Close()
+	for _, key := range []string{metadata.StoragesKey, metadata.ServersKey, metadata.RetentionKey} {
+		replaceIn(f.t, store, key, strings.NewReplacer(pairs...))
+	}
+	return c
+}
+
+func (c cluster) openMetadata() (metadata.Store, error) {
+	t := c.f.t
+	if c.ZooKeeper == nil {
+		return local.Open(local.Options{Dir: c.f.path("cluster/metadata")})
+	}
+
+	require.NoError(t, c.ZooKeeper.Start())
+	require.NoError(t, c.AwaitZooKeeper(patient(t)))
+	o, err := zk.Parse(c.Address)
+	require.NoError(t, err)
+	return zk.Open(o)
+}
+
+// replaceIn replaces texts in the value of a key, and in those of all keys below it. A key may be missing, or may vanish
+// with the session of a killed server.
+func replaceIn(t *testing.T, store metadata.Store, key string, r *strings.Replacer) {
+	ctx := patient(t)
+	value, version, err := store.Get(ctx, key)
+	if replaced := r.Replace(string(value)); replaced != string(value) {
+		_, err = store.Set(ctx, key, []byte(replaced), version)
+	}
+	if !errors.Is(err, metadata.ErrNotFound) && !errors.Is(err, metadata.ErrVersion) {
+		require.NoError(t, err, key)
+	}
+
+	names, err := store.List(ctx, key)
+	require.NoError(t, err)
+	for _, name := range names {
+		replaceIn(t, store, path.Join(key, name), r)
+	}
+}
+
+// command returns the arguments of a subcommand of waltz cluster.
+func (c cluster) command(args ...string) []string {
+	return slices.Concat([]string{"cluster"}, args, []string{"--server", c.Servers[0].Address})
+}
+
+// awaitHealth waits until the cluster's status says that all is well, and returns that status.
+func (c cluster) awaitHealth() (s admin.Status) {
+	c.f.t.Helper()
+	await(c.f.t, func(context.Context) error {
+		out, err := c.f.tryWaltz(c.command("status", "-o", "json")...)
 		if s = (admin.Status{}); err == nil {
 			err = json.Unmarshal([]byte(out), &s)
 		}
@@ -38,166 +165,23 @@ func awaitHealth(t *testing.T, r *release, c *localcluster.Cluster) (s admin.Sta
 			return errors.Join(err, errors.New(out))
 		}
 		return err
-	}))
+	})
 	return s
 }
 
-// killAndStart kills all servers and storages, and starts those of a release.
-func killAndStart(t *testing.T, c *localcluster.Cluster, r *release) {
-	t.Helper()
-	for _, p := range slices.Concat(c.Servers, c.Storages) {
-		_, err := p.Kill(patient(t))
-		require.NoError(t, err)
-		p.Program = r.waltz(t)
-	}
-	require.NoError(t, c.Start(patient(t)))
-}
-
-// All servers and storages are killed, and the checkout starts on their folders and metadata.
-func TestClusterData(t *testing.T) {
-	eachLayout(t, checkClusterData, func(t *testing.T, old, now *release, layout localcluster.Layout) {
-		c := newCluster(t, old, layout)
-		require.NoError(t, c.Start(patient(t)))
-		b := newBank(t, old, c.Address, newSQLite(t))
-		stored, before := records(t, old, c.Address), awaitHealth(t, old, c)
-		killAndStart(t, c, now)
-		require.Equal(t, before.ClusterKey, awaitHealth(t, now, c).ClusterKey)
-		b.goesOn(now, stored)
-		awaitAgreement(t, now, c)
-	})
-}
-
-// A release's programs work with today's cluster.
-func TestOldClient(t *testing.T) {
-	eachLayout(t, checkOldClient, func(t *testing.T, old, now *release, layout localcluster.Layout) {
-		c := newCluster(t, now, layout)
-		require.NoError(t, c.Start(patient(t)))
-		b := newBank(t, old, c.Address, newSQLite(t))
-		b.goesOn(old, records(t, now, c.Address))
-		awaitHealth(t, old, c)
-		for first, second := range map[*release]*release{old: now, now: old} {
-			lock := []string{"log", "append", "--log", c.Address, "--write", first.name + ":1", "--hwm", "0", "data"}
-			run(t, first.waltz(t), lock...)
-			_, err := try(patient(t), second.waltz(t), lock...)
-			require.ErrorContains(t, err, "lock conflict")
-		}
-	})
-}
-
-// A partition is closed for a moment in every restart and takeover. Here it is until the storages start.
-func TestOldClientWaitsForAPartition(t *testing.T) {
-	eachBaseline(t, checkClosedPartition, func(t *testing.T, old, now *release) {
-		c := newCluster(t, now, localcluster.OneServer)
-		require.NoError(t, c.Servers[0].Start())
-		require.NoError(t, c.Servers[0].Await(patient(t)))
-		client := start(t, old.waltz(t), "log", "append", "--log", c.Address, "--hwm", "-1", "--timeout", "5m", "payment")
-		client.says(t, "partition 0", 1) // the reason for which it waits
-		require.NoError(t, c.Start(patient(t)))
-		require.NoError(t, client.Wait(patient(t)))
-		require.Equal(t, 1, strings.Count(run(t, now.waltz(t), "log", "read", "--log", c.Address), "payment"))
-	})
-}
-
-// progress is what the client prints while it works.
-const progress = "100 more appends"
-
-// One process after the other is upgraded, under load from clients of both releases. They end with an
-// error if a call fails, or if the feed does not have each of their appends exactly once.
-func TestRollingUpgrade(t *testing.T) {
-	eachLayout(t, checkRollingUpgrade, func(t *testing.T, old, now *release, layout localcluster.Layout) {
-		t.Run("storages_first", func(t *testing.T) {
-			c := newCluster(t, old, layout)
-			rollOut(t, old, now, c, slices.Concat(c.Storages, c.Servers))
-		})
-		if old.name != firstRelease { // see TestStoragesOfTheFirstRelease
-			t.Run("servers_first", func(t *testing.T) {
-				c := newCluster(t, old, layout)
-				rollOut(t, old, now, c, slices.Concat(c.Servers, c.Storages))
-			})
-		}
-	})
-}
-
-func rollOut(t *testing.T, old, now *release, c *localcluster.Cluster, order []*localcluster.Process) {
-	require.NoError(t, c.Start(patient(t)))
-	awaitHealth(t, old, c)
-	for p := range partitions {
-		run(t, old.waltz(t), "log", "append", "--log", c.Address, "--partition", fmt.Sprint(p), "first")
-	}
-	var clients []*daemon
-	var addresses []string
-	for _, p := range c.Servers {
-		addresses = append(addresses, p.Address)
-	}
-	for _, r := range []*release{old, now} {
-		clients = append(clients, start(t, r.application(t, "client"), "waltz://"+strings.Join(addresses, ",")))
-	}
-	working := func() {
-		for _, client := range clients {
-			client.says(t, progress, client.said(progress)+2)
-		}
-	}
-	working()
-	for _, p := range order {
-		require.NoError(t, c.Restart(patient(t), p.Name, now.waltz(t)))
-		status := awaitHealth(t, now, c)
-		if c.Servers[0].Program == now.waltz(t) { // an old server does not pass versions on
-			requireVersions(t, now, c, status)
-		}
-		working()
-	}
-	for _, client := range clients {
-		client.stop(t)
-	}
-	awaitAgreement(t, now, c)
-}
-
 // awaitAgreement waits until all replicas have caught up, and are equal.
-func awaitAgreement(t *testing.T, now *release, c *localcluster.Cluster) {
-	t.Helper()
-	require.NoError(t, process.Until(patient(t), nil, func(ctx context.Context) error {
-		_, err := try(ctx, now.waltz(t), "cluster", "verify", "--server", c.Servers[0].Address)
+func (c cluster) awaitAgreement() {
+	c.f.t.Helper()
+	await(c.f.t, func(context.Context) error {
+		_, err := c.f.tryWaltz(c.command("verify")...)
 		return err
-	}))
+	})
 }
 
-// requireVersions checks that a status has the version of each process.
-func requireVersions(t *testing.T, now *release, c *localcluster.Cluster, s admin.Status) {
-	told := map[string]version.Version{c.Servers[0].Name: s.Server}
-	for _, one := range s.Servers {
-		told[one.Name] = one.Version
-	}
-	for _, one := range s.Storages {
-		told[one.Name] = one.Version
-	}
-	for _, p := range slices.Concat(c.Servers, c.Storages) {
-		if p.Program == now.waltz(t) {
-			require.Equal(t, version.Protocol, told[p.Name].Protocol, p.Name)
-			require.NotEmpty(t, told[p.Name].Release, p.Name)
-		} else {
-			require.Positive(t, told[p.Name].Protocol, p.Name)
-		}
-	}
-}
-
-// They lack a check that today's server relies on. It says so, and serves once they are upgraded.
-func TestStoragesOfTheFirstRelease(t *testing.T) {
+// With metadata in a folder, --name is that of the new cluster.
+func TestNameOfACluster(t *testing.T) {
 	t.Parallel()
-	old, now := find(t, firstRelease), find(t, checkout)
-	c := newCluster(t, old, localcluster.OneServer)
-	require.NoError(t, c.Start(patient(t)))
-	awaitHealth(t, old, c)
-	require.NoError(t, c.Restart(patient(t), c.Servers[0].Name, now.waltz(t)))
-	require.NoError(t, process.Until(patient(t), nil, func(ctx context.Context) error {
-		out, _ := try(ctx, now.waltz(t), "cluster", "status", "--server", c.Servers[0].Address)
-		require.NotContains(t, out, "update-metadata")
-		if !strings.Contains(out, "upgrade the storages before the servers") {
-			return fmt.Errorf("the status does not name the cause:\n%s", out)
-		}
-		return nil
-	}))
-	for _, p := range c.Storages {
-		require.NoError(t, c.Restart(patient(t), p.Name, now.waltz(t)))
-	}
-	awaitHealth(t, now, c)
+	c := newFixture(t, "folder", checkout).planCluster(1)
+	c.Servers[0].Args = append(c.Servers[0].Args, "--name", "orders")
+	require.Equal(t, "orders", c.start().ClusterName)
 }

@@ -1,5 +1,3 @@
-//go:build compat
-
 //nolint:staticcheck // the deprecated names are the subject
 package compat
 
@@ -15,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/lab/process"
-	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/metadata/local"
 	"github.com/waltz-log/waltz/txcontext"
@@ -23,7 +20,7 @@ import (
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
-// TestGoAPI shows that the deprecated names exist. These tests show that they still do their work.
+// These tests show that deprecated names still do their work.
 
 type oldSnapshot interface {
 	Query(ctx context.Context, query string, args ...any) (*sqlite.Rows, error)
@@ -36,9 +33,8 @@ type oldTx interface {
 }
 
 func TestDeprecatedViews(t *testing.T) {
-	skipUnlessSelected(t, checkout)
 	t.Parallel()
-	t.Run("sqlite", func(t *testing.T) { deprecatedView(t, newSQLite(t), sqlite.Open) })
+	t.Run("sqlite", func(t *testing.T) { deprecatedView(t, newDatabase(t, "sqlite"), sqlite.Open) })
 	t.Run("mariadb", func(t *testing.T) { deprecatedView(t, servers.MariaDB(t).NewDatabase(t), mysql.Open) })
 }
 
@@ -102,7 +98,6 @@ func deprecatedView[Tx oldTx, S oldSnapshot](t *testing.T, db string,
 }
 
 func TestDeprecatedSetEphemeral(t *testing.T) {
-	skipUnlessSelected(t, checkout)
 	s, err := local.Open(local.Options{Dir: t.TempDir()})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, s.Close()) }()
@@ -112,15 +107,4 @@ func TestDeprecatedSetEphemeral(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, value, string(got))
 	}
-}
-
-// With metadata in a folder, --name is that of the new cluster.
-func TestNameOfACluster(t *testing.T) {
-	skipUnlessSelected(t, checkout)
-	t.Parallel()
-	now := find(t, checkout)
-	c := newCluster(t, now, localcluster.OneServer)
-	c.Servers[0].Args = append(c.Servers[0].Args, "--name", "orders")
-	require.NoError(t, c.Start(patient(t)))
-	require.Equal(t, "orders", awaitHealth(t, now, c).ClusterName)
 }

@@ -1,5 +1,3 @@
-//go:build compat
-
 package compat
 
 import (
@@ -7,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +14,45 @@ import (
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
+// deployment is an application in the folder apps, with its variables. Each release can run it.
+type deployment struct {
+	t         *testing.T
+	variables []string // NAME=value
+}
+
+func deploy(t *testing.T, app, log, db string) deployment {
+	return deployment{t, []string{"APP=" + app, "WALTZ_LOG=" + log, "WALTZ_DB=" + db, "WALTZ_TIMEOUT=2m"}}
+}
+
+// with returns the deployment with more variables. They replace earlier ones with the same names.
+func (d deployment) with(variables ...string) deployment {
+	d.variables = slices.Concat(d.variables, variables)
+	return d
+}
+
+// envArgs returns the arguments with which env runs a release's build, with no other variables.
+func (d deployment) envArgs(r release, args ...string) []string {
+	return slices.Concat([]string{"-i", fmt.Sprint("EDITION=", r.edition)}, d.variables, []string{r.apps(d.t)}, args)
+}
+
+// try runs the application to its end.
+func (d deployment) try(r release, args ...string) (string, error) {
+	args = d.envArgs(r, args...)
+	return try(patient(d.t), "env", args...)
+}
+
+// run is like try, for a run that must succeed.
+func (d deployment) run(r release, args ...string) string {
+	d.t.Helper()
+	return run(d.t, "env", d.envArgs(r, args...)...)
+}
+
+// serve starts an instance, and waits until it is ready.
+func (d deployment) serve(r release) *instance {
+	d.t.Helper()
+	return startInstance(d.t, "env", d.envArgs(r)...)
+}
+
 // instance is a running instance of an application.
 type instance struct {
 	*daemon
@@ -23,12 +60,10 @@ type instance struct {
 	address string // host:port
 }
 
-// startService starts an application with a free port as its last argument, and waits until it is
-// ready.
-func startService(t *testing.T, program string, args ...string) *instance {
+func startInstance(t *testing.T, program string, args ...string) *instance {
 	t.Helper()
 	address := dbtest.FreeAddress(t)
-	d := start(t, program, append(args, address)...)
+	d := start(t, program, append(args, "--listen", address)...)
 	d.serves(t, "http://"+address+"/readyz")
 	return &instance{daemon: d, t: t, address: address}
 }
@@ -36,16 +71,18 @@ func startService(t *testing.T, program string, args ...string) *instance {
 // get returns the answer to a GET, which must succeed.
 func (i *instance) get(path string) string {
 	i.t.Helper()
-	status, answer, err := request(patient(i.t), "GET", "http://"+i.address+path, "", "")
-	require.NoError(i.t, err)
-	require.Equal(i.t, http.StatusOK, status, answer)
-	return answer
+	return i.send(http.StatusOK, "GET", path, "", "")
 }
 
 // post returns the answer to a POST, which must have the wanted status. The key may be empty.
 func (i *instance) post(want int, path, key, body string) string {
 	i.t.Helper()
-	status, answer, err := request(patient(i.t), "POST", "http://"+i.address+path, key, body)
+	return i.send(want, "POST", path, key, body)
+}
+
+func (i *instance) send(want int, method, path, key, body string) string {
+	i.t.Helper()
+	status, answer, err := request(patient(i.t), method, "http://"+i.address+path, key, body)
 	require.NoError(i.t, err)
 	require.Equal(i.t, want, status, answer)
 	return answer
@@ -62,24 +99,10 @@ func (i *instance) postUntilDone(path, key, body string) (answer string, err err
 		return err
 	})
 
-	if err == nil && status != http.StatusOK {
+	if err == nil && status >= http.StatusMultipleChoices {
 		err = fmt.Errorf("status %d: %s", status, answer)
 	}
 	return answer, err
-}
-
-// awaitHeartbeats waits until a release's service status lists so many ready instances.
-func (i *instance) awaitHeartbeats(r *release, log, db string, ready int) {
-	i.t.Helper()
-	waltz := r.waltz(i.t)
-
-	i.until(i.t, func(ctx context.Context) error {
-		status, err := try(ctx, waltz, "service", "status", "--log", log, "--db", db)
-		if strings.Count(status, "  ready\n") != ready {
-			return errors.Join(errors.New(status), err)
-		}
-		return err
-	})
 }
 
 // place is the position of a transaction, as a service answers it.

@@ -1,5 +1,3 @@
-//go:build compat
-
 package compat
 
 import (
@@ -11,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,8 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/lab/process"
-	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
-	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
 // patient returns a context for something that must happen, however busy the machine is.
@@ -51,6 +46,24 @@ func run(t *testing.T, program string, args ...string) string {
 	return out
 }
 
+// await waits until try succeeds.
+func await(t *testing.T, try func(context.Context) error) {
+	t.Helper()
+	require.NoError(t, process.Until(patient(t), nil, paced(try)))
+}
+
+// paced makes a failed attempt last a little longer. Attempts start processes or connect to databases, so the pace of
+// process.Until would take the processor from what they wait for.
+func paced(try func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		err := try(ctx)
+		if err != nil {
+			<-time.After(50 * time.Millisecond)
+		}
+		return err
+	}
+}
+
 // daemon is a program that runs beside the test.
 type daemon struct {
 	*process.Child
@@ -74,7 +87,7 @@ func start(t *testing.T, program string, args ...string) *daemon {
 // until waits until try succeeds. The daemon must not end before.
 func (d *daemon) until(t *testing.T, try func(context.Context) error) {
 	t.Helper()
-	require.NoError(t, process.Until(patient(t), d.Alive, try))
+	require.NoError(t, process.Until(patient(t), d.Alive, paced(try)))
 }
 
 // said returns how often the daemon has printed a text.
@@ -106,10 +119,10 @@ func (d *daemon) serves(t *testing.T, url string) {
 	})
 }
 
-// stop sends SIGTERM, after which the exit code must be 0.
+// stop sends SIGINT, after which the exit code must be 0.
 func (d *daemon) stop(t *testing.T) {
 	t.Helper()
-	require.NoError(t, d.Stop(patient(t), syscall.SIGTERM))
+	require.NoError(t, d.Stop(patient(t), syscall.SIGINT))
 	require.Zero(t, d.State().ExitCode())
 }
 
@@ -138,44 +151,4 @@ func decode[T any](t *testing.T, text string) T {
 	var value T
 	require.NoError(t, json.Unmarshal([]byte(text), &value), text)
 	return value
-}
-
-const partitions = 2
-
-// startLog serves the log in a folder with a release's waltz dev, and returns the log's address.
-func startLog(t *testing.T, r *release, dir string, flags ...string) (*daemon, string) {
-	t.Helper()
-	address := dbtest.FreeAddress(t)
-	args := []string{"dev", "--dir", dir, "--listen", address, "--partitions", strconv.Itoa(partitions)}
-	d := start(t, r.waltz(t), append(args, flags...)...)
-	d.says(t, "waltz://", 1)
-	return d, "waltz://" + address
-}
-
-// layouts returns the kinds of clusters that a release has, by where their metadata is.
-func layouts(r *release) map[string]localcluster.Layout {
-	all := map[string]localcluster.Layout{"folder": localcluster.OneServer}
-	if r.has("metadata/zk") {
-		all["zookeeper"] = localcluster.WithZooKeeper
-	}
-	return all
-}
-
-// newCluster plans a cluster with three storages. It starts nothing.
-func newCluster(t *testing.T, r *release, layout localcluster.Layout) *localcluster.Cluster {
-	t.Helper()
-	c, err := localcluster.New(localcluster.Options{
-		Dir: t.TempDir(), Waltz: r.waltz(t), Layout: layout, Storages: 3, Servers: 3, Replicas: 3, Partitions: partitions, Temporary: true,
-	})
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		for _, p := range c.All() {
-			_, err := p.Kill(context.Background())
-			require.NoError(t, err)
-			if t.Failed() {
-				t.Log(p.LastWords())
-			}
-		}
-	})
-	return c
 }

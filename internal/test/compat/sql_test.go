@@ -1,11 +1,10 @@
-//go:build compat
-
 package compat
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,7 +13,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
+
+func databaseServer(t *testing.T, system string) *dbtest.Server {
+	if system == "postgresql" {
+		return servers.PostgreSQL(t)
+	}
+	return servers.MariaDB(t)
+}
+
+// newDatabase returns the address of an empty database that belongs to no fixture.
+func newDatabase(t *testing.T, system string) string {
+	if system == "sqlite" {
+		return "sqlite://" + filepath.Join(t.TempDir(), "tables.db")
+	}
+	return databaseServer(t, system).NewDatabase(t)
+}
 
 // selectRows returns the sorted rows of a query, with "|" between the columns.
 func selectRows(t *testing.T, address, query string) []string {
@@ -43,6 +58,12 @@ func selectRows(t *testing.T, address, query string) []string {
 	require.NoError(t, rows.Err())
 	slices.Sort(all)
 	return all
+}
+
+// requireRows checks that a query has the wanted rows, which are sorted.
+func requireRows(t *testing.T, address, query string, want ...string) {
+	t.Helper()
+	require.Equal(t, want, selectRows(t, address, query), query)
 }
 
 // execute executes statements.

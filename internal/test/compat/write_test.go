@@ -1,0 +1,61 @@
+//go:build compat
+
+package compat
+
+import (
+	"flag"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var writeFlag = flag.String("write", "", "TestWriteFixtures puts the fixtures of the releases that begin with this into testdata")
+
+// With the flag -write, a release writes its fixtures. Without it, the last release writes one into a temporary folder,
+// which shows that the writer still works.
+func TestWriteFixtures(t *testing.T) {
+	if *writeFlag == "" {
+		handOver(t, "backup", "sqlite", last, checkout)
+		return
+	}
+
+	writers := map[string]release{}
+	for _, r := range releases {
+		if strings.HasPrefix(r.name, *writeFlag) {
+			writers[r.name] = built(r)
+		}
+	}
+	require.NotEmpty(t, writers, "no release begins with %s", *writeFlag)
+
+	for _, e := range catalog {
+		writer, selected := writers[e.release]
+		if !selected {
+			continue
+		}
+		for _, system := range e.systems() {
+			t.Run(path.Join(e.release, e.scenario, system), func(t *testing.T) {
+				t.Parallel()
+				f := newFixture(t, system, writer)
+				scenarios[e.scenario].write(f)
+				f.save(e.file(system))
+			})
+		}
+	}
+}
+
+// handOver lets one release write a scenario, and another one open it.
+func handOver(t *testing.T, name, system string, writer, opener release) {
+	archive := filepath.Join(t.TempDir(), "fixture.tar.gz")
+
+	// The subtest drops the writer's databases when it ends, and with them their replication slots.
+	require.True(t, t.Run("write", func(t *testing.T) {
+		f := newFixture(t, system, writer)
+		scenarios[name].write(f)
+		f.save(archive)
+	}))
+
+	scenarios[name].open(loadFixture(t, archive, system, writer, opener))
+}

@@ -4,7 +4,6 @@ package compat
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
@@ -54,7 +53,7 @@ func compile(r release, folder string) (string, error) {
 
 	sources := []string{folder}
 	if folder == appsFolder {
-		if sources, err = appSources(r, filepath.Join(root, folder)); err != nil {
+		if sources, err = filepath.Glob(filepath.Join(root, folder, "*.go")); err != nil {
 			return "", err
 		}
 	}
@@ -62,56 +61,8 @@ func compile(r release, folder string) (string, error) {
 	// The commit makes it another build than the checkout's, even if the source is the same.
 	file := filepath.Join(root, "bin", "compat", r.commit, path.Base(folder))
 	args := []string{"-C", source, "build", "-buildvcs=false", "-ldflags=-s -w -X main.builtFrom=" + r.commit, "-o", file}
-	if !r.since("0.9.0-edition1") {
-		args = append(args, "-gcflags=github.com/waltz-log/waltz/...=-dwarf=false -l")
-	}
 	if out, err := exec.Command("go", slices.Concat(args, sources)...).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s of %s: %w\n%s", folder, r.name, err, out)
 	}
 	return file, nil
-}
-
-// appFiles has the first release with which each file of the applications compiles, and its entry point.
-var appFiles = map[string]struct{ since, entry string }{
-	"main.go":    {"0.2.0", ""},
-	"service.go": {"0.2.0", ""},
-	"seats.go":   {"0.2.0", "runSeats"},
-	"orders.go":  {"0.3.0", ""},
-	"stock.go":   {"0.3.0", ""},
-	"shop.go":    {"0.3.0", "runShop"},
-	"members.go": {"0.4.0", "runMembers"},
-	"hall.go":    {"0.5.0", "runHall"},
-	"users.go":   {"0.6.0", "runUsers"},
-	"wallet.go":  {"0.6.0", "runWallet"},
-	"feeder.go":  {"0.7.0", "runFeeder"},
-	"till.go":    {"0.8.0", "runTill"},
-	"client.go":  {"0.8.0", "runClient"},
-}
-
-// appSources copies the applications, with an empty entry point for each that the release can't compile.
-func appSources(r release, dir string) (files []string, err error) {
-	copies := filepath.Join(dir, "../../../../bin/compat", r.commit, "source")
-	if err := os.MkdirAll(copies, 0o755); err != nil {
-		return nil, err
-	}
-
-	for name, app := range appFiles {
-		text, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil {
-			return nil, err
-		}
-		if !r.since(app.since) {
-			if app.entry == "" {
-				continue
-			}
-			text = fmt.Appendf(nil, "package main\nimport \"context\"\nfunc %s(context.Context) error { return nil }\n", app.entry)
-		}
-
-		files = append(files, filepath.Join(copies, name))
-		if err := os.WriteFile(filepath.Join(copies, name), text, 0o644); err != nil {
-			return nil, err
-		}
-	}
-	slices.Sort(files)
-	return files, nil
 }

@@ -14,7 +14,8 @@ var releases = []release{
 	{name: "0.9.0", commit: "eb11a473", edition: 2},
 }
 
-// scenario is a way to store data, and to continue on it.
+// scenario is a way to store data, and to continue on it. write serves the last release and later ones. An earlier
+// release has left out the steps that it lacked, so open asks which release the writer was.
 type scenario struct {
 	systems     []string // each has a fixture of its own
 	write, open func(*fixture)
@@ -33,7 +34,7 @@ var scenarios = map[string]scenario{
 	"cluster":         {onClusters, writeCluster, openCluster},
 	"holes":           {inFolders, writeHoles, openHoles},
 	"trimmed":         {inFolders, writeTrimmed, openTrimmed},
-	"many-partitions": {inFolders, writeManyPartitions, openManyPartitions},
+	"many-partitions": {inFolders, nil, openManyPartitions},
 	"backup":          {onSQLite, writeBackup, openBackup},
 	"move":            {onPostgreSQL, writeMove, openMove},
 

@@ -38,14 +38,7 @@ func (f *fixture) read(log string, flags ...string) []record {
 // append appends to partition 0, unless the flags name another, and returns the transaction's ID.
 func (f *fixture) append(kind, data string, flags ...string) string {
 	f.t.Helper()
-	kindFlag := "--kind"
-	if !f.runs.since("0.5.0") {
-		kindFlag = "--header"
-	}
-	if !f.runs.since("0.3.0") && kind == "paid" {
-		kind = "7"
-	}
-	args := []string{"log", "append", "--log", f.log, "--partition", "0", kindFlag, kind, "-o", "json", data}
+	args := []string{"log", "append", "--log", f.log, "--partition", "0", "--kind", kind, "-o", "json", data}
 	return fmt.Sprint(decode[record](f.t, f.waltz(append(args, flags...)...)).ID)
 }
 

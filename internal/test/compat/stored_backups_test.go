@@ -47,15 +47,13 @@ func writeBackup(f *fixture) {
 		f.waltz("backup", "run", "--log", f.log, "--to", backup)
 	}
 
-	if f.writer.since("0.4.0") {
-		await(f.t, func(context.Context) error {
-			f.waltz("backup", "run", "--log", f.log, "--to", backup, "--packs", "--pack-age", "1s")
-			if f.report("backup", "prune", "--from", backup, "--keep", "0").Deleted == 0 {
-				return errors.New("nothing is packed yet")
-			}
-			return nil
-		})
-	}
+	await(f.t, func(context.Context) error {
+		f.waltz("backup", "run", "--log", f.log, "--to", backup, "--packs", "--pack-age", "1s")
+		if f.report("backup", "prune", "--from", backup, "--keep", "0").Deleted == 0 {
+			return errors.New("nothing is packed yet")
+		}
+		return nil
+	})
 
 	f.note("records", f.records(f.log))
 	f.note("backup", f.report("backup", "verify", "--from", backup))
@@ -88,12 +86,10 @@ func openBackup(f *fixture) {
 // A log is sealed and backed up for a move. If its release publishes declarations, the backup has some.
 func writeMove(f *fixture) {
 	f.serveLog()
-	if f.writer.since("0.6.0") {
-		wallet := newWallet(f, "wallet", newDatabase(f.t, "sqlite")).serve(f.runs)
-		wallet.post(http.StatusOK, "/deposits", "", oneCent)
-		wallet.stop(f.t)
-		f.note("services", f.listServices(f.log))
-	}
+	wallet := newWallet(f, "wallet", newDatabase(f.t, "sqlite")).serve(f.runs)
+	wallet.post(http.StatusOK, "/deposits", "", oneCent)
+	wallet.stop(f.t)
+	f.note("services", f.listServices(f.log))
 	f.append("paid", "first")
 	f.append("paid", "second", "--partition", "1")
 

@@ -78,7 +78,7 @@ func writeDeclarations(f *fixture) {
 	c.deposit("2", "6")
 
 	listed := f.listServices(f.log)
-	require.Equal(f.t, f.writer.since("0.7.0"), len(listed.Differences) == 1)
+	require.Len(f.t, listed.Differences, 1)
 	f.note("services", listed)
 }
 

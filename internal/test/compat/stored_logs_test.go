@@ -19,11 +19,9 @@ func writeCluster(f *fixture) {
 		f.pay(n)
 	}
 
-	if f.writer.since("0.4.0") {
-		f.waltz(c.command("retention", "--retention", "2MiB", "--archive", f.path("archive"))...)
-		c.archiveAndTrim("0")
-	}
-	if f.writer.since("0.9.0") && c.ZooKeeper != nil {
+	f.waltz(c.command("retention", "--retention", "2MiB", "--archive", f.path("archive"))...)
+	c.archiveAndTrim("0")
+	if c.ZooKeeper != nil {
 		f.waltz(c.command("prefer", "--partition", "0", "--to", c.Servers[0].Name)...)
 		f.note("preferred", c.Servers[0].Name)
 	}
@@ -132,11 +130,6 @@ func openTrimmed(f *fixture) {
 }
 
 // The first release created logs with more partitions than a new one may have.
-func writeManyPartitions(f *fixture) {
-	f.serveLog("--partitions", "4097", "--log-level", "error")
-	f.append("paid", "stored", "--partition", "4096", "--timeout", "2m")
-}
-
 func openManyPartitions(f *fixture) {
 	f.serveLog("--partitions", "4097", "--log-level", "error")
 	f.append("paid", "added", "--partition", "4096", "--timeout", "2m")

@@ -36,9 +36,7 @@ func writePersonal(f *fixture) {
 	awaitRows(f.t, users.daemon, db, destroyed, "1")
 	users.stop(f.t)
 
-	if f.writer.since("0.7.0") {
-		f.waltz("backup", "run", "--log", f.log, "--to", f.path("backup"), "--keys-db", db)
-	}
+	f.waltz("backup", "run", "--log", f.log, "--to", f.path("backup"), "--keys-db", db)
 }
 
 func openPersonal(f *fixture) {

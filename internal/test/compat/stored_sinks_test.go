@@ -128,20 +128,13 @@ func writeSinkKinds(f *fixture) {
 	f.append("paid", amount(1))
 	f.append("tipped", "{}", "--partition", "1")
 	f.append("paid", amount(7), "--partition", "1")
-	if f.writer.name == "0.8.0" { // it stores one only beyond a skipped transaction without locks
-		f.waltz("sink", "rebuild", file)
-		f.storeCheckpoint(file, db)
-	}
-
 	f.append("refunded", "{}", "--write", "account:1")
 	poison := f.append("paid", "garbage")
 	f.append("paid", amount(2))
-	if f.writer.since("0.9.0-edition1") {
-		f.declareVoid(f.append("paid", amount(9)))
-	}
+	f.declareVoid(f.append("paid", amount(9)))
 	f.waltz("sink", "rebuild", file)
 	f.waltz("dead", "discard", "--db", db, "--view", "payments", "--partition", "0", "--id", poison, "--reason", "test")
-	if f.writer.since("0.9.0") {
+	if f.writer.edition == 2 {
 		f.storeCheckpoint(file, db)
 	}
 }

@@ -53,12 +53,10 @@ func writeLedger(f *fixture) {
 	require.NoError(f.t, os.WriteFile(f.path("first.asc"), []byte(strings.Join(rows[:1+firstRows], "")), 0o600))
 	require.Equal(f.t, firstRows, f.imports(db, "first.asc"))
 
-	if f.writer.since("0.9.0-edition1") {
-		execute(f.t, db, "UPDATE account SET transactions = transactions + 1")
-		_, err := f.tryLedger("check", db, "--record")
-		require.ErrorContains(f.t, err, "check failed")
-		execute(f.t, db, "UPDATE account SET transactions = transactions - 1")
-	}
+	execute(f.t, db, "UPDATE account SET transactions = transactions + 1")
+	_, err := f.tryLedger("check", db, "--record")
+	require.ErrorContains(f.t, err, "check failed")
+	execute(f.t, db, "UPDATE account SET transactions = transactions - 1")
 
 	f.note("letter", f.append("10", "garbage")) // it has the header of a transfer
 	_, _ = f.tryImport(db, "first.asc")         // it may refuse to decide once it has the letter
@@ -111,11 +109,9 @@ func writeView(f *fixture) {
 	db := f.database("tables")
 	till := newTill(f, db)
 	f.append("paid", amount(1))
-	if f.writer.since("0.9.0-edition1") {
-		dropped := f.databaseOn("sqlite", "dropped")
-		newTill(f, dropped).run(f.runs, "paid")
-		f.waltz("view", "drop", "till", "--version", "1", "--force", "--db", dropped)
-	}
+	dropped := f.databaseOn("sqlite", "dropped")
+	newTill(f, dropped).run(f.runs, "paid")
+	f.waltz("view", "drop", "till", "--version", "1", "--force", "--db", dropped)
 
 	f.append("tipped", amount(2))
 	poison := f.append("paid", amount(-3))
@@ -124,12 +120,10 @@ func writeView(f *fixture) {
 	f.waltz("dead", "discard", "--db", db, "--log", f.log, "--partition", "0", "--id", poison, "--reason", "test")
 
 	applied := f.append("paid", amount(4))
-	if f.writer.since("0.9.0-edition1") {
-		till.run(f.runs, "paid")
-		f.declareVoid(applied)
-		f.declareVoid(f.append("paid", amount(5)))
-		till.run(f.runs, "paid")
-	}
+	till.run(f.runs, "paid")
+	f.declareVoid(applied)
+	f.declareVoid(f.append("paid", amount(5)))
+	till.run(f.runs, "paid")
 }
 
 func openView(f *fixture) {

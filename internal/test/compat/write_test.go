@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var writeFlag = flag.String("write", "", "TestWriteFixtures puts the fixtures of the releases that begin with this into testdata")
+var writeFlag = flag.String("write", "", "the number of the last release, whose fixtures TestWriteFixtures then puts into testdata")
 
-// With the flag -write, a release writes its fixtures. Without it, the last release writes one into a temporary folder,
-// which shows that the writer still works.
+// With the flag -write, the last release writes its fixtures. Without it, that release writes one into a temporary
+// folder, which shows that the writer still works.
 func TestWriteFixtures(t *testing.T) {
 	if *writeFlag == "" {
 		handOver(t, "backup", "sqlite", last, checkout)
@@ -24,11 +24,11 @@ func TestWriteFixtures(t *testing.T) {
 
 	writers := map[string]release{}
 	for _, r := range releases {
-		if strings.HasPrefix(r.name, *writeFlag) {
+		if strings.HasPrefix(r.name, *writeFlag) && r.commit == last.commit {
 			writers[r.name] = built(r)
 		}
 	}
-	require.NotEmpty(t, writers, "no release begins with %s", *writeFlag)
+	require.NotEmpty(t, writers, "-write must name the last release")
 
 	for _, e := range catalog {
 		writer, selected := writers[e.release]

@@ -85,7 +85,7 @@ check: ## what a release must pass beside .ci/run (an hour); PART=drills runs on
 .PHONY: compat
 compat: install-deps ## the data of every release opens, the last release's documented programs work, and so does a rolling upgrade from it
 	WALTZ_TEST_BIN=$$(scripts/test-programs.sh) && export WALTZ_TEST_BIN && WALTZ_CHECK=1 scripts/test.sh -tags compat -count 1 \
-		-run '^Test(StoredDataOpens|TheLastReleasesProgramsWork|RollingUpgrade)$$' $(GO_TEST_FLAGS) ./internal/test/compat ./docs
+		-run '^Test(StoredDataOpens|TheLastReleasesProgramsWork|RollingUpgrade|WriteFixtures)$$' $(GO_TEST_FLAGS) ./internal/test/compat ./docs
 
 .PHONY: check-dist
 check-dist: dist ## compile the examples for PLATFORMS, too, and run a log and a sink from the Debian package

@@ -44,6 +44,7 @@ type drill struct {
 // The only judge is the log's JSON: whoever has a sign-up there is readable, unless they were erased, and whoever has
 // an erasure there is unreadable and has no key.
 func TestNobodyIsLostOrRevivedThroughAnyOperations(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	testrun.NeedsBuildTools(t)
 	operations := map[string]func(*drill){

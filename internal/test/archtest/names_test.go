@@ -47,10 +47,10 @@ func TestInterfacesHaveNoPrefix(t *testing.T) {
 
 var skips = regexp.MustCompile(`^(t|b|tb|f)\.Skip(f|Now)?$`)
 
-// Tests must not skip, and must wait for conditions instead of sleeping. There are three
+// Tests must not skip, and must wait for conditions instead of sleeping. There are two
 // exceptions. In packages that use testing/synctest, tests may sleep, because the time is
 // virtual. Functions with a *rapid.T may skip, because that skips only one set of random
-// values. The flag -releases of make compat skips the releases that another run has.
+// values.
 func TestTestsNeitherSkipNorSleep(t *testing.T) {
 	bubbles := map[string]bool{}
 	eachFile(t, true, func(file string, f *ast.File, _ *token.FileSet) {
@@ -78,7 +78,7 @@ func TestTestsNeitherSkipNorSleep(t *testing.T) {
 					switch name := selector(n); {
 					case name == "time.Sleep" && !bubbles[filepath.Dir(file)]:
 						t.Errorf("%s: time.Sleep in a test: wait for a condition instead", fset.Position(n.Pos()))
-					case skips.MatchString(name) && !rapid && !strings.HasSuffix(file, "compat/selection_test.go"):
+					case skips.MatchString(name) && !rapid:
 						t.Errorf("%s: %s: fail instead of skipping", fset.Position(n.Pos()), name)
 					}
 				}

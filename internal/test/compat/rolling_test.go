@@ -25,6 +25,7 @@ func TestRollingUpgrade(t *testing.T) {
 		"cluster":   {onClusters, rollCluster},
 		"contexts":  {[]string{"postgresql", "mariadb"}, rollLedgers},
 		"pglog":     {onPostgreSQL, rollPostgreSQLLog},
+		"locks-max": {onPostgreSQL, rollLimitOfLocks},
 		"reactions": {onDatabases, rollReactions},
 		"sinks":     {onDatabases, rollSinkVersions},
 		"personal":  {onPostgreSQL, rollPersonalData},
@@ -42,8 +43,11 @@ func TestRollingUpgrade(t *testing.T) {
 		if slices.ContainsFunc(catalog, func(e entry) bool { return e.release == last.name && e.scenario == name }) {
 			t.Run("rollback/"+name, func(t *testing.T) {
 				t.Parallel()
-				systems := scenarios[name].systems
-				handOver(t, name, systems[0], checkout, last)
+				system := scenarios[name].systems[0]
+				if name == "cluster" { // only ZooKeeper has preferred servers
+					system = "zookeeper"
+				}
+				handOver(t, name, system, checkout, last)
 			})
 		}
 	}
@@ -120,6 +124,21 @@ func rollPostgreSQLLog(f *fixture) {
 	require.Equal(t, key, earlierProvider.keyOf(earlier, "second"))
 	awaitRows(t, earlier.daemon, db, counts, "1|12")
 	hall.run(last, "verify")
+}
+
+// Each release obeys the limit of locks that an instance of the other has stored in a log in PostgreSQL.
+func rollLimitOfLocks(f *fixture) {
+	for _, turn := range [][2]release{{last, checkout}, {checkout, last}} {
+		db := newDatabase(f.t, f.system)
+		newHall(f, db, "&locks-max=20").with(newProvider(f.t, nil).variable).serve(turn[0]).stop(f.t)
+
+		args := []string{"log", "append", "--log", db, "--partition", "0"}
+		for n := range 21 {
+			args = append(args, "--write", fmt.Sprint("account:", n))
+		}
+		f.runs = turn[1]
+		f.refuses("the log takes 20", append(args, "too many")...)
+	}
 }
 
 // raceForOrders asks two instances at once for each of ten orders. Exactly one must take it.

@@ -49,4 +49,5 @@ func TestTheCatalogListsExactlyTheFixtures(t *testing.T) {
 	require.NoError(t, err)
 	require.ElementsMatch(t, listed, stored)
 	require.Empty(t, unused, "scenarios without a fixture")
+	require.Equal(t, testrun.LastRelease, releases[len(releases)-1].commit, "the last release needs its fixtures")
 }

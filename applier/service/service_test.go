@@ -22,11 +22,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/poll"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -62,7 +64,7 @@ type shop struct {
 const createItems = `CREATE TABLE items (item VARCHAR(50) PRIMARY KEY, quantity BIGINT NOT NULL CHECK (quantity >= 0))`
 
 func places(query string, d service.Database) string {
-	if fmt.Sprintf("%T", d) == fmt.Sprintf("%T", mysql.At("")) {
+	if anydb.Of(d).Dialect == sqldialect.MySQL {
 		return strings.NewReplacer("$1", "?", "$2", "?").Replace(query)
 	}
 	return query

@@ -96,9 +96,10 @@ check-dist: dist ## compile the examples for PLATFORMS, too, and run a log and a
 fuzz: ## run every fuzz target for FUZZTIME; PART=storage runs those in one folder
 	@scripts/fuzz.sh $(FUZZTIME) $(PART)
 
+# With the tag, the storage overwrites buffers after their use, as with the race detector.
 .PHONY: soak
-soak: install-deps ## the long form of the tests (hours); PART=storage runs one part
-	go run ./scripts/soak $(PART)
+soak: install-deps ## the longest form of the tests, one package at a time (hours); PKGS=./storage runs one
+	WALTZ_SOAK=1 scripts/test.sh -tags poison -p 1 -count 1 -timeout 0 $(TESTFLAGS) $(PKGS)
 
 .PHONY: mutants
 mutants: install-deps ## plant every bug of scripts/mutants/mutants.tsv and demand that its test catches it (hours); PART names some

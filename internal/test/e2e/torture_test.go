@@ -26,7 +26,6 @@ func TestTorture(t *testing.T) {
 	if testrun.Short() {
 		return
 	}
-	// scripts/soak names these subtests, to run each as a part of its own.
 	for seed := range testrun.Size(0, 1, 4) {
 		t.Run(fmt.Sprint("every_fault_", seed+1), func(t *testing.T) {
 			torture(t, seed+1, testrun.Size(nil, []string{"--transactions", "20000", "--hits", "1"}, nil)...)

@@ -80,7 +80,7 @@ endif
 
 .PHONY: check
 check: ## what a release must pass beside .ci/run (an hour); PART=drills runs one part, or any suite of scripts/suite.sh
-	@scripts/timed.sh "make check" scripts/parts.sh $(or $(PART),drills databases upgrade package)
+	@scripts/timed.sh "make check" $(if $(PART),scripts/parts.sh $(PART),scripts/check.sh)
 
 .PHONY: compat
 compat: install-deps ## the data of every release opens, the last release's documented programs work, and so does a rolling upgrade from it

@@ -31,8 +31,7 @@ func TestTheDrillsExist(t *testing.T) {
 
 // A suite that no command and no job names would never run.
 func TestEachSuiteRuns(t *testing.T) {
-	callers := readPage(t, ".ci/run") + readPage(t, ".github/workflows/ci.yml")
-	callers += regexp.MustCompile(`scripts/parts\.sh .*`).FindString(readPage(t, "Makefile"))
+	callers := readPage(t, ".ci/run") + readPage(t, "scripts/check.sh") + readPage(t, ".github/workflows/ci.yml")
 	suites := regexp.MustCompile(`(?m)^suite_(\w+)\(\)`).FindAllStringSubmatch(readPage(t, "scripts/suite.sh"), -1)
 	require.NotEmpty(t, suites)
 

@@ -4,7 +4,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 GO := source scripts/go-flags.sh && go
 BUF := scripts/linter.sh buf
-LINTER := source "$(CURDIR)/scripts/go-flags.sh" && GOMEMLIMIT=6GiB "$(CURDIR)/scripts/linter.sh" golangci-lint
+LINTER := source scripts/go-flags.sh && GOMEMLIMIT=6GiB scripts/linter.sh golangci-lint
 PKGS ?= ./...
 BIN ?= bin
 TEST_TIMEOUT ?= 40m
@@ -115,9 +115,7 @@ sim-mutants: ## which seed of the simulator shows each planted protocol bug, as 
 
 .PHONY: lint
 lint: ## formatting, static checks, protobuf lint, generated code up to date
-	$(LINTER) run
-	cd applier/sqltools && $(LINTER) run
-	cd examples/broker && $(LINTER) run
+	export GOWORK="$(CURDIR)/tools/modules.work" && $(LINTER) run ./... ./applier/sqltools/... ./examples/broker/...
 	$(BUF) lint
 	@$(MAKE) --no-print-directory check-generated
 

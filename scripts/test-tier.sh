@@ -12,7 +12,7 @@ source scripts/go-flags.sh
 # These have benchmarks and drills, and hardly any other tests. So only LONG=1 links them.
 only_in_long=(
 	./bench ./internal/lab/... ./examples/tpcc/...
-	./internal/test/{contexts/...,deploys,failover,hosted,longlog,overload,reads}
+	./internal/test/{contexts/...,deploys,failover,hosted,longlog,losttail,overload,reads}
 )
 
 # make test does not even link these. In the other packages, a test is skipped when it asks for what make test lacks.
@@ -20,7 +20,7 @@ only_in_all=(
 	# Their tests mostly need servers, or run whole programs or simulations.
 	./internal/capture/... ./sinks/internal/{binding,captured,crosscheck,publish,sourcetypes,translate} ./internal/matview/ivm
 	./pglog ./internal/pglog/... ./metadata/zk ./internal/sql/pgdial ./internal/sqldb
-	./internal/test/{compat/...,dbtest,e2e/...,fairness,forwarding,losttail,nginxtest,publishing,sim/...}
+	./internal/test/{compat/...,dbtest,e2e/...,fairness,forwarding,nginxtest,publishing,sim/...}
 	./cmd/waltz/... ./internal/gateway/... ./internal/ops/... ./scripts/... ./applier/internal/sim
 
 	# Each of these links the whole framework once more, for a few tests.
@@ -67,7 +67,7 @@ all() {
 	wanted=$(with_tests $wanted)
 
 	scripts/test.sh "$@" $wanted || code=$?
-	(cd applier/sqltools && ../../scripts/test.sh "$@" .) || code=$?
+	GOWORK=$PWD/tools/modules.work scripts/test.sh "$@" ./applier/sqltools || code=$?
 	return "$code"
 }
 

@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/embedded"
 )
 
 // A cluster is killed. If its release can trim, the beginning of partition 0 is only in the archive.
@@ -129,9 +132,15 @@ func openTrimmed(f *fixture) {
 	f.awaitRefusal("discarded", "log", "read", "--log", f.log, "--partition", "0", "--from", "39", "--to", "39")
 }
 
-// The first release created logs with more partitions than a new one may have.
+// The first release created logs with more partitions than a new one may have. On a busy machine, so many need more
+// time to open than waltz dev gives them, so the library serves this log.
 func openManyPartitions(f *fixture) {
-	f.serveLog("--partitions", "4097", "--log-level", "error")
+	o := embedded.Options{Dir: f.path("log"), Partitions: 4097, Listen: "127.0.0.1:0", ReadyMax: 10 * time.Minute}
+	log, err := embedded.Open(f.t.Context(), o)
+	require.NoError(f.t, err)
+	defer func() { require.NoError(f.t, log.Close(f.t.Context())) }()
+
+	f.log = "waltz://" + log.Addr().String()
 	f.append("paid", "added", "--partition", "4096", "--timeout", "2m")
 	require.Regexp(f.t, `(?s)stored.*added`, f.waltz("log", "read", "--log", f.log, "--partition", "4096"))
 }

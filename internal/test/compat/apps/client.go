@@ -26,7 +26,10 @@ func runClient(stopped context.Context) error {
 	defer func() { _ = c.Close() }()
 	var appends atomic.Int64
 	for i := range writersPerPartition * c.Partitions() {
-		w := &writer{c: c, partition: waltz.Partition(i % c.Partitions()), appends: &appends, answered: map[string]waltz.ID{}, fed: map[string]bool{}}
+		w := &writer{
+			c: c, partition: waltz.Partition(i % c.Partitions()), appends: &appends,
+			answered: map[string]waltz.ID{}, fed: map[string]bool{}, mark: waltz.None,
+		}
 		g.Go(func() error { return w.run(ctx, stopped) })
 	}
 	return g.Wait()

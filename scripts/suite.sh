@@ -112,9 +112,10 @@ suite_package() {
 	scripts/test.sh -run '^TestPackageInstallsAndUpgrades$' ./packaging
 	make demo-cluster docs
 
+	# go vet would also take the tests, which need Linux.
 	for platform in darwin/arm64 windows/amd64; do
-		echo "vetting for $platform"
-		GOOS=${platform%/*} GOARCH=${platform#*/} go vet -gcflags='all=-dwarf=false -N -l' ./cmd/waltz ./examples/ledger
+		echo "compiling for $platform"
+		GOOS=${platform%/*} GOARCH=${platform#*/} go build -gcflags='all=-dwarf=false -N -l' ./cmd/waltz ./examples/ledger
 	done
 }
 

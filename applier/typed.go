@@ -26,7 +26,7 @@ type Applier[Tx, S any] struct {
 // mistakes in options or handlers, [ErrOtherLog], [ErrOtherSet], [ErrInconsistent], [ErrLateHandler],
 // [ErrSecondVersion], and those of the database.
 //
-// If the log was restored from the view's log, the view goes on with it: see [Descendant].
+// If the log was restored from the view's log, the view continues with it: see [Descendant].
 // If the view has more than was restored, the error is [ErrDiverged].
 func Open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o Options, handlers ...Handler[Tx]) (*Applier[Tx, S], error) {
 	untyped := make([]handler, len(handlers))

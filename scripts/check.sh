@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Runs make check: what a release must pass beside .ci/run. The drills mostly wait, and gain from a slow machine, so
+# Runs make check: what a release must pass beside .ci/run. The drills find more faults on a busy machine, so
 # the other parts run beside them. The drills' output comes last.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Both would otherwise install and build these at the same time.
+# Otherwise the drills and the other parts would install and build these at the same time.
 scripts/install-deps.sh units
 scripts/test-programs.sh >/dev/null
 

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # The Makefile and the scripts source this file, so that each package is compiled once for the demo, the tests, the
-# linter and the Debian package. Without paths in them, compiled packages also serve copies of the source.
+# linter and the Debian package. With -trimpath, a copy of the source in another folder uses that build cache, too.
 if [[ ${GOFLAGS:-} != *-dwarf=false* ]]; then
 	GOFLAGS="$(go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false"
 fi

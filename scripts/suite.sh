@@ -236,5 +236,5 @@ suite_windows() {
 
 suites=$(compgen -A function suite_ | sed 's/^suite_//' | xargs)
 [[ " $suites " == *" ${1:-} "* ]] || { echo "usage: $0 NAME, which is one of: $suites" >&2; exit 2; }
-[[ $1 =~ ^(build|compile_race|lint)$ ]] || scripts/install-deps.sh # those install by themselves, or run beside other parts
+[[ $1 =~ ^(build|compile_race|lint)$ ]] || scripts/install-deps.sh # build installs by itself, and the others need no server
 "suite_$1"

@@ -9,7 +9,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/go-flags.sh
 
-# These have benchmarks and drills, and hardly any other tests. So only LONG=1 links them.
+# These packages consist mostly of benchmarks and drills, so they are tested only with LONG=1.
 only_in_long=(
 	./bench ./internal/lab/... ./examples/tpcc/...
 	./internal/test/{contexts/...,deploys,failover,hosted,longlog,losttail,overload,reads}

@@ -29,7 +29,7 @@ build: ## build bin/waltz and bin/ledger
 demo: ## build bin/ledger, and run its demo on an embedded log and SQLite; LOG=zk://... takes a cluster's log
 	@echo "building the ledger (the first time takes a few minutes)"
 	@$(GO) build -o $(BIN)/ ./examples/ledger
-	@$(BIN)/ledger demo --edition 2 $(if $(LOG),--log "$(LOG)")
+	@$(BIN)/ledger demo $(if $(LOG),--log "$(LOG)")
 
 # With go run, make would return at Ctrl-C before the demo has cleaned up.
 .PHONY: demo-cluster

@@ -8,10 +8,6 @@ updates:
       interval: weekly
     commit-message:
       prefix: dependencies
-    # go.mod says why these stay. They can only be raised together.
-    ignore:
-      - dependency-name: modernc.org/*
-      - dependency-name: github.com/pressly/goose/v3
     groups:
       library:
         patterns: ["*"]

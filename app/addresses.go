@@ -18,7 +18,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/schemes"
@@ -33,12 +32,8 @@ var errNoAddress = errors.New("an address is missing")
 // sharedFolder returns the options of a log in a folder that commands and further instances can reach.
 func sharedFolder() embedded.Options { return embedded.Options{Sharing: embedded.Shared} }
 
-// complete adds the edition, the missing addresses and the schemes to the options of a service.
+// complete adds the missing addresses and the schemes to the options of a service.
 func complete(o service.Options, getenv func(string) string, inFolder embedded.Options, inDatabase pglog.Options) (_ service.Options, err error) {
-	if o.Edition == edition.First {
-		return o, errors.New("package app has no edition 1: remove Options.Edition, or use service.Open")
-	}
-	o.Edition = cmp.Or(o.Edition, edition.Second)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	o.Log = cmp.Or(o.Log, setting(getenv, "log"))
 	if address := setting(getenv, "db"); o.Database == nil && address != "" {
@@ -59,7 +54,6 @@ func complete(o service.Options, getenv func(string) string, inFolder embedded.O
 		return o, err
 	}
 	o.Log = withTLS(o.Log, getenv)
-	inFolder.Edition = o.Edition
 	builtIn, err := schemes.For(o.Log, waltz.TLS{}, inFolder, inDatabase, cmp.Or(inFolder.Logger, o.Logger))
 	o.Schemes = slices.Concat(builtIn, o.Schemes) // the last scheme with a name counts
 	return o, err

@@ -10,7 +10,6 @@ import (
 	"syscall"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/pglog"
 )
@@ -71,15 +70,8 @@ func Open(ctx context.Context, o service.Options, all ...service.Event) (*servic
 	return service.Open(ctx, o, all...)
 }
 
-// Options completes the options of a service as [Main] does: with the edition, every scheme of logs, and the
+// Options completes the options of a service as [Main] does: with every scheme of logs, and the
 // addresses in WALTZ_LOG and WALTZ_DB, unless o has them. Use the result for service.Plan, service.Verify and service.Migrate.
 func Options(o service.Options) (service.Options, error) {
 	return complete(o, os.Getenv, sharedFolder(), pglog.Options{})
-}
-
-// NewSandbox returns a sandbox that has the rules of [Main].
-func NewSandbox(all ...service.Event) *service.Sandbox {
-	box := service.NewSandbox(all...)
-	box.Edition = edition.Second
-	return box
 }

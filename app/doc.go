@@ -54,8 +54,7 @@
 //
 // [MainWith] adds flags and commands of your own.
 //
-// Everything in this package uses edition 2, unless the options name a later edition. The package links all
-// databases, ZooKeeper, S3 and Prometheus. For a smaller program, call service.Open with Edition: 2.
+// The package links all databases, ZooKeeper, S3 and Prometheus. For a smaller program, call service.Open.
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package app

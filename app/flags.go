@@ -26,7 +26,7 @@ WALTZ_SITE names that database's site, such as a region.
 Commands:
   dev      serve with a log and a SQLite database in a folder; ignores WALTZ_LOG and WALTZ_DB
   plan     say what this build would do, and how to roll it back; writes nothing
-  verify   check the rows, indexes, reports, idempotency keys and personal keys against the log; writes nothing without --record
+  verify   check the rows, indexes, reports, idempotency keys and personal keys against the log, and store the result for waltz status
   status   say whether the log, the instances, the tables and the reactions are well; writes nothing
   history  show how a row has got its value; takes a table and its key, perhaps with --since or --at; writes nothing
   migrate  create and change the tables, as their owner
@@ -101,6 +101,7 @@ type commandLine struct {
 	since, at     moment
 
 	keepTimersPaused bool
+	acceptNewKeys    bool
 }
 
 // newCommandLine defines the flags. own has the flags of the program.
@@ -121,7 +122,7 @@ func newCommandLine(own *flag.FlagSet, commands []Command) (*commandLine, error)
 	set.DurationVar(&c.stopMax, "stop-max", 0, "`time` from a signal until requests and effects are canceled, such as 25s; or set WALTZ_STOP_MAX")
 	set.BoolVar(&c.holdReactions, "hold-reactions", false, "run no reactions in this instance; or set WALTZ_HOLD_REACTIONS=true")
 	set.BoolVar(&c.version, "version", false, "print the versions of the service and of Waltz")
-	set.BoolVar(&c.record, "record", false, "for verify: store the result for waltz status")
+	set.BoolVar(&c.record, "record", true, "for verify: store the result for waltz status, if the user may write")
 	set.StringVar(&c.scratch, "scratch", "", "for verify: also check the tables of your own SQL, with a replay in the empty database at this `address`")
 	set.BoolVar(&c.strict, "strict", false, "for status: also print the risks for production, and fail if there is one")
 	set.Bool("dry-run", false, "for commit: only show the rows")

@@ -15,6 +15,7 @@ import (
 func (c *commandLine) bindResume() {
 	var own flag.FlagSet
 	own.BoolVar(&c.yes, "yes", false, "for resume: "+resume.YesUsage)
+	own.BoolVar(&c.acceptNewKeys, "accept-new-keys", false, "for resume: "+resume.NewKeysUsage)
 	own.BoolVar(&c.keepTimersPaused, "keep-timers-paused", false, "for resume: "+resume.KeepTimersUsage)
 	c.override(&own)
 }
@@ -27,7 +28,7 @@ func (p *program) resume(ctx context.Context) error {
 	c := resume.Command{
 		DB: p.dbAddress, Service: p.options.Name, Yes: p.line.yes, Dial: p.dial, Limit: p.limit,
 		Stdin: os.Stdin, Stdout: escaping{p.stdout}, Stderr: escaping{p.stderr}, JSON: p.line.output == "json",
-		Progress: p.progress, Complete: p.advice.Complete, KeepTimersPaused: p.line.keepTimersPaused,
+		Progress: p.progress, Complete: p.advice.Complete, KeepTimersPaused: p.line.keepTimersPaused, AcceptNewKeys: p.line.acceptNewKeys,
 	}
 	if p.hasKeys() {
 		o := p.options

@@ -49,8 +49,8 @@ func (p *program) verify(ctx context.Context) error {
 	}
 
 	verifyTables := service.Verify
-	if p.line.record {
-		verifyTables = service.VerifyAndRecord
+	if !p.line.record {
+		verifyTables = service.VerifyReadOnly
 	}
 	v, err := verifyTables(ctx, o, p.events...)
 	if err != nil {
@@ -59,7 +59,7 @@ func (p *program) verify(ctx context.Context) error {
 
 	// The operator has asked for this check, so the command fails if it can't run.
 	if scratch != nil {
-		result, err := service.VerifySQL(ctx, o, scratch, verify.Options{Record: p.line.record}, p.events...)
+		result, err := service.VerifySQL(ctx, o, scratch, verify.Options{NoRecord: !p.line.record}, p.events...)
 		if err != nil {
 			return err
 		}

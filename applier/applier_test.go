@@ -17,6 +17,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -162,10 +163,11 @@ func TestViewIsExactWhateverHappens(t *testing.T) {
 			return f
 		}
 		o := Options{
-			Name: "world", Policy: PolicyDeadLetter, RetryMin: time.Microsecond, RetryMax: time.Microsecond,
+			Name: "world", Policy: PolicyDeadLetter,
 			BatchTransactionsMax: rapid.IntRange(1, 100).Draw(t, "batch"),
 			BatchBytesMax:        rapid.SampledFrom([]int{1, 3000, 1 << 20}).Draw(t, "bytes"),
 			Mode:                 rapid.SampledFrom([]Mode{ModeRace, ModeLease}).Draw(t, "mode"),
+			Internal:             viewtuning.Options{RetryMin: time.Microsecond, RetryMax: time.Microsecond},
 		}
 		a, err := Open(context.Background(), &w.log, db, o, handlersOfWorld()...)
 		require.NoError(t, err)
@@ -255,8 +257,9 @@ func TestOptions(t *testing.T) {
 
 	_, err = Options{
 		Name: "a b", Version: -1, Instance: strings.Repeat("x", 101), Migrate: 7, Policy: 7, UnknownHeaders: 7, Mode: 7, DeadMax: -1, DeadWindow: -1,
-		QuarantineMax: -1, LettersEvery: -1, Release: strings.Repeat("x", 101),
-		LeaseDuration: time.Millisecond, BatchTransactionsMax: -1, BatchBytesMax: -1, RetryMin: 5, RetryMax: 4, StopGrace: -1,
+		QuarantineMax: -1, Release: strings.Repeat("x", 101),
+		LeaseDuration: time.Millisecond, BatchTransactionsMax: -1, BatchBytesMax: -1,
+		Internal: viewtuning.Options{LettersEvery: -1, RetryMin: 5, RetryMax: 4, StopGrace: -1},
 	}.filled()
 	for _, what := range []string{
 		"Name is \"a b\"", "Version is -1", "Instance is", "Migrate is 7", "Policy is 7", "UnknownHeaders is 7", "Mode is 7", "DeadMax is -1", "DeadWindow is -1ns", "QuarantineMax is -1", "LettersEvery is -1ns",
@@ -278,7 +281,7 @@ func TestRunFinishesWhatIsUnderWay(t *testing.T) {
 		log := script{pieces: []int{1}, all: []waltz.Committed{{ID: 0, Header: single.Header, Data: []byte("good")}}}
 		db := newMemory()
 		ctx, cancel := context.WithCancel(t.Context())
-		a, err := Open(t.Context(), &log, db, Options{Name: "a", StopGrace: grace}, On(single, func(ctx context.Context, tx *memoryTx, r waltz.Record[word]) error {
+		a, err := Open(t.Context(), &log, db, Options{Name: "a", Internal: viewtuning.Options{StopGrace: grace}}, On(single, func(ctx context.Context, tx *memoryTx, r waltz.Record[word]) error {
 			cancel()
 			if grace < time.Second {
 				<-ctx.Done()
@@ -315,13 +318,13 @@ func TestHooksAreCalled(t *testing.T) {
 		fates = fates[1:]
 		return f
 	}
-	a, err := Open(t.Context(), &log, db, Options{Name: "a", Policy: PolicyDeadLetter, BatchTransactionsMax: 1, RetryMin: 1, RetryMax: 1, Hooks: Hooks{
+	a, err := Open(t.Context(), &log, db, Options{Name: "a", Policy: PolicyDeadLetter, BatchTransactionsMax: 1, Hooks: Hooks{
 		Applied:  func(_ waltz.Partition, n int, mark waltz.ID, _ time.Duration) { note("applied %d to %d", n, mark) },
 		Changed:  func(s PartitionStatus) { note("%s", s.State) },
 		Retrying: func(_ waltz.Partition, f Fault, _ time.Duration) { note("retry %s", f.Class) },
 		Lost:     func(_ waltz.Partition, mark waltz.ID) { note("lost, mark %d", mark) },
 		Dead:     func(_ waltz.Partition, id waltz.ID, f Fault) { note("dead %d: %s", id, f.Class) },
-	}}, handlersOfWorld()...)
+	}, Internal: viewtuning.Options{RetryMin: 1, RetryMax: 1}}, handlersOfWorld()...)
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -60,7 +61,7 @@ func TestStopGraceIsForAll(t *testing.T) {
 		}
 		require.Error(t, late.Err(), "the time is over")
 	}}
-	a, err := Open(t.Context(), severalWithPoison(64), db, Options{Name: "a", StopGrace: 10 * time.Millisecond}, handlersOfWorld()...)
+	a, err := Open(t.Context(), severalWithPoison(64), db, Options{Name: "a", Internal: viewtuning.Options{StopGrace: 10 * time.Millisecond}}, handlersOfWorld()...)
 	require.NoError(t, err)
 	_ = a.Run(ctx) // whether it finds the bad one doesn't matter here
 	require.Positive(t, steps)
@@ -104,7 +105,7 @@ func TestStandbyDoesNotHalve(t *testing.T) {
 		cancel()
 		return well
 	}
-	a, err := Open(t.Context(), log, db, Options{Name: "a", RetryMin: time.Millisecond, RetryMax: time.Millisecond}, handlersOfWorld()...)
+	a, err := Open(t.Context(), log, db, Options{Name: "a", Internal: viewtuning.Options{RetryMin: time.Millisecond, RetryMax: time.Millisecond}}, handlersOfWorld()...)
 	require.NoError(t, err)
 	_ = a.Run(ctx) // it ends with its context
 	require.Equal(t, []int{64}, sizes)

@@ -40,7 +40,7 @@ func (w *worker) crossHole(ctx context.Context) error {
 	step.Expected = driver.Expectation{Compare: true, Digest: w.row.Digest + digest.Of(h.Last), Through: h.Last}
 	err = w.retry(ctx, func() error { return w.step(ctx, step) })
 	if errors.Is(err, driver.ErrLost) {
-		err = retry.Sleep(ctx, w.a.o.RetryMin) // reads and steps may be reaching different servers
+		err = retry.Sleep(ctx, w.a.o.Internal.RetryMin) // reads and steps may be reaching different servers
 	}
 	return cmp.Or(err, errAgain)
 }

@@ -57,14 +57,10 @@ func (a *engine) ReportGap(ctx context.Context, p waltz.Partition) error {
 func (p *partition) invalidate(ctx context.Context, code string) error {
 	reason := &inconsistentError{p.ref, code}
 	p.a.inconsistent.Store(reason)
-	db, can := p.a.db.(driver.Invalidator)
-	if !can {
-		return reason
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.a.o.StopGrace)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.a.o.Internal.StopGrace)
 	defer cancel()
 	for { // a dump may be about to bring the row back
-		err := db.Invalidate(ctx, p.ref, code, code == codeDump) // a dump hits every view, and some may not have seen it
+		err := p.a.db.Invalidate(ctx, p.ref, code, code == codeDump) // a dump hits every view, and some may not have seen it
 		if err == nil {
 			return reason
 		}
@@ -74,31 +70,22 @@ func (p *partition) invalidate(ctx context.Context, code string) error {
 	}
 }
 
-// loadingDump calls [driver.DumpDetector], if the database is one.
-func (a *engine) loadingDump(ctx context.Context) (bool, error) {
-	db, can := a.db.(driver.DumpDetector)
-	if !can {
-		return false, nil
-	}
-	return db.LoadingDump(ctx)
-}
-
 // refuseDump returns an error if a view can't be opened, because a dump is being loaded.
 func (a *engine) refuseDump(ctx context.Context) error {
-	if loading, _ := a.loadingDump(ctx); !loading { // a database that can't tell is still usable
+	if loading, _ := a.db.LoadingDump(ctx); !loading { // a database that can't tell is still usable
 		return nil
 	}
 	text := fmt.Sprintf("view %s: the database has only a part of a dump: start again when it is loaded; if the load has failed, %s", a.o.Name, viewstate.DumpRemedy)
 	return &worded{text, []error{ErrInconsistent}}
 }
 
-// dumpsEvery is how often a [driver.DumpDetector] looks at the database.
+// dumpsEvery is how often the driver looks for a dump.
 const dumpsEvery = 5 * time.Second
 
-// watchDumps keeps a [driver.DumpDetector] up to date, until ctx ends.
+// watchDumps keeps the driver's search for a dump up to date, until ctx ends.
 func (a *engine) watchDumps(ctx context.Context) {
 	for retry.Sleep(ctx, dumpsEvery) == nil {
-		_, _ = a.loadingDump(ctx) // the partitions report trouble
+		_, _ = a.db.LoadingDump(ctx) // the partitions report trouble
 	}
 }
 
@@ -106,7 +93,7 @@ func (a *engine) watchDumps(ctx context.Context) {
 func (p *partition) checkDump(ctx context.Context, retry retryFunc) error {
 	var loading bool
 	_ = retry(ctx, func() (err error) { // a database that can't tell is still usable
-		loading, err = p.a.loadingDump(ctx)
+		loading, err = p.a.db.LoadingDump(ctx)
 		return err
 	})
 	if !loading {
@@ -133,7 +120,7 @@ func (p *partition) explainMissing(ctx context.Context, err error) error {
 		if dump := p.checkDump(ctx, p.retryQuietly); dump != nil {
 			return fmt.Errorf("%w\n%w", dump, err)
 		}
-		if _, can := p.a.db.(driver.DumpDetector); !can || retry.Sleep(ctx, p.a.dumpPause()) != nil {
+		if retry.Sleep(ctx, p.a.dumpPause()) != nil {
 			break
 		}
 	}
@@ -144,4 +131,4 @@ func (p *partition) explainMissing(ctx context.Context, err error) error {
 const dumpLooks = 20
 
 // dumpPause is the time between two attempts to catch up with a dump.
-func (a *engine) dumpPause() time.Duration { return min(a.o.RetryMin, 50*time.Millisecond) }
+func (a *engine) dumpPause() time.Duration { return min(a.o.Internal.RetryMin, 50*time.Millisecond) }

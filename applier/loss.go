@@ -52,10 +52,8 @@ func (w *worker) checkSeen(ctx context.Context) error {
 // confirmDiverged returns the log's verdict on a row, unless the row was read before a failover, or
 // from another server than the log.
 func (p *partition) confirmDiverged(ctx context.Context, row driver.Row, verdict error) error {
-	if db, can := p.a.db.(driver.LogHost); can {
-		if has, err := db.LogHas(ctx, row); has || fault(err, p.a.db.Fault).Class.Transient() {
-			return errFailingOver
-		}
+	if has, err := p.a.db.LogHas(ctx, row); has || fault(err, p.a.db.Fault).Class.Transient() {
+		return errFailingOver
 	}
 	now, err := p.read(ctx, p.retryQuietly)
 	if err != nil || now.HighWaterMark != row.HighWaterMark || now.Stamp != row.Stamp {

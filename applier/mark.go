@@ -66,14 +66,12 @@ type glance struct {
 	asOf time.Time
 }
 
-// watchRows gives each worker a glance once in [Options.LettersEvery], until ctx ends.
+// watchRows gives each worker a glance once in LettersEvery, until ctx ends.
 func (a *engine) watchRows(ctx context.Context) {
 	var rows []driver.Row
-	for retry.Sleep(ctx, a.o.LettersEvery) == nil {
+	for retry.Sleep(ctx, a.o.Internal.LettersEvery) == nil {
 		began := time.Now()
-		if db, can := a.db.(driver.ViewReader); can {
-			rows, _ = db.ReadView(ctx, a.identity, rows) // the workers then read for themselves, and report the trouble
-		}
+		rows, _ = a.db.ReadView(ctx, a.identity, rows) // the workers then read for themselves, and report the trouble
 
 		for _, p := range a.partitions {
 			seen := glance{asOf: began}

@@ -70,7 +70,7 @@ func applyBetweenPayments(t *testing.T, o Options, h Handler[*memoryTx], between
 	db := newMemory()
 	o.Name = "payments"
 	o.Edition = 2
-	o.LettersEvery = 10 * time.Millisecond // a wait is reported after this time
+	o.Internal.LettersEvery = 10 * time.Millisecond // a wait is reported after this time
 	a, err := Open(t.Context(), FromClient(log.Client()), db, o, h)
 	require.NoError(t, err)
 

@@ -27,8 +27,8 @@ func (w *worker) poison(ctx context.Context, b *batch, p part, err error) error 
 	}
 
 	_, always := errors.AsType[quarantined](err)
-	if !always && stop.Fault.Class == ClassData && w.a.o.Quarantines != nil {
-		always = w.a.o.Quarantines(stop)
+	if !always && stop.Fault.Class == ClassData && w.a.o.Internal.Quarantines != nil {
+		always = w.a.o.Internal.Quarantines(stop)
 	}
 
 	var aside *setAside
@@ -60,7 +60,7 @@ func (w *worker) checkConfiguration(stop *TransactionError) error {
 	switch {
 	case !w.proven && w.row.Release != w.a.o.Release:
 		stop.First = true
-	case w.inARow >= inARowMax && w.code == stop.Fault.Code && !w.a.o.AnyInARow:
+	case w.inARow >= inARowMax && w.code == stop.Fault.Code && !w.a.o.Internal.AnyInARow:
 		stop.InARow = w.inARow + 1
 	default:
 		return nil

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -115,9 +116,10 @@ func TestQuarantineIsExactWhateverHappens(t *testing.T) {
 			return f
 		}
 		o := Options{
-			Name: "ward", Policy: PolicyQuarantineKey, RetryMin: time.Microsecond, RetryMax: time.Microsecond, LettersEvery: time.Millisecond,
+			Name: "ward", Policy: PolicyQuarantineKey,
 			BatchTransactionsMax: rapid.IntRange(1, 100).Draw(t, "batch"),
 			Mode:                 rapid.SampledFrom([]Mode{ModeRace, ModeLease}).Draw(t, "mode"),
+			Internal:             viewtuning.Options{RetryMin: time.Microsecond, RetryMax: time.Microsecond, LettersEvery: time.Millisecond},
 		}
 		a, err := Open(context.Background(), &w.log, db, o, w.handlers()...)
 		require.NoError(t, err)
@@ -185,15 +187,15 @@ func TestKeysSurviveTheDatabase(t *testing.T) {
 // After a deadlock, the next attempt comes at once, with a short random pause. After
 // other trouble, the pauses grow.
 func TestPauses(t *testing.T) {
-	a := &engine{o: Options{RetryMin: 50 * time.Millisecond, RetryMax: 10 * time.Second}}
+	a := &engine{o: Options{Internal: viewtuning.Options{RetryMin: 50 * time.Millisecond, RetryMax: 10 * time.Second}}}
 	p := &partition{a: a}
 	quick, slow := p.backOff(), p.backOff()
 	seen := make(map[time.Duration]bool)
 	for n := range 40 {
-		pause := quick.next(ClassRetry, a.o.RetryMin)
-		require.Less(t, pause, min(time.Millisecond<<n, a.o.RetryMin)+1)
+		pause := quick.next(ClassRetry, a.o.Internal.RetryMin)
+		require.Less(t, pause, min(time.Millisecond<<n, a.o.Internal.RetryMin)+1)
 		seen[pause] = true
-		pause = slow.next(ClassBackOff, a.o.RetryMin)
+		pause = slow.next(ClassBackOff, a.o.Internal.RetryMin)
 		require.LessOrEqual(t, pause, 15*time.Second)
 		require.GreaterOrEqual(t, pause, 25*time.Millisecond)
 	}

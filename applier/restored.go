@@ -24,13 +24,9 @@ type Descendant interface {
 // load returns the rows of the view. If they name an ancestor of the log, it moves them to the log.
 func (a *engine) load(ctx context.Context) ([]driver.Row, error) {
 	for {
-		rows, err := a.loadRows(ctx)
+		rows, err := a.db.Load(ctx, a.identity, a.log.Partitions(), a.set)
 		if err != nil {
 			return nil, fmt.Errorf("view %s: load marks: %w", a.o.Name, err)
-		}
-		mover, can := a.db.(driver.Mover)
-		if !can {
-			return rows, nil
 		}
 		from, found, err := ancestorOf(ctx, a.log, rows)
 		if err != nil || !found {
@@ -42,7 +38,7 @@ func (a *engine) load(ctx context.Context) ([]driver.Row, error) {
 		if err := compareRestored(ctx, a.log, rows, from); err != nil {
 			return nil, err
 		}
-		switch err := mover.Move(ctx, rows, a.identity.LogID); {
+		switch err := a.db.Move(ctx, rows, a.identity.LogID); {
 		case err == nil:
 			a.logger.Info("view goes on with the restored log", "log", a.identity.LogID, "restored_from", from.LogID)
 		case !errors.Is(err, driver.ErrLost): // otherwise another instance has changed a row

@@ -49,7 +49,7 @@ func (a *engine) Retry(ctx context.Context, p waltz.Partition, first, last waltz
 	if err != nil {
 		return Retried{}, a.about(p, "read mark", err)
 	}
-	late, release := graceful(ctx, a.o.StopGrace)
+	late, release := graceful(ctx, a.o.Internal.StopGrace)
 	defer release()
 	done, err := part.retryLetters(ctx, late, row, part.retryQuietly)
 	if err != nil {

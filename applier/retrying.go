@@ -48,7 +48,7 @@ func (p *partition) retryQuietly(ctx context.Context, do func() error) error {
 		if err == nil || !f.Class.Transient() {
 			return err
 		}
-		if retry.Sleep(ctx, b.next(f.Class, p.a.o.RetryMin)) != nil {
+		if retry.Sleep(ctx, b.next(f.Class, p.a.o.Internal.RetryMin)) != nil {
 			return err
 		}
 	}
@@ -62,7 +62,7 @@ type pauses struct {
 }
 
 func (p *partition) backOff() *pauses {
-	return &pauses{backOff: retry.Backoff{Min: p.a.o.RetryMin, Max: p.a.o.RetryMax, Factor: 1.5, Jitter: 0.5}}
+	return &pauses{backOff: retry.Backoff{Min: p.a.o.Internal.RetryMin, Max: p.a.o.Internal.RetryMax, Factor: 1.5, Jitter: 0.5}}
 }
 
 // quickMax limits how often the pause after a deadlock doubles.
@@ -81,7 +81,7 @@ func (p *pauses) next(c Class, most time.Duration) time.Duration {
 
 // trouble shows the trouble in the partition's state, and pauses.
 func (p *partition) trouble(ctx context.Context, b *pauses, f Fault, err error) error {
-	pause := b.next(f.Class, p.a.o.RetryMin)
+	pause := b.next(f.Class, p.a.o.Internal.RetryMin)
 	p.update(func(s *PartitionStatus) { s.Retries++ })
 	p.setRetrying(ctx, &b.job, f, err)
 	if hook := p.a.o.Hooks.Retrying; hook != nil {

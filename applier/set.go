@@ -1,7 +1,6 @@
 package applier
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -36,18 +35,6 @@ func ParsePartitions(text string) ([]waltz.Partition, error) {
 // Partitions returns the partitions that the view has, in ascending order.
 func (a *engine) Partitions() []waltz.Partition {
 	return slices.Clone(a.set.In(len(a.byNumber)))
-}
-
-// loadRows returns the rows of the view. A new view gets those of the set.
-func (a *engine) loadRows(ctx context.Context) ([]driver.Row, error) {
-	if a.set == nil {
-		return a.db.Load(ctx, a.identity, a.log.Partitions())
-	}
-	db, can := a.db.(driver.SetLoader)
-	if !can {
-		return nil, errors.New("the driver can't record a set of partitions: leave Options.Partitions out")
-	}
-	return db.LoadSet(ctx, a.identity, a.log.Partitions(), a.set)
 }
 
 // checkSet returns an error unless the rows are those of the partitions that are to be applied.

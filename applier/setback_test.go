@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -31,7 +32,7 @@ func TestMarkSetBackWhileIdle(t *testing.T) {
 	for name, mode := range map[string]Mode{"race": ModeRace, "lease": ModeLease} {
 		t.Run(name, func(t *testing.T) {
 			db := newMemory()
-			o := Options{Name: "a", Instance: "me", Mode: mode, LettersEvery: time.Millisecond}
+			o := Options{Name: "a", Instance: "me", Mode: mode, Internal: viewtuning.Options{LettersEvery: time.Millisecond}}
 			a, err := Open(t.Context(), &log, db, o, handlersOfWorld()...)
 			require.NoError(t, err)
 			ctx, cancel := context.WithCancel(t.Context())
@@ -72,7 +73,7 @@ func openSetBack(t *testing.T, o Options) *Applier[*memoryTx, *effects] {
 func TestWaitForReadsTheMark(t *testing.T) { synctest.Test(t, testWaitForReadsTheMark) }
 
 func testWaitForReadsTheMark(t *testing.T) {
-	a := openSetBack(t, Options{Name: "a", LettersEvery: time.Nanosecond})
+	a := openSetBack(t, Options{Name: "a", Internal: viewtuning.Options{LettersEvery: time.Nanosecond}})
 	time.Sleep(time.Microsecond) // the mark that was read is now too old
 	soon, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()

@@ -55,7 +55,7 @@ func (w *worker) reachStart(ctx context.Context) error {
 	if err := w.retry(ctx, func() error { return w.moveToStart(ctx, w.row) }); err != nil {
 		return err
 	}
-	if retry.Sleep(ctx, w.a.o.RetryMin) != nil { // reads and steps may be reaching different servers
+	if retry.Sleep(ctx, w.a.o.Internal.RetryMin) != nil { // reads and steps may be reaching different servers
 		return ctx.Err()
 	}
 	return errAgain

@@ -202,21 +202,13 @@ func (w *worker) settleRecord(ctx context.Context, r void.Record, code string) (
 
 // storeVoid stores the letter of a void transaction, and reports whether that has changed anything.
 func (w *worker) storeVoid(ctx context.Context, c *waltz.Committed, r void.Record, code string) (changed bool, _ error) {
-	db, can := w.a.db.(driver.Voider)
-	if !can { // nothing tells a skipped transaction from an applied one, except this worker's own search
-		if w.wouldApply(c) && !w.reading.voids.Has(c) {
-			w.logAppliedVoid(c)
-		}
-		return false, nil
-	}
-
 	l := Letter{
 		Committed: *c, Kind: r.Kind, Class: ClassData.String(), Code: code,
 		Text: fmt.Sprintf("transaction %d has declared it void", r.At), Instance: w.a.o.Instance, Reason: r.Reason, ChangedBy: r.By,
 	}
 	var stored string
 	err := w.retry(ctx, func() (err error) {
-		stored, err = db.Void(ctx, w.ref, l, w.wouldApply(c))
+		stored, err = w.a.db.Void(ctx, w.ref, l, w.wouldApply(c))
 		return err
 	})
 	if stored == viewstate.CodeVoidApplied {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/waltz-log/waltz/internal/backup/archiver"
 	"github.com/waltz-log/waltz/internal/backup/retention"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/options"
+	"github.com/waltz-log/waltz/internal/base/quiet"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
@@ -85,9 +85,6 @@ type Options struct {
 	// PruneAfter is how long the archive keeps incremental objects whose transactions are also in packs.
 	// A negative value keeps them forever. It is not stored. Default: 24 h.
 	PruneAfter time.Duration
-	// Edition is the set of defaults. With 2, an archive in S3 is checked every 30 days instead of
-	// daily. Default: 1.
-	Edition int
 	// Listen is a TCP address on which other processes can reach the log. Port 0 means
 	// any free port. Default: no TCP.
 	Listen string
@@ -116,7 +113,7 @@ type Options struct {
 	Storage storage.Options
 	// ReadyMax limits how long Open waits until all partitions are open. Default: 30 s.
 	ReadyMax time.Duration
-	// Logger is the logger. Default: no logging.
+	// Logger is the logger. Default: the warnings and errors go to slog.Default().
 	Logger *slog.Logger
 
 	// AcceptLoss opens damaged partitions, and those whose files were replaced by
@@ -153,8 +150,6 @@ func (o Options) withDefaults() (Options, error) {
 	m.Want(err == nil, "%v", err)
 	_, err = retention.Request{Limit: o.NewRetention}.Resolve()
 	m.Want(err == nil, "NewRetention: %v", err)
-	err = edition.Check(o.Edition)
-	m.Want(err == nil, "%v", err)
 	if o.Server.OpenArchive == nil {
 		o.Server.OpenArchive = archiver.OpenFolder
 	}
@@ -162,7 +157,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.FS = vfs.OS{}
 	}
 	o.ClusterName = cmp.Or(o.ClusterName, nameDefault)
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, quiet.Logger(slog.Default()))
 	o.Dir = path.Clean(o.Dir)
 	return o, m.Err("embedded options")
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/quiet"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -90,7 +91,7 @@ const warnEvery = time.Minute
 func connect(ctx context.Context, o Options) (waltz.Transport, error) {
 	s := &standby{options: o}
 	s.options.Mode = OpenExisting
-	s.options.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	s.options.Logger = cmp.Or(o.Logger, quiet.Logger(slog.Default()))
 	s.life, s.end = context.WithCancel(context.Background())
 	t := waltz.Transport{Addresses: []string{"embedded"}, Dial: s.dial}
 	if err := checkRunning(ctx, t, o); err != nil {
@@ -119,8 +120,8 @@ func checkRunning(ctx context.Context, t waltz.Transport, o Options) error {
 	if o.Partitions != 0 && o.Partitions != log.Partitions() {
 		return &PartitionsError{Dir: o.Dir, Have: log.Partitions(), Asked: o.Partitions}
 	}
-	if limit := log.Limits().LocksMax; limit < o.Server.LocksMax && o.Logger != nil {
-		o.Logger.Warn("another process serves the log with a lower locks-max: restart this process after that process has ended", "dir", o.Dir, "locks_max", limit)
+	if limit := log.Limits().LocksMax; limit < o.Server.LocksMax {
+		cmp.Or(o.Logger, slog.Default()).Warn("another process serves the log with a lower locks-max: restart this process after that process has ended", "dir", o.Dir, "locks_max", limit)
 	}
 	return nil
 }

@@ -133,7 +133,7 @@ func (w *Waltz) startArchiver(ctx context.Context) (err error) {
 	w.archiver, err = archiver.Start(ctx, archiver.Options{
 		Address: address, Open: w.o.Server.OpenArchive, Metadata: w.folder.metadata, Logger: w.o.Logger,
 		Transport: waltz.Transport{Addresses: []string{"embedded"}, Dial: w.Dial},
-		Writer:    &w.writer, Lock: writerlock.New(w.folder.metadata, w.o.Dir), Edition: w.o.Edition,
+		Writer:    &w.writer, Lock: writerlock.New(w.folder.metadata, w.o.Dir),
 		PruneAfter: w.o.PruneAfter, Cluster: w.cluster, HasEarlier: len(w.folder.retention.Earlier) > 0,
 	})
 	return err

@@ -3,7 +3,7 @@
 // and [sinks] run them when they open.
 //
 // They are separate from the application's own migrations, with their own version table
-// (waltz_schema_version) and their own lock (waltz_schema_lock). A [Program] runs both in order.
+// (waltz_migrations) and their own lock (waltz_schema_lock). A [Program] runs both in order.
 //
 // There are three ways to run the migrations. Choose one for each database, and run
 // it before the application's own migrations.
@@ -35,13 +35,8 @@
 // [Migrator.Up] needs a user who may create tables and has the rights of the applier
 // on them. The applier itself needs no DDL rights, with applier.MigrateCheck, or with
 // MigrateAuto if the schema is up to date. [Migrator.Check] and [Migrator.Status]
-// don't need them either. These rights are enough on PostgreSQL:
-//
-//	GRANT USAGE ON SCHEMA public TO applier;
-//	GRANT SELECT, INSERT, UPDATE, DELETE ON waltz_high_water_marks, waltz_keys, waltz_dead_letters, waltz_view_kinds TO applier;
-//	GRANT SELECT ON waltz_schema_version TO applier;
-//
-// On MySQL and MariaDB, these are enough:
+// don't need them either. The command "waltz migrate grants" prints the rights
+// that it needs. On MySQL and MariaDB, these are enough:
 //
 //	GRANT SELECT, INSERT, UPDATE, DELETE ON app.* TO applier;
 //
@@ -56,17 +51,9 @@
 // same for all programs that use the tables. On MySQL and MariaDB, the tables are in
 // the database that the address names.
 //
-// # Services and sinks
-//
-// The tables of services have their own migrations ([Options.Services]) and their own version table
-// (waltz_services_version). So has the table waltz_sinks ([Options.Sinks], waltz_sinks_version), and
-// the optional tables waltz_heartbeats and waltz_service_copies ([Options.Heartbeats], waltz_heartbeats_version), and the
-// optional table waltz_view_kinds ([Options.Kinds], waltz_kinds_version). A
-// program can therefore share a database with a newer one of another sort. The command
-// "waltz migrate grants" prints the privileges for all of these tables.
-//
 // # Versions
 //
+// Programs with contexts, services and sinks share one line of migrations, and need all of its tables.
 // The schema is never downgraded. If it is newer than this version of the module, all
 // methods that need it return an error, because its columns may have another meaning.
 //

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Format is the form in which SQL is written.
@@ -90,17 +92,18 @@ func (m *Migrator) createVersions() string {
 	return "CREATE TABLE IF NOT EXISTS " + m.table + " " + versionColumns[m.dialect]
 }
 
-// insertVersion returns the statement that records a migration. goose needs a row
-// with version 0 first.
-func (m *Migrator) insertVersion(version int64) string {
-	return fmt.Sprintf("INSERT INTO %s (version_id, is_applied) VALUES (%d, true)", m.table, version)
+// insertVersions returns the statement that records migrations. goose needs a row with version 0.
+func (m *Migrator) insertVersions(versions ...int64) string {
+	rows := xslices.Join(versions, ", ", func(version int64) string { return fmt.Sprintf("(%d, true)", version) })
+	return "INSERT INTO " + m.table + " (version_id, is_applied) VALUES " + rows
 }
 
-// record returns the statements that record a version as goose would. It does no harm
-// if a version is recorded twice.
+// record returns the statements that record a version as goose would. It does no harm if a version is recorded
+// twice. A database of an earlier release has no version table yet, whichever file it gets first.
 func (m *Migrator) record(version int64) string {
+	versions := []int64{version}
 	if version == 1 {
-		return m.createVersions() + ";\n" + m.insertVersion(0) + ";\n" + m.insertVersion(1) + ";\n"
+		versions = []int64{0, 1}
 	}
-	return m.insertVersion(version) + ";\n"
+	return m.createVersions() + ";\n" + m.insertVersions(versions...) + ";\n"
 }

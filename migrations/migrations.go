@@ -9,15 +9,17 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
-//go:embed sqlite/*.sql postgres/*.sql mysql/*.sql sinks/*/*.sql service/*/*.sql heartbeats/*/*.sql kinds/*/*.sql
+//go:embed sqlite/*.sql postgres/*.sql mysql/*.sql
 var files embed.FS
 
 // Dialect is a kind of database.
@@ -32,38 +34,23 @@ const (
 
 // The names of the tables that this package itself needs.
 const (
-	VersionTable = "waltz_schema_version"
+	VersionTable = "waltz_migrations"
 	LockTable    = "waltz_schema_lock"
+	// FormerVersionTable has the versions up to 5 in a database of an earlier release. It stays unchanged, so that
+	// the processes of 0.9.0 still start there.
+	FormerVersionTable = "waltz_schema_version"
 )
 
-// The version tables of the registry of sinks, of the tables of services, of the heartbeats, and of the kinds of views.
-const (
-	SinksVersionTable      = "waltz_sinks_version"
-	ServicesVersionTable   = "waltz_services_version"
-	HeartbeatsVersionTable = "waltz_heartbeats_version"
-	KindsVersionTable      = "waltz_kinds_version"
-)
+// Inspectable is the oldest version of the schema that the status and the operator's commands can read.
+const Inspectable = 5
+
+// allTables is the migration that only creates the tables which are missing. It can be repeated.
+const allTables = 6
 
 // Options of a migrator. The zero value works.
 type Options struct {
-	// Logger gets a line for each migration that was applied. Default: no logging.
+	// Logger gets a line at the level debug for each migration that was applied. Default slog.Default().
 	Logger *slog.Logger
-
-	// Sinks selects the migrations of waltz_sinks, the registry of sinks. They have versions of their
-	// own, so they never affect an applier. Default: the migrations of the tables that appliers need.
-	Sinks bool
-
-	// Services selects the migrations of the tables that package applier/service adds to those of an
-	// applier. They have versions of their own, too. It can't be set together with Sinks.
-	Services bool
-
-	// Heartbeats selects the migrations of waltz_heartbeats, in which services and sinks tell "waltz status"
-	// that they run. They also work without that table. It can't be set together with Sinks or Services.
-	Heartbeats bool
-
-	// Kinds selects the migrations of waltz_view_kinds, in which a view with handlers remembers the kinds that
-	// it handles and skips. It also works without that table. It can't be set together with another selection.
-	Kinds bool
 }
 
 // Migrator migrates one database. Use [New] to make one. Its methods may be called
@@ -90,31 +77,13 @@ type Migration struct {
 type SchemaError struct {
 	Database, Known int64 // versions
 	Pending         []Migration
-
-	table  string // has the versions
-	hidden bool   // the version table may exist, but the user has no right to see it
 }
 
 func (e *SchemaError) Error() string {
-	what, remedy, table := "Waltz's tables", `run "waltz migrate up", or open with MigrateAuto`, VersionTable
-	switch e.table {
-	case SinksVersionTable:
-		what, remedy, table = "the registry of sinks", `run "waltz migrate up --sinks"`, e.table
-	case ServicesVersionTable:
-		what, remedy, table = "the tables of services", `run "waltz migrate up --services"`, e.table
-	case HeartbeatsVersionTable:
-		what, remedy, table = "the heartbeats", `run "waltz migrate up --heartbeats"`, e.table
-	case KindsVersionTable:
-		what, remedy, table = "the kinds of views", `run "waltz migrate up --kinds"`, e.table
-	}
 	if e.Database > e.Known {
-		return fmt.Sprintf("the schema of %s is at version %d, newer than the %d that this program knows: upgrade the program, because a schema is never downgraded", what, e.Database, e.Known)
+		return fmt.Sprintf("the schema of Waltz's tables is at version %d, newer than the %d that this program knows: upgrade the program, because a schema is never downgraded", e.Database, e.Known)
 	}
-	text := fmt.Sprintf("the schema of %s is at version %d of %d, pending: %s: %s", what, e.Database, e.Known, e.names(), remedy)
-	if e.hidden {
-		text += "; if that was done, give this user the right SELECT on " + table
-	}
-	return text
+	return fmt.Sprintf("the schema of Waltz's tables is at version %d of %d, or this user can't see all of them; pending: %s: %s", e.Database, e.Known, e.names(), viewstate.OwnerRemedy)
 }
 
 func (e *SchemaError) names() string {
@@ -126,29 +95,11 @@ func New(db *sql.DB, dialect Dialect, o Options) (*Migrator, error) {
 	if dialect != SQLite && dialect != Postgres && dialect != MySQL {
 		return nil, fmt.Errorf("migrations: unknown dialect %q: want sqlite, postgres or mysql", dialect)
 	}
-	folder, table := string(dialect), VersionTable
-	switch {
-	case o.Sinks && o.Services:
-		return nil, errors.New("migrations: Sinks and Services are both set: use a migrator for each")
-	case o.Heartbeats && (o.Sinks || o.Services):
-		return nil, errors.New("migrations: Heartbeats is set together with Sinks or Services: use a migrator for each")
-	case o.Kinds && (o.Sinks || o.Services || o.Heartbeats):
-		return nil, errors.New("migrations: Kinds is set together with Sinks, Services or Heartbeats: use a migrator for each")
-	case o.Kinds:
-		folder, table = "kinds/"+folder, KindsVersionTable
-	case o.Heartbeats:
-		folder, table = "heartbeats/"+folder, HeartbeatsVersionTable
-	case o.Sinks:
-		folder, table = "sinks/"+folder, SinksVersionTable
-	case o.Services:
-		folder, table = "service/"+folder, ServicesVersionTable
-	}
-	sub, err := fs.Sub(files, folder)
+	sub, err := fs.Sub(files, string(dialect))
 	if err != nil {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}
-	m := &Migrator{db: db, dialect: dialect, log: o.Logger, table: table, files: sub, lease: lockLease}
-	m.log = cmp.Or(m.log, slog.New(slog.DiscardHandler))
+	m := &Migrator{db: db, dialect: dialect, log: cmp.Or(o.Logger, slog.Default()), table: VersionTable, files: sub, lease: lockLease}
 	p, err := m.provider()
 	if err != nil {
 		return nil, err
@@ -195,7 +146,7 @@ func (m *Migrator) Up(ctx context.Context) ([]Migration, error) {
 		err = nil
 	}
 	if e, is := errors.AsType[*SchemaError](before); is && err != nil && len(done) == 0 {
-		err = fmt.Errorf("%w; pending: %s", err, e.names())
+		err = fmt.Errorf("%w; pending: %s; if this user may not migrate: %s", err, e.names(), viewstate.OwnerRemedy)
 	}
 	return done, err
 }
@@ -217,7 +168,7 @@ func (m *Migrator) up(ctx context.Context) ([]Migration, error) {
 	if err := m.createVersionTable(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.forgetPending(ctx); err != nil {
+	if err := m.alignVersions(ctx); err != nil {
 		return nil, err
 	}
 	p, err := m.provider()
@@ -235,7 +186,7 @@ func (m *Migrator) up(ctx context.Context) ([]Migration, error) {
 	var done []Migration
 	for _, r := range results {
 		done = append(done, Migration{r.Source.Version, r.Source.Path, true})
-		m.log.Info("migration applied", "file", r.Source.Path, "took", r.Duration)
+		m.log.Debug("migration applied", "file", r.Source.Path, "took", r.Duration)
 	}
 	return done, err
 }
@@ -250,7 +201,7 @@ func (m *Migrator) createVersionTable(ctx context.Context) error {
 	var rows int
 	err := m.db.QueryRowContext(ctx, "SELECT count(*) FROM "+m.table).Scan(&rows)
 	if err == nil && rows == 0 {
-		_, err = m.db.ExecContext(ctx, m.insertVersion(0))
+		_, err = m.db.ExecContext(ctx, m.insertVersions(0))
 	}
 	if err != nil {
 		return fmt.Errorf("migrations: first row of %s: %w", m.table, err)
@@ -258,18 +209,27 @@ func (m *Migrator) createVersionTable(ctx context.Context) error {
 	return nil
 }
 
-// forgetPending deletes the rows of migrations that are pending again, so that goose
-// repeats them.
-func (m *Migrator) forgetPending(ctx context.Context) error {
-	if m.repeatable() == nil {
-		return nil
-	}
-	version, err := m.Version(ctx)
+// alignVersions makes the version table, which is all that goose reads, agree with [Migrator.applied]. It adopts the
+// rows of the former version table, and deletes those of migrations that are pending again.
+func (m *Migrator) alignVersions(ctx context.Context) error {
+	applied, err := m.applied(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := m.db.ExecContext(ctx, fmt.Sprintf("DELETE FROM %s WHERE id > 0 AND version_id > %d", m.table, version)); err != nil {
-		return fmt.Errorf("migrations: write %s: %w", m.table, err)
+	recorded, err := m.versionsIn(ctx, m.table)
+	if err != nil {
+		return err
+	}
+
+	statements := []string{fmt.Sprintf("DELETE FROM %s WHERE id > 0 AND version_id > %d", m.table, latest(applied))}
+	adopted := slices.DeleteFunc(applied, func(version int64) bool { return slices.Contains(recorded, version) })
+	if len(adopted) > 0 {
+		statements = append(statements, m.insertVersions(adopted...))
+	}
+	for _, statement := range statements {
+		if _, err := m.db.ExecContext(ctx, statement); err != nil {
+			return fmt.Errorf("migrations: write %s: %w", m.table, err)
+		}
 	}
 	return nil
 }

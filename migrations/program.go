@@ -27,13 +27,13 @@ type Program struct {
 	// VersionTable is where goose records the program's migrations. Default goose_db_version.
 	VersionTable string
 	// GoMigrations says whether the migrations in Go are this program's. Those are the ones that functions such as
-	// goose.AddMigrationContext have registered, for the whole executable. Default [WarnOfRegistered].
+	// goose.AddMigrationContext have registered, for the whole executable. Default [RunNewRegistered].
 	GoMigrations GoMigrations
-	// Logger gets the warnings of Up and Check. Default slog.Default().
+	// Logger is the [Options.Logger] of Waltz's migrations.
 	Logger *slog.Logger
 }
 
-// Up creates or updates Waltz's tables, with the optional ones for heartbeats and kinds, and then the program's.
+// Up creates or updates Waltz's tables, and then the program's.
 // Several processes may call it at the same time.
 func (p Program) Up(ctx context.Context, db *sql.DB) error {
 	own, err := p.provider(db)
@@ -41,14 +41,12 @@ func (p Program) Up(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 
-	var m *Migrator
-	for _, o := range []Options{{}, {Heartbeats: true}, {Kinds: true}} {
-		if m, err = New(db, p.Dialect, o); err != nil {
-			return err
-		}
-		if _, err := m.Up(ctx); err != nil {
-			return err
-		}
+	m, err := New(db, p.Dialect, Options{Logger: p.Logger})
+	if err != nil {
+		return err
+	}
+	if _, err := m.Up(ctx); err != nil {
+		return err
 	}
 
 	return m.While(ctx, func(ctx context.Context) error {
@@ -102,11 +100,6 @@ func (p Program) Check(ctx context.Context, db *sql.DB) error {
 	if pending {
 		return namePending(ctx, own)
 	}
-
-	// No file is pending, so none can pass a migration in Go. An error must not stop a program that has served.
-	if err := p.checkLeftOut(ctx, db, own); err != nil {
-		cmp.Or(p.Logger, slog.Default()).Warn("migrations in Go may be left out", "error", err)
-	}
 	return nil
 }
 
@@ -125,8 +118,8 @@ func (p Program) provider(db *sql.DB) (*goose.Provider, error) {
 	if p.Files == nil {
 		return nil, errors.New("migrations: Program.Files is nil: want the program's SQL files")
 	}
-	if p.GoMigrations < WarnOfRegistered || p.GoMigrations > SkipRegistered {
-		return nil, fmt.Errorf("migrations: Program.GoMigrations is %d: want WarnOfRegistered, RunRegistered or SkipRegistered", p.GoMigrations)
+	if p.GoMigrations < RunNewRegistered || p.GoMigrations > SkipRegistered {
+		return nil, fmt.Errorf("migrations: Program.GoMigrations is %d: want RunNewRegistered, RunRegistered or SkipRegistered", p.GoMigrations)
 	}
 
 	folder := cmp.Or(p.Folder, ".")
@@ -135,9 +128,12 @@ func (p Program) provider(db *sql.DB) (*goose.Provider, error) {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}
 
-	own, err := newProvider(db, p.Dialect, files, p.versionTable(), p.GoMigrations == RunRegistered)
+	own, err := newProvider(db, p.Dialect, files, p.versionTable(), p.GoMigrations != SkipRegistered)
 	if errors.Is(err, goose.ErrNoMigrations) {
 		return nil, fmt.Errorf("%w in the folder %q of Program.Files: want files with names such as 00001_items.sql", err, folder)
+	}
+	if err != nil && p.GoMigrations != SkipRegistered {
+		return nil, fmt.Errorf("%w; if a migration in Go belongs to another program, set Program.GoMigrations to migrations.SkipRegistered", err)
 	}
 	return own, err
 }

@@ -1,10 +1,10 @@
 package migrations
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
@@ -21,12 +21,15 @@ func (m *Migrator) Status(ctx context.Context) ([]Migration, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := make([]Migration, len(m.known))
-	for i, k := range m.known {
-		out[i] = k
-		out[i].Applied = applied[k.Version]
+	return m.status(applied), nil
+}
+
+func (m *Migrator) status(applied []int64) []Migration {
+	all := slices.Clone(m.known)
+	for i := range all {
+		all[i].Applied = slices.Contains(applied, all[i].Version)
 	}
-	return out, nil
+	return all
 }
 
 // HasPending reports whether migrations are pending. Use it in a readiness check.
@@ -38,34 +41,21 @@ func (m *Migrator) HasPending(ctx context.Context) (bool, error) {
 // Version returns the version of the database's schema, or 0 if there is none.
 func (m *Migrator) Version(ctx context.Context) (int64, error) {
 	applied, err := m.applied(ctx)
-	if err != nil {
-		return 0, err
-	}
-	latest := int64(0)
-	for v := range applied {
-		latest = max(latest, v)
-	}
-	return latest, nil
+	return latest(applied), err
 }
+
+func latest(versions []int64) int64 { return slices.Max(append([]int64{0}, versions...)) }
 
 // Check returns a [*SchemaError] if the schema is older or newer than the one that this
 // module needs. It changes nothing.
 func (m *Migrator) Check(ctx context.Context) error {
-	version, err := m.Version(ctx)
+	applied, err := m.applied(ctx)
 	if err != nil {
 		return err
 	}
-	status, err := m.Status(ctx)
-	if err != nil {
-		return err
-	}
-	e := &SchemaError{Database: version, Known: m.Known(), table: m.table, hidden: version == 0 && m.dialect == MySQL}
-	for _, s := range status {
-		if !s.Applied {
-			e.Pending = append(e.Pending, s)
-		}
-	}
-	if version > e.Known || len(e.Pending) > 0 {
+	e := &SchemaError{Database: latest(applied), Known: m.Known()}
+	e.Pending = slices.DeleteFunc(m.status(applied), func(s Migration) bool { return s.Applied })
+	if e.Database > e.Known || len(e.Pending) > 0 {
 		return e
 	}
 	return nil
@@ -91,10 +81,10 @@ var find = map[Dialect]string{
 // leads to a table in another schema than the first one. Otherwise Up would create
 // new, empty tables in the first schema, and everything would be applied to the view
 // again.
-func (m *Migrator) exists(ctx context.Context) (bool, error) {
+func (m *Migrator) exists(ctx context.Context, table string) (bool, error) {
 	var current, found string
-	if err := m.db.QueryRowContext(ctx, fmt.Sprintf(find[m.dialect], m.table)).Scan(&current, &found); err != nil {
-		return false, fmt.Errorf("migrations: look for %s: %w", m.table, err)
+	if err := m.db.QueryRowContext(ctx, fmt.Sprintf(find[m.dialect], table)).Scan(&current, &found); err != nil {
+		return false, fmt.Errorf("migrations: look for %s: %w", table, err)
 	}
 	switch {
 	case current == "" && m.dialect == Postgres:
@@ -103,49 +93,53 @@ func (m *Migrator) exists(ctx context.Context) (bool, error) {
 		return false, errors.New("migrations: there is no database for the tables: add its name to the address")
 	case found != "" && found != current:
 		return false, fmt.Errorf("migrations: %s is in schema %s, but new tables would be created in %s: connect with search_path=%s to use the existing tables, or with search_path=%s to create new ones",
-			m.table, found, current, found, current)
+			table, found, current, found, current)
 	}
 	return found != "", nil
 }
 
-// applied returns the versions in the version table. Unlike goose, it does not create this
-// table.
-func (m *Migrator) applied(ctx context.Context) (map[int64]bool, error) {
-	if there, err := m.exists(ctx); err != nil || !there {
-		return nil, err
+// applied returns the versions that the database has. Unlike goose, it does not create the version table. If
+// somebody has dropped a table of the migration allTables, that migration is pending again.
+func (m *Migrator) applied(ctx context.Context) ([]int64, error) {
+	applied, err := m.versionsIn(ctx, m.table)
+	if !slices.Contains(applied, 1) {
+		former, failed := m.versionsIn(ctx, FormerVersionTable)
+		if len(former) == 0 { // otherwise a role whose grants are older than the version table can still inspect
+			return applied, cmp.Or(err, failed)
+		}
+		applied = append(former, applied...)
 	}
-	applied := make(map[int64]bool)
-	var v int64
-	query := "SELECT version_id FROM " + m.table + " WHERE version_id > 0"
-	if err := sqltable.Each(ctx, sqltable.Standard(m.db), query, nil, []any{&v}, func() { applied[v] = true }); err != nil {
-		return nil, fmt.Errorf("migrations: read %s: %w", m.table, err)
-	}
-	if m.repeatable() == nil {
+	if !slices.Contains(applied, allTables) {
 		return applied, nil
 	}
+
 	complete, err := m.hasTables(ctx)
 	if !complete {
-		maps.DeleteFunc(applied, func(version int64, _ bool) bool { return version <= m.Known() })
+		applied = slices.DeleteFunc(applied, func(version int64) bool { return version == allTables })
 	}
 	return applied, err
 }
 
-// repeatable returns the tables of migrations that can be repeated. If somebody has dropped one of
-// these tables, the migrations are pending again.
-func (m *Migrator) repeatable() []string {
-	return map[string][]string{
-		ServicesVersionTable:   viewstate.ServiceTables(),
-		HeartbeatsVersionTable: {heartbeat.Table, viewstate.CopiesTable},
-		KindsVersionTable:      {viewstate.ViewKindsTable},
-	}[m.table]
+// versionsIn returns the rows of a version table, or none if there is no such table.
+func (m *Migrator) versionsIn(ctx context.Context, table string) (all []int64, _ error) {
+	if there, err := m.exists(ctx, table); err != nil || !there {
+		return nil, err
+	}
+	var v int64
+	query := "SELECT version_id FROM " + table + " ORDER BY version_id"
+	if err := sqltable.Each(ctx, sqltable.Standard(m.db), query, nil, []any{&v}, func() { all = append(all, v) }); err != nil {
+		return nil, fmt.Errorf("migrations: read %s: %w; if a privilege is missing: %s", table, err, viewstate.OwnerRemedy)
+	}
+	return all, nil
 }
 
-// hasTables reports whether the database has all tables of repeatable migrations.
+// hasTables reports whether the database has all tables of the migration allTables.
 func (m *Migrator) hasTables(ctx context.Context) (bool, error) {
 	existing, err := sqlcatalog.On(sqltable.Standard(m.db), sqldialect.Of(m.dialect)).Relations(ctx)
 	if err != nil {
 		return false, fmt.Errorf("migrations: %w", err)
 	}
 	missing := func(table string) bool { return !slices.Contains(existing, sqlcatalog.Relation{Name: table}) }
-	return !slices.ContainsFunc(m.repeatable(), missing), nil
+	all := append(viewstate.ServiceTables(), viewstate.ViewKindsTable, heartbeat.Table, viewstate.CopiesTable, viewstate.SinksTable, programsTable)
+	return !slices.ContainsFunc(all, missing), nil
 }

@@ -4,7 +4,6 @@ name: waltz
 
 x-waltz: &waltz
   build: { context: .., dockerfile: packaging/Dockerfile }
-  environment: { WALTZ_EDITION: "2" }
   restart: on-failure
 
 services:

@@ -38,7 +38,7 @@ func (l *Log) newArchiveDuty(n *node) *archiveDuty {
 	transport.Close = nil
 	return &archiveDuty{cancel: func() {}, o: archiver.Options{
 		Open: l.options.Server.OpenArchive, Metadata: l.metadata, Transport: transport, Logger: l.options.Logger, Lock: lock,
-		Writer: &archive.LocalWriter{Guest: l.options.Guest}, PruneAfter: l.parameters.archive.PruneAfter, Cluster: l.cluster, Edition: l.options.Edition,
+		Writer: &archive.LocalWriter{Guest: l.options.Guest}, PruneAfter: l.parameters.archive.PruneAfter, Cluster: l.cluster,
 		EndsAt: n.storage.EndsAt,
 	}}
 }

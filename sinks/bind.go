@@ -92,7 +92,7 @@ func (src *captureSource) bind(c *capture.Catalog, version int, invalid ...bindi
 	}
 	b := &captured.Bound{Database: bound.binding.Database, Layout: bound.layout(bound.dialect, 1)}
 	b.Check = bound.checkRunning
-	if src.selects.Isolates() { // what only edition 1 has accepted must be refused, and not break
+	if src.selects.Isolates() {
 		b.Views = src.selects.Digests()
 	}
 	b.Invalid = bound.binding.Invalid

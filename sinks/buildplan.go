@@ -42,9 +42,6 @@ type BuildPlan struct {
 	Instances string   `json:"instances"`
 	WayBack   string   `json:"way_back"`
 	Unchecked []string `json:"unchecked,omitempty"` // what can still make the build fail
-
-	EditionChanges      []string `json:"edition_changes,omitempty"` // see [Sink.EditionChanges]
-	EditionNeedsRebuild bool     `json:"edition_needs_rebuild"`     // adding edition: 2 would change the tables
 }
 
 // PlanBuild runs the checks of [Sink.Build], or of [Sink.Rebuild] for a captured sink, and changes nothing. If it
@@ -52,8 +49,7 @@ type BuildPlan struct {
 //
 // The error says why the build would be refused, or why it can't be checked. The plan then has what was found so far.
 func (s *Sink) PlanBuild(ctx context.Context, connect func() (*waltz.Client, error), o BuildOptions) (BuildPlan, error) {
-	plan := BuildPlan{Sink: s.Name(), Tables: s.Tables(), EditionChanges: s.EditionChanges()}
-	plan.EditionNeedsRebuild = !s.spec.file.SecondEdition() && len(s.spec.rules.DecimalChoices) > 0
+	plan := BuildPlan{Sink: s.Name(), Tables: s.Tables()}
 	plan.Unchecked = []string{"whether the rules and SELECTs work on all data", "the privileges to change tables and views", "objects of readers, other than views that read the sink directly"}
 	err := s.source.planBuild(ctx, connect, o, &plan)
 	if err != nil || len(plan.DroppedVersions) == 0 {

@@ -113,7 +113,7 @@ func (p *buildPlanner) noteSkippedKinds(ctx context.Context) {
 		}
 	}
 	slices.Sort(names)
-	note := "whether kinds without a rule take locks: edition 2 then refuses for=decision, until each has a rule or is in source.ignore"
+	note := "whether kinds without a rule take locks: for=decision is then refused, until each has a rule or is in source.ignore"
 	if len(names) > 0 {
 		note += "; the log names " + strings.Join(names, ", ")
 	}
@@ -194,10 +194,8 @@ func (p *buildPlanner) explain(ctx context.Context, shown registry.Version) erro
 	switch {
 	case registry.Written(shown.Version) != registry.Written(rules.Version):
 		p.plan.Reason = fmt.Sprintf("the file has version %d, and readers see version %d", rules.Version, shown.Version)
-	case changed && shown.Fingerprint == p.next.firstEditionFingerprint():
-		p.plan.Reason = "edition 2 changes the type of " + strings.Join(rules.DecimalChoices, ", ") + " from text to decimal"
 	case changed:
-		p.plan.Reason = "the rules have changed"
+		p.plan.Reason = strings.Join(append([]string{"the rules have changed"}, rules.FormerTexts()...), "; ")
 	case unfit != nil:
 		p.plan.Reason = unfit.Error()
 	case edit.rebuilds(p.options):

@@ -87,7 +87,7 @@ func (db database) patiently(ctx context.Context, change func(r *registry.Regist
 
 // logger returns an applier's logger, or else that of the options.
 func (db database) logger(ofApplier *slog.Logger) *slog.Logger {
-	return cmp.Or(ofApplier, db.log, slog.New(slog.DiscardHandler))
+	return cmp.Or(ofApplier, db.log, slog.Default())
 }
 
 func (db database) waiter(log *slog.Logger) *waiter {

@@ -2,7 +2,6 @@
 // tables, as a YAML file says. No Go code is needed. Most programs that only read the log start
 // here. Those that decide and append start with package [applier/service].
 //
-//	edition: 2
 //	sink: balances
 //	source:
 //	  log: waltz://127.0.0.1:7171

@@ -4,38 +4,21 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"time"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
-	"github.com/waltz-log/waltz/sinks/internal/registry"
 )
-
-// createMax is how long a start waits to create the table of heartbeats.
-const createMax = 10 * time.Second
 
 // errSeeOutput replaces the error with which a sink has ended, because that may quote its file or a row.
 var errSeeOutput = errors.New("see its log output")
 
-// createHeartbeats creates their table, if the sink may. If that fails, the writer warns.
-func (s *spec) createHeartbeats(ctx context.Context) {
-	if s.external() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, createMax)
-	defer cancel()
-	_ = s.db.withRegistry(func(r *registry.Registry) error { return r.CreateHeartbeats(ctx) })
-}
-
 // withHeartbeat writes heartbeats while run is under way. describe adds to each. Those of a captured sink
 // have the version 0, because its process outlives its versions.
 func (s *spec) withHeartbeat(ctx context.Context, o applier.Options, describe func(context.Context, *heartbeat.State), run func(context.Context, *heartbeat.Writer) error) error {
-	s.createHeartbeats(ctx)
 	d, err := s.db.dialect()
 	if err != nil {
 		return err
@@ -50,9 +33,9 @@ func (s *spec) withHeartbeat(ctx context.Context, o applier.Options, describe fu
 	}
 	board := new(retry.Board)
 	w := heartbeat.Start(heartbeat.Options{
-		Subject: subject, Instance: o.Instance, DB: pool, Dialect: d, Board: board, Logger: s.db.waiter(o.Logger).log,
+		Subject: subject, Instance: o.Instance, DB: pool, OwnsDB: true, Dialect: d, Board: board, Logger: s.db.waiter(o.Logger).log,
 		State: func(ctx context.Context) heartbeat.State {
-			state := heartbeat.State{Release: version.Own().Release, Edition: max(edition.First, int(s.file.Edition.Value)), Filling: s.live.filling.Load()}
+			state := heartbeat.State{Release: version.Own().Release, Filling: s.live.filling.Load()}
 			describe(ctx, &state)
 			return state
 		},

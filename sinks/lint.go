@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/peer"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -43,8 +43,8 @@ func (l linter) compile() (selects *binding.File) {
 // checkValues reports values of the file that would only be found when the sink starts.
 func (l linter) checkValues() {
 	f := &l.file
-	if number := f.Edition; number.Given && (number.Value < edition.First || number.Value > edition.Latest) {
-		l.list.Add(number.At, yamlfile.CodeType, "edition %d is unknown to this release of Waltz: write edition: %d", number.Value, edition.Latest)
+	if number := f.Edition; number.Given && number.Value != peer.Edition {
+		l.list.Add(number.At, yamlfile.CodeType, "%s", peer.EditionAdvice)
 	}
 	if _, err := parseBytes(f.Batch.Bytes.Value); err != nil && f.Batch.Bytes.Value != "" {
 		l.list.Add(f.Batch.Bytes.At, yamlfile.CodeType, "bytes: %s", err)

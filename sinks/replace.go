@@ -49,7 +49,7 @@ func (s *Sink) CheckFit(ctx context.Context, log *waltz.Client, v *Version) erro
 func planReplacement(ctx context.Context, s *spec, log *waltz.Client, o BuildOptions) (replacement, error) {
 	var r *replacer
 	err := s.db.withRegistry(func(opened *registry.Registry) error {
-		if err := opened.Migrate(ctx, s.layout(opened.Dialect, log.Partitions())); err != nil {
+		if err := opened.Migrate(ctx); err != nil {
 			return err
 		}
 		r = newReplacer(s, opened, log, o)

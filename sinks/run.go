@@ -34,7 +34,6 @@ const pauseEvery = time.Second
 // source.capture. The log must be that of [applier.FromClient] or [Share]. Mistakes of the file and of the
 // source's set-up end Run at its start. Later it retries, and [Sink.CaptureStatus] says why.
 func (s *Sink) Run(ctx context.Context, log applier.Log, o applier.Options, opened func(View)) error {
-	s.logEdition(o.Logger)
 	return s.source.run(ctx, log, o, opened)
 }
 
@@ -65,7 +64,7 @@ func (r runner) run(ctx context.Context, opened func(View)) error {
 }
 
 func (r runner) apply(ctx context.Context, opened func(tables.Applier)) error {
-	r.given.Retired = r.replaced
+	r.given.Internal.Retired = r.replaced
 	l := r.layout(r.registry.Dialect, r.log.Partitions())
 	m := r.maintainer(l, r.log, r.db.waiter(r.given.Logger))
 	var v tables.Applier

@@ -43,7 +43,7 @@ type Options struct {
 	// Meter adds up the time that the parts of the sink take, for benchmarks. Default: none.
 	Meter *Meter
 
-	// Logger gets warnings about readers, such as whose transaction a promotion waits for. Default: no logging.
+	// Logger gets warnings about readers, such as whose transaction a promotion waits for. Default slog.Default().
 	Logger *slog.Logger
 }
 
@@ -221,7 +221,7 @@ func (s *Sink) Migration(partitions int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return registry.Migration(l)
+	return registry.Migration(l), nil
 }
 
 // Plan returns the SQL statements that create the sink's tables in its database, and the views

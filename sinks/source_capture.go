@@ -34,14 +34,12 @@ type captureConfig struct {
 	owned    bool   // the sink runs the capturer
 	selects  *binding.File
 	digest   string // identifies the views, as the file has them
-	roomy    bool   // see [captured.Store.Roomy]
 }
 
 // store returns what a sink's database has about the capture.
 func (c captureConfig) store(r *registry.Registry, sink string) *captured.Store {
 	store := captured.NewStore(r, sink)
 	store.Views = c.digest
-	store.Roomy = c.roomy
 	return store
 }
 
@@ -76,7 +74,6 @@ func newCaptureSource(s *spec, selects *binding.File) *captureSource {
 		postgres: cmp.Or(s.options.Postgres, s.file.Source.Postgres.Value),
 		owned:    s.file.Source.Capture.Value == "",
 		selects:  selects,
-		roomy:    s.file.SecondEdition(),
 		digest:   hex.EncodeToString(h.Sum(nil)[:16]),
 	}}
 }

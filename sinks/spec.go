@@ -58,7 +58,6 @@ type live struct {
 	monitor  captured.Monitor
 	capturer atomic.Pointer[capturer.Capturer] // nil until it is made
 
-	editionLogged  atomic.Bool
 	resultsChecked atomic.Bool
 	filling        atomic.Bool // see [maintain.Maintainer.Filling]
 }
@@ -143,7 +142,7 @@ func (s *spec) maintainer(l tables.Layout, log applier.Log, w *waiter) *maintain
 // applierOptions returns o with the options that the file decides.
 func (s *spec) applierOptions(o applier.Options) applier.Options {
 	f := &s.file
-	o = o.Hosted()
+	o.Internal.Hosted = true
 	o.NoPipeline = true // a batch has few statements, and each error must name its table
 	o.Name, o.Version, o.NoKeys = s.rules.Name, s.rules.Version, true
 	o.Policy = map[string]applier.Policy{

@@ -72,9 +72,10 @@ type VerifyOptions struct {
 	Sample int
 	// Progress is called now and then with a line that says how far the work is. Default: none.
 	Progress func(line string)
-	// Record stores the verdict with the tables. After a check has found something wrong, waltz status is bad until
-	// that check passes in a recorded verification of all rows, or its tables are built again. Default: only read.
-	Record bool
+	// NoRecord keeps the verdict from being stored with the tables. By default it is, if the user may write there. After
+	// a check has found something wrong, waltz status is bad until that check passes in a verification of all rows, or
+	// its tables are built again.
+	NoRecord bool
 }
 
 const (
@@ -99,10 +100,10 @@ func (s *Sink) VerifyWith(ctx context.Context, client *waltz.Client, o VerifyOpt
 		o.Progress = func(string) {}
 	}
 	run := func() ([]Verified, error) { return s.source.verify(ctx, client, o, replayBytesMax) }
-	if o.Record {
-		return s.verifyAndRecord(ctx, run)
+	if o.NoRecord {
+		return run()
 	}
-	return run()
+	return s.verifyAndRecord(ctx, run)
 }
 
 func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyOptions, bytesMax int) ([]Verified, error) {

@@ -24,7 +24,7 @@ func (s *spec) verdictSubject() viewstate.View {
 	return viewstate.View{Name: s.rules.Name, Version: s.rules.Version}
 }
 
-// verifyAndRecord is [Sink.VerifyWith] with [VerifyOptions.Record].
+// verifyAndRecord is [Sink.VerifyWith] without [VerifyOptions.NoRecord].
 func (s *Sink) verifyAndRecord(ctx context.Context, verify func() ([]Verified, error)) (all []Verified, err error) {
 	current := s.spec
 	if !s.Captured() {
@@ -34,13 +34,13 @@ func (s *Sink) verifyAndRecord(ctx context.Context, verify func() ([]Verified, e
 	}
 
 	err = s.spec.db.withRegistry(func(r *registry.Registry) error {
-		_ = r.CreateHeartbeats(ctx) // if it fails, the error of Begin has the remedy
-		recording, err := verdicts.Begin(ctx, r.DB, r.Dialect, current.verdictSubject())
-		if err != nil {
-			return err
-		}
+		recording, unrecorded := verdicts.Begin(ctx, r.DB, r.Dialect, current.verdictSubject())
 		if all, err = verify(); err != nil {
 			return err
+		}
+		if unrecorded != nil {
+			s.spec.db.logger(nil).Warn("waltz status does not know this result", "sink", s.Name(), "error", unrecorded)
+			return nil
 		}
 
 		// The first check is about the position in the source, which the status judges itself.

@@ -48,7 +48,6 @@ func (s *Sink) OpenLog(ctx context.Context, log applier.Log, o applier.Options) 
 	if err := s.source.requireTables("so its tables change while it runs: call Sink.Run"); err != nil {
 		return nil, err
 	}
-	s.logEdition(o.Logger)
 	current, err := s.spec.current(ctx)
 	if err != nil {
 		return nil, err

@@ -110,7 +110,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
 	}
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.Remedies == (Remedies{}) {
 		o.Remedies = Remedies{
 			Records: "nothing to do if another replica is undamaged: the server repairs this one within a minute. Otherwise run waltz cluster status",

@@ -114,7 +114,7 @@ func (r *Runner[S]) stopTaking() (inFlight int) {
 	if !r.mu.closed {
 		r.mu.closed = true
 		close(r.closing)
-		r.o.Logger.Info("transaction context runner stops", "in_flight", len(r.mu.inFlight))
+		r.o.Logger.Debug("transaction context runner stops", "in_flight", len(r.mu.inFlight))
 		if len(r.mu.inFlight) == 0 {
 			r.retireLocked()
 		}

@@ -22,7 +22,7 @@ type Loss struct {
 // closed at the next one. Don't change the slice. The client also logs each loss.
 //
 // It compares what it has seen with the log after a broken stream or a change of the store session,
-// and in each call of [Client.HighWaterMark] or [Client.Ends]. Servers before 0.5.0 can't tell.
+// and in each call of [Client.HighWaterMark] or [Client.Ends].
 func (c *Client) Losses() (all []Loss, more <-chan struct{}) {
 	now := c.watcher.losses.Load()
 	return slices.Clip(now.all), now.more
@@ -100,7 +100,7 @@ func (w *watcher) leftLocked(left func(p int) bool) {
 // compare reports a loss if the log has not kept all points.
 func (w *watcher) compare(p Partition, c comparison, kept []ID) {
 	if len(kept) != len(c.points) {
-		return // an older server
+		return // it has not answered for them
 	}
 	w.comparing.Lock()
 	defer w.comparing.Unlock()

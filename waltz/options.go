@@ -62,7 +62,7 @@ type Options struct {
 
 	// Logger gets one line for each change: a connection is made or lost, a partition
 	// has no owner, a storage is full. It gets nothing for single transactions.
-	// Default: no logging.
+	// Default slog.Default().
 	Logger *slog.Logger
 	// Hooks are called when something happens, for metrics.
 	Hooks Hooks
@@ -80,6 +80,6 @@ func (o Options) filled() (Options, error) {
 	if o.Partitioner == nil {
 		o.Partitioner = HashPartitioner
 	}
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o, m.Err("client options")
 }

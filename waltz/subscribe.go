@@ -26,7 +26,7 @@ type SubscribeOptions struct {
 	// Headers, if not nil, leaves out the data of transactions with other headers.
 	Headers []Header
 	// OmitNone asks the server to send those other transactions all the same, without their
-	// data. An older server still omits them: see [Batch.Omitted].
+	// data.
 	OmitNone bool
 	// BufferBytes limits how much data waits for Next. At the limit, the server stops
 	// sending to this subscriber. Others don't notice. Default: [BufferBytesDefault].

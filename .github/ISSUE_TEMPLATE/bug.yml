@@ -38,7 +38,7 @@ body:
     attributes:
       label: Setup
       description: >-
-        Do you use transaction contexts, a sink or a declared service, and with which edition?
+        Do you use transaction contexts, a sink or a declared service?
         Is the log in PostgreSQL, in a folder or on a cluster? Which database has the tables, in which version, and behind which proxy?
     validations:
       required: true

@@ -170,7 +170,7 @@ func (s *suite[Tx, S]) setBack() {
 	for _, mode := range []applier.Mode{applier.ModeRace, applier.ModeLease} {
 		s.log = NewLog("log-1", 1)
 		o := s.options()
-		o.Name, o.Mode, o.LettersEvery = fmt.Sprintf("mode-%d", mode), mode, 10*time.Millisecond
+		o.Name, o.Mode, o.Internal.LettersEvery = fmt.Sprintf("mode-%d", mode), mode, 10*time.Millisecond
 		i := s.open(o).start()
 		i.wait(0, s.post(0, 10))
 		s.exec("DELETE FROM entries")

@@ -15,19 +15,6 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// guarded runs a test only on a driver that has the optional guards against failovers. An
-// application's own driver need not have them.
-func guarded[Tx, S any](prove func(*suite[Tx, S])) func(*suite[Tx, S]) {
-	return func(s *suite[Tx, S]) {
-		db := s.connect()
-		_, has := db.(driver.Invalidator)
-		require.NoError(s, db.Close())
-		if has {
-			prove(s)
-		}
-	}
-}
-
 // loseEverything makes the database as it was after the first Open.
 func (s *suite[Tx, S]) loseEverything() {
 	s.exec("DELETE FROM entries")

@@ -43,10 +43,10 @@ func guarantees[Tx, S any]() []guarantee[Tx, S] {
 		// Failovers.
 		{"a failover during a COMMIT skips nothing", s.failoverInCommit},
 		{"a view keeps its start when the database loses it", s.startIsLost},
-		{"a step fails if other letters are open than it expects", guarded(s.otherLetters)},
-		{"the row of another view is left alone, although it has the same number", guarded(s.numberOfAnother)},
-		{"EachKey waits for the keys that the database has lost", guarded(s.keysAfterFailover)},
-		{"a gap that was reported stops all instances, and later starts", guarded(s.reportedGap)},
+		{"a step fails if other letters are open than it expects", s.otherLetters},
+		{"the row of another view is left alone, although it has the same number", s.numberOfAnother},
+		{"EachKey waits for the keys that the database has lost", s.keysAfterFailover},
+		{"a gap that was reported stops all instances, and later starts", s.reportedGap},
 
 		// Errors.
 		{"one bad transaction among many stops just before it", s.poisonStops},

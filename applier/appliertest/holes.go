@@ -30,16 +30,12 @@ func (s *suite[Tx, S]) crossed() {
 	a, err := applier.Open(ctx, holedLog{s.log, waltz.Holes{{First: 0, Last: 2}}}, db, s.options(), s.handlers()...)
 	require.NoError(s, err)
 	s.Cleanup(func() { require.NoError(s, a.Close()) })
-	crosser, can := db.(driver.Crosser)
-	if !can {
-		s.Skip("the driver crosses no holes")
-	}
 	s.post(0, 10)
 	rows, err := db.Rows(ctx, "")
 	require.NoError(s, err)
 	for _, first := range []waltz.ID{1, 0} { // the consent to a part of the hole is not enough
 		require.ErrorIs(s, a.Run(ctx), waltz.ErrTrimmed)
-		require.NoError(s, crosser.Cross(ctx, rows[0].Ref, waltz.Hole{First: first, Last: 2}, "the operator"))
+		require.NoError(s, db.Cross(ctx, rows[0].Ref, waltz.Hole{First: first, Last: 2}, "the operator"))
 	}
 	i := (&instance[Tx, S]{Applier: a, s: s}).start()
 	s.eventually("the view has crossed the hole", func() bool { return s.mark(0) == 9 })

@@ -88,7 +88,7 @@ func (s *suite[Tx, S]) retry() {
 
 func (s *suite[Tx, S]) askedFor() {
 	o := s.options()
-	o.LettersEvery = 20 * time.Millisecond
+	o.Internal.LettersEvery = 20 * time.Millisecond
 	o.BatchTransactionsMax = 20 // Ask waits for the running batch, and a database may limit that wait
 	i := s.incomplete(o, 50, 10, 40)
 	tool := s.connect()
@@ -153,7 +153,7 @@ func (s *suite[Tx, S]) askedWhileNobodyRuns() {
 
 func (s *suite[Tx, S]) askedUnderLease() {
 	o := s.options()
-	o.Mode, o.LettersEvery, o.LeaseDuration = applier.ModeLease, 20*time.Millisecond, time.Minute
+	o.Mode, o.Internal.LettersEvery, o.LeaseDuration = applier.ModeLease, 20*time.Millisecond, time.Minute
 	i := s.incomplete(o, 50, 10)
 	other := s.open(o).start()
 	s.eventually("the other one stands by", func() bool { return other.Status()[0].State == applier.StateStandingBy })
@@ -344,7 +344,7 @@ func (s *suite[Tx, S]) retriesRace() {
 		dead = append(dead, id)
 	}
 	o := s.options()
-	o.LettersEvery = time.Millisecond
+	o.Internal.LettersEvery = time.Millisecond
 	instances := []*instance[Tx, S]{s.incomplete(o, 100, dead...)}
 	for range 3 {
 		instances = append(instances, s.open(o).start())

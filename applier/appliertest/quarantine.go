@@ -114,7 +114,7 @@ func (s *suite[Tx, S]) followed(bad ...waltz.ID) (dead, held int64) {
 
 func (s *suite[Tx, S]) quarantining() applier.Options {
 	o := s.options()
-	o.Policy, o.LettersEvery = applier.PolicyQuarantineKey, 20*time.Millisecond
+	o.Policy, o.Internal.LettersEvery = applier.PolicyQuarantineKey, 20*time.Millisecond
 	return o
 }
 
@@ -219,7 +219,7 @@ func (s *suite[Tx, S]) quarantineRaces() {
 	bad := []waltz.ID{15, 100, 220, 400}
 	s.obstruct(bad...)
 	o := s.quarantining()
-	o.BatchTransactionsMax, o.LettersEvery, o.QuarantineMax = 20, time.Millisecond, 100_000
+	o.BatchTransactionsMax, o.Internal.LettersEvery, o.QuarantineMax = 20, time.Millisecond, 100_000
 	troubled := &faulty[Tx, S]{Database: s.connect()}
 	troubled.set(sometimes[Tx](rand.New(rand.NewPCG(3, 3))))
 	instances := []*instance[Tx, S]{s.open(o, handlers...).start(), s.openOn(troubled, o, handlers...).start()}
@@ -271,7 +271,7 @@ func (s *suite[Tx, S]) quarantineUnknownOutcome() {
 	s.obstruct(4)
 	db := &faulty[Tx, S]{Database: s.connect()}
 	o := s.quarantining()
-	o.LettersEvery = time.Hour
+	o.Internal.LettersEvery = time.Hour
 	i := s.openOn(db, o, handlers...).start()
 	i.wait(0, 19)
 	s.followed(4)
@@ -304,7 +304,7 @@ func (s *suite[Tx, S]) quarantineOfAnother() {
 	last := s.moves(0, rand.New(rand.NewPCG(6, 6)), 20)
 	db := &faulty[Tx, S]{Database: s.connect()}
 	o := s.quarantining()
-	o.LettersEvery = time.Hour
+	o.Internal.LettersEvery = time.Hour
 	i, other := s.openOn(db, o, handlers...), s.open(o, handlers...)
 	var once sync.Once
 	done := make(chan struct{}) // closed when the other instance has ended

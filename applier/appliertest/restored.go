@@ -4,17 +4,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/driver"
 )
-
-// needMover skips a test if the database has not the optional interface [driver.Mover].
-func (s *suite[Tx, S]) needMover() {
-	db := s.connect()
-	require.NoError(s, db.Close())
-	if _, can := db.(driver.Mover); !can {
-		s.Skip("the database is no driver.Mover")
-	}
-}
 
 // rowsOf returns how many rows name a log.
 func (s *suite[Tx, S]) rowsOf(logID string) int64 {
@@ -23,7 +13,6 @@ func (s *suite[Tx, S]) rowsOf(logID string) int64 {
 
 // restored: the view is at the transactions 4 and 2 when its log is restored.
 func (s *suite[Tx, S]) restored() {
-	s.needMover()
 	i := s.open(s.options()).start()
 	i.wait(0, s.post(0, 5))
 	i.wait(1, s.post(1, 3))
@@ -64,7 +53,6 @@ func (s *suite[Tx, S]) restored() {
 
 // leftBehind: the old log still runs, and an instance still follows it.
 func (s *suite[Tx, S]) leftBehind() {
-	s.needMover()
 	for version, mode := range []applier.Mode{applier.ModeRace, applier.ModeLease} {
 		o := s.options()
 		o.Mode = mode

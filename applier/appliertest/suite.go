@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/test/poll"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -186,8 +187,9 @@ func (s *suite[Tx, S]) handlers() []applier.Handler[Tx] {
 // options returns options with short pauses between retries.
 func (s *suite[Tx, S]) options() applier.Options {
 	return applier.Options{
-		Name: "bank", RetryMin: time.Millisecond, RetryMax: 20 * time.Millisecond, LeaseDuration: 300 * time.Millisecond,
-		Logger: slog.New(slog.DiscardHandler),
+		Name: "bank", LeaseDuration: 300 * time.Millisecond,
+		Logger:   slog.New(slog.DiscardHandler),
+		Internal: viewtuning.Options{RetryMin: time.Millisecond, RetryMax: 20 * time.Millisecond},
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -63,14 +65,27 @@ type Marks interface {
 	// that are missing, with mark -1 and epoch 0, in one SQL transaction that is
 	// durable on return. If a row of the view names another log, Load inserts nothing
 	// and returns the rows as they are. Instances may call it at the same time.
-	Load(ctx context.Context, v Identity, partitions int) ([]Row, error)
+	//
+	// set is in ascending order, or nil for all partitions. If the view has no rows, Load records that it has only
+	// those partitions. From then on, it returns only their rows, whatever it is asked for. Of instances that call
+	// it at the same time, one decides about all partitions.
+	Load(ctx context.Context, v Identity, partitions int, set []waltz.Partition) ([]Row, error)
+
+	// Move stores another LogID in the rows of a view and raises their epochs, in one SQL
+	// transaction that is durable on return. If a row no longer has the given LogID, mark and
+	// stamp, Move changes nothing and returns [ErrLost].
+	Move(ctx context.Context, rows []Row, logID string) error
 
 	// Read returns one row as it is now.
 	Read(ctx context.Context, r Ref) (Row, error)
 
-	// EachKey calls each with every idempotency key of a partition. It need not be one state:
-	// keys that are stored during the call may be missing.
-	EachKey(ctx context.Context, r Ref, each func(key string)) error
+	// ReadView returns the rows of a view, by partition, with one query. known is an earlier result, or nil. If
+	// nothing but dead letters can have changed since then, ReadView may return it.
+	ReadView(ctx context.Context, v Identity, known []Row) ([]Row, error)
+
+	// EachKey calls each with every idempotency key of a partition, in one state whose mark is at least the
+	// given one. If the mark is lower, it does not call each, and returns [ErrLost].
+	EachKey(ctx context.Context, r Ref, mark waltz.ID, each func(key string)) error
 
 	// Acquire takes or extends the lease of a row for owner. It does so if no other
 	// instance has the lease, or if the other one's lease has run out by the
@@ -104,23 +119,31 @@ type Marks interface {
 	// In the same SQL transaction, Failed first compares the row's epoch. If the epoch has
 	// changed, it returns [ErrLost], because somebody may have asked for another retry.
 	Failed(ctx context.Context, r Ref, epoch int64, l Letter) error
-}
 
-// SetLoader is a [Database] whose views can have a set of the log's partitions.
-type SetLoader interface {
-	// LoadSet is like Load. If the view has no rows, it records that the view has only the partitions
-	// in set, which is in ascending order. From then on, Load and LoadSet return only the rows of
-	// these partitions, whatever they are asked for. Of instances that call them at the same time,
-	// one decides about all partitions.
-	LoadSet(ctx context.Context, v Identity, partitions int, set []waltz.Partition) ([]Row, error)
-}
+	// LoadingDump reports whether a dump seems to be replacing the table of the marks, or to have just replaced it.
+	// Meanwhile, the tables and the marks are of different times. It may compare with what earlier calls have seen,
+	// so the applier calls it at its start and every few seconds. A running applier believes it only if a mark has
+	// gone back, or a table or row is missing.
+	LoadingDump(ctx context.Context) (bool, error)
 
-// Mover is a [Database] whose views can go on with a log that was restored from theirs.
-type Mover interface {
-	// Move stores another LogID in the rows of a view and raises their epochs, in one SQL
-	// transaction that is durable on return. If a row no longer has the given LogID, mark and
-	// stamp, Move changes nothing and returns [ErrLost].
-	Move(ctx context.Context, rows []Row, logID string) error
+	// Invalidate records that a view's tables don't match its marks. It sets Damaged and Code in a row, and raises
+	// its epoch. With all, it does so in the rows of all other views, too. It fails if the row is missing.
+	Invalidate(ctx context.Context, r Ref, code string, all bool) error
+
+	// LogHas reports whether the database also stores the view's log, with the last transaction of a row. If it stores
+	// the log, Apply returns [ErrLost] unless that log has [Change.Seen] in the step's own SQL transaction. So the
+	// view is never ahead of the log, in any state to which the database can go back.
+	LogHas(ctx context.Context, row Row) (bool, error)
+
+	// ReadState calls read outside of an SQL transaction.
+	ReadState(ctx context.Context, read func(viewstate.Store) error) error
+	// EditState calls edit in an SQL transaction, and again if that has to be repeated.
+	EditState(ctx context.Context, edit func(viewstate.Store) error) error
+	// SkipStatement returns the value for [Change.Bookkeeping] that stores facts.
+	SkipStatement(v viewstate.View, facts viewstate.KindFacts) string
+
+	// StartHeartbeat writes heartbeats until stop is called. It adds the database to o.
+	StartHeartbeat(o heartbeat.Options) (stop func(reason error))
 }
 
 // Identity identifies a view and its log.
@@ -144,7 +167,7 @@ type Row struct {
 	HighWaterMark waltz.ID    // the view has exactly the transactions up to it, except for open letters
 	Stamp         waltz.Stamp // stamp of the transaction at HighWaterMark, or 0 if it is not known
 	// Damaged means that a step was committed before its end (see
-	// [ErrImplicitCommit]), or that an [Invalidator] was called. For such a row, Apply returns [ErrLost].
+	// [ErrImplicitCommit]), or that Invalidate was called. For such a row, Apply returns [ErrLost].
 	Damaged   bool
 	Epoch     int64    // raised to stop instances with an old state
 	Owner     string   // instance that applied last or has the lease
@@ -154,8 +177,7 @@ type Row struct {
 	Skipped   int64    // number of transactions that applier.PolicySkip has ever left out
 	Release   string   // Options.Release of the instance that applied last
 	Code      string   // code of the error that has stopped the partition, or ""
-	// Digest identifies the open letters. It is 0 if there are none, or if the driver does not
-	// compute it. Such a driver also ignores [Step.Expected].
+	// Digest identifies the open letters. It is 0 if there are none.
 	Digest int64
 	// Holes is the number of open letters with [CodeHole]. HolesAhead of them lie above the mark.
 	Holes, HolesAhead int
@@ -185,16 +207,24 @@ type Change struct {
 	Expected     Expectation
 	// OldStamp is the stamp that the row must have with the mark Old, or 0 for any.
 	OldStamp waltz.Stamp
-	// Seen is New or a later transaction of the same history, for a [LogHost]. SeenStamp is its stamp,
+	// Seen is New or a later transaction of the same history, for [Marks.LogHas]. SeenStamp is its stamp,
 	// or 0 if it is not known.
 	Seen      waltz.ID
 	SeenStamp waltz.Stamp
-	// Bookkeeping is a statement without arguments that belongs to the step, or "". Only the drivers of this
-	// module get one.
+	// Bookkeeping is a statement without arguments that belongs to the step, or "".
 	Bookkeeping string
 	// Decisive says that the step's error decides what becomes of a transaction. So a handler must get the
 	// error of its statement from the call that it expects it from, because it may classify it.
 	Decisive bool
+}
+
+// Expectation says which letters a step expects to be open.
+type Expectation struct {
+	// Compare is false if the step does not depend on the letters.
+	Compare bool
+	// Digest identifies the open letters up to the transaction Through, as [Row.Digest] does for all.
+	Digest  int64
+	Through waltz.ID
 }
 
 // Key is an idempotency key and the first transaction that has it.

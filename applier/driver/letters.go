@@ -28,6 +28,29 @@ type Letters interface {
 	// way. It returns false if there is no such letter.
 	Discard(ctx context.Context, r Ref, id waltz.ID, reason, by string) (bool, error)
 
+	// Cross stores an operator's consent to cross a hole as a letter with [CodeHole], and raises the row's epoch. The
+	// letter replaces those for parts of the hole. If the mark is not below the hole, the error is [ErrLost].
+	Cross(ctx context.Context, r Ref, h waltz.Hole, by string) error
+
+	// Discards returns the discarded letters of all versions of a view, with their data, except those of Void.
+	Discards(ctx context.Context, name string) ([]Letter, error)
+	// DiscardAhead discards a transaction before the view has reached it, so that the applier skips it. It stores a
+	// letter above the mark, and raises the epoch of its partition, if the view has begun. It changes nothing if the
+	// letter is there already. If the mark has passed the transaction without such a letter, the error is [ErrLost].
+	DiscardAhead(ctx context.Context, name string, version int, l Letter) error
+	// ForgetDiscard deletes the discarded letter of a transaction that the log has lost. It keeps a letter
+	// that has the same ID, but another header or other data.
+	ForgetDiscard(ctx context.Context, r Ref, lost waltz.Committed) error
+
+	// Void leaves a discarded letter for a void transaction, and raises the epoch, unless there is such a letter
+	// already. An open letter becomes discarded, and an operator's discard gets the code of a void. If the mark has
+	// passed the transaction without a letter, and handled is true, then the tables have applied it, and the letter
+	// gets a code that says so. Void returns the code that it has stored, or "" if nothing has changed.
+	Void(ctx context.Context, r Ref, l Letter, handled bool) (code string, _ error)
+	// Repaired records that the tables no longer have a void transaction that they had applied. It returns
+	// false if there is no such transaction.
+	Repaired(ctx context.Context, r Ref, id waltz.ID, reason, by string) (bool, error)
+
 	// Close closes all connections. It is called once, after all other calls.
 	Close() error
 }
@@ -35,39 +58,6 @@ type Letters interface {
 // CodeHole is the Code of a letter that stands for a hole in the log. Its ID is the hole's last
 // transaction, and its Data the [waltz.Hole] as JSON. It can't be retried or discarded.
 const CodeHole = "hole"
-
-// Crosser is a [Letters] whose views can cross a hole in the log.
-type Crosser interface {
-	// Cross stores an operator's consent as a letter with [CodeHole], and raises the row's epoch. The
-	// letter replaces those for parts of the hole. If the mark is not below the hole, the error is [ErrLost].
-	Cross(ctx context.Context, r Ref, h waltz.Hole, by string) error
-}
-
-// Discarder is a [Letters] that can discard a transaction before the view has reached it. The letter then
-// lies above the mark, and the applier skips its transaction.
-type Discarder interface {
-	// Discards returns the discarded letters of all versions of a view, with their data, except those of a [Voider].
-	Discards(ctx context.Context, name string) ([]Letter, error)
-	// DiscardAhead stores a letter as discarded, and raises the epoch of its partition, if the view has begun.
-	// It changes nothing if the letter is there already. If the mark has passed the transaction without
-	// such a letter, the error is [ErrLost].
-	DiscardAhead(ctx context.Context, name string, version int, l Letter) error
-	// ForgetDiscard deletes the discarded letter of a transaction that the log has lost. It keeps a letter
-	// that has the same ID, but another header or other data.
-	ForgetDiscard(ctx context.Context, r Ref, lost waltz.Committed) error
-}
-
-// Voider is a [Letters] that stores which transactions are void.
-type Voider interface {
-	// Void leaves a discarded letter for a void transaction, and raises the epoch, unless there is such a letter
-	// already. An open letter becomes discarded, and an operator's discard gets the code of a void. If the mark has passed the transaction without a letter, and
-	// handled is true, then the tables have applied it, and the letter gets a code that says so. Void returns
-	// the code that it has stored, or "" if nothing has changed.
-	Void(ctx context.Context, r Ref, l Letter, handled bool) (code string, _ error)
-	// Repaired records that the tables no longer have a void transaction that they had applied. It returns
-	// false if there is no such transaction.
-	Repaired(ctx context.Context, r Ref, id waltz.ID, reason, by string) (bool, error)
-}
 
 // LetterQuery selects letters of a partition.
 type LetterQuery struct {

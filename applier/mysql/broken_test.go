@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/killtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -153,7 +154,7 @@ func TestDatabasePaused(t *testing.T) {
 	db := migrated(t, url)
 	killtest.HitTables(t, db)
 	log := killtest.HitLog(1, 10)
-	v := run(t, log, url, applier.Options{StopGrace: 50 * time.Millisecond})
+	v := run(t, log, url, applier.Options{Internal: viewtuning.Options{StopGrace: 50 * time.Millisecond}})
 	v.wait(0, 9)
 	require.NoError(t, server.Pause())
 	killtest.AppendHits(log, 0, 10, 20)

@@ -6,11 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/sql/primary"
 )
 
-// dumpDetector implements driver.DumpDetector. A dump drops, creates and fills one table after the
+// dumpDetector implements driver.Database. A dump drops, creates and fills one table after the
 // other. So the sign of it is that the table of the marks gets another creation time, while the
 // server keeps running. A replica has creation times of its own, and so has a server that was
 // restored from files.
@@ -22,8 +21,6 @@ type dumpDetector struct {
 	replaced time.Time // when the table was seen to be replaced; otherwise zero
 }
 
-var _ driver.DumpDetector = (*database)(nil)
-
 // origin identifies the table of the marks.
 type origin struct {
 	server  primary.Server
@@ -34,7 +31,7 @@ type origin struct {
 // TABLE replace it, too.
 const suspectFor = time.Minute
 
-// LoadingDump implements driver.DumpDetector.
+// LoadingDump implements driver.Database.
 func (d *dumpDetector) LoadingDump(ctx context.Context) (bool, error) {
 	now, err := d.origin(ctx)
 	if err != nil {

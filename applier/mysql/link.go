@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"net"
 	"sync"
+	"uuid"
 
 	mysql "github.com/go-sql-driver/mysql"
 
@@ -97,7 +98,13 @@ func (l *link) late(ctx context.Context) context.Context {
 
 // CheckNamedValue implements driver.NamedValueChecker. The driver would write NaN and infinity into the text, where
 // the server takes them for the names of columns.
-func (l *link) CheckNamedValue(v *driver.NamedValue) error {
+func (l *link) CheckNamedValue(v *driver.NamedValue) (err error) {
+	switch v.Value.(type) {
+	case uuid.UUID, *uuid.UUID: // the driver does not know the standard library's type
+		v.Value, err = driver.DefaultParameterConverter.ConvertValue(v.Value)
+		return err
+	}
+
 	if err := l.driverConn.CheckNamedValue(v); err != nil {
 		return err
 	}

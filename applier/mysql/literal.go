@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 )
 
 // appendLiteral appends a value as it is written in a statement. Strings are text in
@@ -50,6 +51,8 @@ func appendLiteral(b []byte, value any) ([]byte, error) {
 		return appendFloat(b, v, 64)
 	case time.Time:
 		return appendTime(b, v)
+	case uuid.UUID:
+		return appendText(b, v.String()), nil
 	case driver.Valuer:
 		return appendValuer(b, v)
 	}

@@ -25,8 +25,8 @@ func run(t *testing.T, log applier.Log, url string, o applier.Options, handlers 
 	if o.Name == "" {
 		o.Name = "hits"
 	}
-	if o.RetryMin == 0 {
-		o.RetryMin, o.RetryMax = time.Millisecond, 50*time.Millisecond
+	if o.Internal.RetryMin == 0 {
+		o.Internal.RetryMin, o.Internal.RetryMax = time.Millisecond, 50*time.Millisecond
 	}
 	if handlers == nil {
 		handlers = []Handler{applier.On(killtest.HitKind, kills.ApplyHit)}

@@ -1,14 +1,8 @@
 package postgres
 
-import (
-	"context"
+import "context"
 
-	"github.com/waltz-log/waltz/applier/driver"
-)
-
-var _ driver.DumpDetector = (*database)(nil)
-
-// LoadingDump implements driver.DumpDetector. A dump drops all tables first, and creates their indexes
+// LoadingDump implements driver.Database. A dump drops all tables first, and creates their indexes
 // after all rows, unless it is loaded by several jobs. So it is incomplete while the table of the marks has
 // no index. A missing table is no proof, because a failover can lose it, too. A dump that is loaded in one
 // transaction is never seen incomplete, and is as harmless as a failover.

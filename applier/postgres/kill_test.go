@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/killtest"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 )
 
 var kills = killtest.Database[*Tx, *Snapshot]{
@@ -65,7 +66,7 @@ func TestStoppedBeyondItsLease(t *testing.T) {
 		before := h.count("SELECT count(*) FROM hits")
 		require.Less(t, before, int64(killtest.Transactions*killtest.Partitions))
 
-		o := applier.Options{Name: "hits", Mode: applier.ModeLease, LeaseDuration: v.Lease, RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond}
+		o := applier.Options{Name: "hits", Mode: applier.ModeLease, LeaseDuration: v.Lease, Internal: viewtuning.Options{RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond}}
 		log := killtest.HitLog(killtest.Partitions, killtest.Transactions)
 		view := runView(t, log, address, o, applier.On(killtest.HitKind, kills.ApplyHit))
 		reach(t, view, log)

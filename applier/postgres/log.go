@@ -12,8 +12,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 )
 
-var _ driver.LogHost = (*database)(nil)
-
 const insufficientPrivilege = "42501"
 
 // findLog looks for the view's log in the view's own database.
@@ -39,14 +37,14 @@ func (d *database) findLog(ctx context.Context, logID string, logger *slog.Logge
 			return err
 		}
 	}
-	if denied != nil && logger != nil {
+	if denied != nil {
 		logger.Warn("the view's role may not read a log in its database: if that is the view's log, grant USAGE on its schema and SELECT on its tables, "+
 			"or the view may need a rebuild after a failover", "schemas", denied)
 	}
 	return nil
 }
 
-// LogHas implements driver.LogHost.
+// LogHas implements driver.Database.
 func (d *database) LogHas(ctx context.Context, row driver.Row) (has bool, _ error) {
 	if d.logSchema == "" {
 		return false, nil
@@ -58,7 +56,7 @@ func (d *database) LogHas(ctx context.Context, row driver.Row) (has bool, _ erro
 	return has, nil
 }
 
-// ifInLog adds the condition of [driver.LogHost] to the compare-and-set of a step.
+// ifInLog adds the condition of [driver.Marks.LogHas] to the compare-and-set of a step.
 func (d *database) ifInLog(step *driver.Step[*Tx], query string, args []any) (string, []any) {
 	if d.logSchema == "" || step.SeenStamp == 0 {
 		return query, args

@@ -16,11 +16,12 @@ import (
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/killtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 func quick() applier.Options {
-	return applier.Options{Name: "kill", Policy: applier.PolicyDeadLetter, BatchTransactionsMax: 20, RetryMin: 2 * time.Millisecond, RetryMax: 100 * time.Millisecond}
+	return applier.Options{Name: "kill", Policy: applier.PolicyDeadLetter, BatchTransactionsMax: 20, Internal: viewtuning.Options{RetryMin: 2 * time.Millisecond, RetryMax: 100 * time.Millisecond}}
 }
 
 func reach(t *testing.T, view *View, log *appliertest.Log) {
@@ -126,7 +127,7 @@ func TestServerAway(t *testing.T) {
 	h := newHits(t, address)
 	log := appliertest.NewLog("away", 3)
 	o := quick()
-	o.RetryMax = time.Second
+	o.Internal.RetryMax = time.Second
 	view := runView(t, log, address, o, applier.On(killtest.HitKind, kills.ApplyHit))
 	appendHits(log, 0, 100)
 	reach(t, view, log)

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,7 +18,7 @@ type Answers struct {
 	// Fault recognizes the errors of the database, so that those which pass get status 503. Pass the method
 	// Fault of the view's Database. Default: they get 500.
 	Fault func(error) (applier.Fault, bool)
-	// Logger gets the errors that are answered with 500, because callers don't see them. Default: no logging.
+	// Logger gets the errors that are answered with 500, because callers don't see them. Default slog.Default().
 	Logger *slog.Logger
 }
 
@@ -32,8 +33,8 @@ func (a Answers) Write(w http.ResponseWriter, value any, err error) {
 	if status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")
 	}
-	if status == http.StatusInternalServerError && a.Logger != nil {
-		a.Logger.Error("request failed", "error", err)
+	if status == http.StatusInternalServerError {
+		cmp.Or(a.Logger, slog.Default()).Error("request failed", "error", err)
 	}
 	writeJSON(w, status, map[string]string{"error": text})
 }

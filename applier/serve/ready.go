@@ -30,7 +30,8 @@ type View interface {
 type Readiness struct {
 	Log  Log
 	View View
-	// BehindMax is how many transactions a partition may lack once it has caught up. Default 0: any number.
+	// BehindMax is how many transactions a partition may lack once it has caught up. Below 0, any lag is ready.
+	// By default, [applier.PartitionStatus.FarBehind] decides, as for services.
 	BehindMax int64
 
 	draining atomic.Bool
@@ -115,9 +116,15 @@ func (r *Readiness) checkMarkLocked(s applier.PartitionStatus, ends []waltz.ID) 
 		return fmt.Errorf("partition %d of the view is being rebuilt: it shows %d of %d transactions", s.Partition, mark+1, least+1)
 	}
 
-	limited := r.BehindMax > 0 && ends != nil
-	if limited && int64(ends[s.Partition]-mark) > r.BehindMax {
+	if ends != nil && r.tooFar(s, ends[s.Partition]) {
 		return fmt.Errorf("partition %d of the view is %d transactions behind the log", s.Partition, ends[s.Partition]-mark)
 	}
 	return nil
+}
+
+func (r *Readiness) tooFar(s applier.PartitionStatus, end waltz.ID) bool {
+	if r.BehindMax == 0 {
+		return s.FarBehind(end)
+	}
+	return r.BehindMax > 0 && int64(end-s.HighWaterMark) > r.BehindMax
 }

@@ -154,7 +154,7 @@ func TestADeadLetterFailsOnlyTheReadsOfItsTables(t *testing.T) {
 func TestANewVersionKeepsDiscards(t *testing.T) {
 	t.Parallel()
 	onEachSystem(t, 1, func(t *testing.T, s site) {
-		s.Tune = func(o *applier.Options) { o.LettersEvery = 20 * time.Millisecond }
+		s.Tune = func(o *applier.Options) { o.Internal.LettersEvery = 20 * time.Millisecond }
 		old := s.start(onSale)
 		old.put(sale{"A1", 1})
 		s.changeByHand("CREATE UNIQUE INDEX by_hand ON sales (customer)")

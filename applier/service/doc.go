@@ -54,13 +54,6 @@
 // changed one of those rows in the meantime, the log rejects the new event, and Waltz runs the
 // decision again. You don't choose any locks.
 //
-// # Editions
-//
-// An edition is a set of defaults and checks. Package [app] uses edition 2, as every new program
-// should. If you call [Open] or [NewSandbox] yourself, set [Options.Edition] or [Sandbox.Edition]
-// to 2. Otherwise Waltz only warns of some mistakes that can lose or repeat work. [Editions] lists
-// the differences.
-//
 // # Indexes, reactions and deploys
 //
 // To find rows by something other than their key, declare an index: see [NewUnique] and [NewGroup].
@@ -102,7 +95,6 @@
 // [tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/tutorial.md
 // [Deploys]: https://github.com/waltz-log/waltz/blob/main/docs/services/deploys.md
 // [Choosing]: https://github.com/waltz-log/waltz/blob/main/docs/services/choosing.md
-// [Editions]: https://github.com/waltz-log/waltz/blob/main/docs/reference/editions.md
 // [app]: https://pkg.go.dev/github.com/waltz-log/waltz/app
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 // [waltz]: https://pkg.go.dev/github.com/waltz-log/waltz/waltz

@@ -158,8 +158,8 @@ func Commits(kinds ...string) Event {
 // Ignore says that the service skips a kind of transaction on purpose. Ignore is needed for a kind that the service
 // itself has appended or applied, and for a kind with which another service changes a table that both services have,
 // but no shared column, unless that service declares it with [Event.OwnColumnsOnly].
-// All other undeclared kinds are skipped anyway, unless they take locks and the service has edition 2 or
-// [Options.BlockUnknownKinds]. Ignore also takes the name of a reaction that the service has dropped.
+// All other undeclared kinds are skipped anyway, unless they take locks: those become dead letters.
+// Ignore also takes the name of a reaction that the service has dropped.
 //
 // A prefix, as in "support.*", covers the kinds with locks whose declared names begin so. It does not cover a kind that
 // the service has applied, or with which another service changes the same tables or entities.
@@ -212,7 +212,7 @@ func (e Event) OptionalFields(names ...string) Event {
 // A service with several databases can't add anything in this way, because each would begin at another transaction.
 //
 // For a new reaction, FromNowOn says that it does not continue a reaction with the same causes that [Ignore] drops.
-// Without it, edition 2 refuses the pair as a renamed reaction.
+// Without it, Open refuses the pair as a renamed reaction.
 func (e Event) FromNowOn() Event {
 	e.kind.FromNowOn = true
 	return e

@@ -13,7 +13,7 @@ import (
 // the table, the kind and the decision.
 func ExampleSandbox() {
 	box := service.NewSandbox(seatBooked)
-	box.Edition = 2 // app.NewSandbox does this for you
+	box.Edition = 2 // service.NewSandbox does this for you
 	if err := box.Given(Booking{Seat: "A1", Customer: 17}); err != nil {
 		log.Fatal(err)
 	}

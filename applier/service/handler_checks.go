@@ -26,13 +26,13 @@ type handlerChecks struct {
 	muxes    []*http.ServeMux
 }
 
-// addRequest checks the type of a request. In edition 1, the first request warns instead.
+// addRequest checks the type of a request.
 func (h *handlerChecks) addRequest(e *environment, t reflect.Type) {
 	h.addBody(e, t)
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.closed || !e.rules.RefuseSecrets {
+	if h.closed {
 		return
 	}
 	if fields := fingerprint.Untagged(t); len(fields) > 0 {

@@ -78,7 +78,7 @@ func (s *instance) openParts(ctx context.Context, c candidate) (err error) {
 	s.checkSite(ctx, c.options)
 
 	// The heartbeats begin before the deploy, so that one which hangs shows in the status.
-	if s.reporter, err = startReporter(ctx, c, s.tables, s.describe); err != nil {
+	if s.reporter, err = startReporter(c, s.tables, s.describe); err != nil {
 		return err
 	}
 	if err := s.tables.deploy(ctx, c.options, s.checks.Site(s.tables.decoder)); err != nil {

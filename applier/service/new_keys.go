@@ -34,8 +34,7 @@ func (c *call) commitNew(ctx context.Context, keys []string) (txcontext.Result, 
 	if c.by.memory == nil {
 		return notDone(c.partition), memory.ErrKeyUsed
 	}
-	// Edition 1 promises that a repeated request does not run its decision.
-	early := c.by.rules.DecideDuringLookup && c.reacting == nil && c.by.memory.Cold(c.partition)
+	early := c.reacting == nil && c.by.memory.Cold(c.partition)
 	if early || len(keys) > 1 {
 		ctx = context.WithValue(ctx, expectationKey{}, &expectation{keys: keys, early: early})
 	}

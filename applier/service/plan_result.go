@@ -9,7 +9,6 @@ import (
 // DeployPlan is the result of [Plan].
 type DeployPlan struct {
 	Service string `json:"service"`
-	Edition int    `json:"edition"`
 	Version int    `json:"version"`
 	Fence   int    `json:"fence"`
 	// Accepted means that no finding is a refusal. Otherwise Migrate, OldInstances and Rollback are zero.
@@ -43,8 +42,6 @@ type Finding struct {
 	Action string `json:"action,omitempty"`
 	// Text is for people, and may change between releases of Waltz.
 	Text string `json:"text"`
-	// Edition is the edition that would refuse what is now a warning.
-	Edition int `json:"edition,omitempty"`
 	// Edit ends a refusal, except that an edited function also needs a remedy from Text. It is zero if no option helps.
 	Edit Edit `json:"edit,omitzero"`
 }
@@ -88,13 +85,13 @@ type Rollback struct {
 
 func newDeployPlan(o *Options, found *findings.List) *DeployPlan {
 	p := &DeployPlan{
-		Service: o.Name, Edition: cmp.Or(o.Edition, 1), Version: cmp.Or(o.Version, 1), Fence: o.Fence,
+		Service: o.Name, Version: cmp.Or(o.Version, 1), Fence: o.Fence,
 		Accepted: found.Err() == nil, Findings: []Finding{},
 	}
 	for _, f := range found.All {
 		p.Findings = append(p.Findings, Finding{
 			Level: string(f.Level), Part: string(f.Part), Name: f.Name, Action: string(f.Action),
-			Text: f.Text, Edition: f.Edition, Edit: Edit(f.Edit),
+			Text: f.Text, Edit: Edit(f.Edit),
 		})
 		p.Edit.Version = max(p.Edit.Version, f.Edit.Version)
 		p.Edit.Fence = max(p.Edit.Fence, f.Edit.Fence)

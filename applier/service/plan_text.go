@@ -15,7 +15,7 @@ import (
 // String returns the plan for a terminal. Its last line says what to do.
 func (p *DeployPlan) String() string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "%s: edition %d, Version %d, Fence %d\n", p.Service, p.Edition, p.Version, p.Fence)
+	fmt.Fprintf(&out, "%s: Version %d, Fence %d\n", p.Service, p.Version, p.Fence)
 	if len(p.Databases) > 0 {
 		fmt.Fprintf(&out, "\ndatabases:\n  - %s\n", strings.Join(p.Databases, "\n  - "))
 	}
@@ -90,9 +90,6 @@ func (p *DeployPlan) writeList(out *strings.Builder, title string, level finding
 		}
 		written = true
 		fmt.Fprintf(out, "  - %s\n", indent.Replace(f.Text))
-		if f.Edition > 0 {
-			fmt.Fprintf(out, "    (edition %d refuses this)\n", f.Edition)
-		}
 	}
 	return written
 }

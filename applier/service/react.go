@@ -95,12 +95,7 @@ func (t *task) checkDiscard() error {
 	if err == nil && t.Origin != nil {
 		err = by.checkOutcome(t.Origin.Partition)
 	}
-	if err == nil || by.rules.KeepForeignTasks {
-		return err
-	}
-	by.logger.Warn("a task of another set of partitions is discarded, although it may not have run: edition 2 refuses that",
-		"reaction", t.name, "partition", t.Partition, "transaction_id", t.ID)
-	return nil
+	return err
 }
 
 // warnIfDiscarded is for an attempt that has succeeded, and has found that its task has an outcome. If an operator
@@ -155,7 +150,7 @@ func declines(err error) bool { return txcontext.OutcomeOf(txcontext.Final(err))
 
 // key returns the idempotency key for a provider.
 func (t *task) key(ctx context.Context) (string, error) {
-	if !t.HasIdentity() {
+	if !t.HasIdentity(t.ID) {
 		return effectKey(t.DoneKey(), t.Cause.Time), nil
 	}
 	id, err := t.Identity(ctx)
@@ -207,7 +202,7 @@ func (t *task) seeded(ctx context.Context, call func(context.Context) error) err
 func (t *task) followUp(ctx context.Context, c *call) {
 	c.decide = func(d *Decision) (err error) {
 		defer func() {
-			t.needsSeed = t.needsSeed || d.ids > 0 && t.seed == "" && t.HasIdentity()
+			t.needsSeed = t.needsSeed || d.ids > 0 && t.seed == "" && t.HasIdentity(t.ID)
 			if t.needsSeed {
 				err = errNeedsSeed
 			}

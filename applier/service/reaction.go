@@ -27,12 +27,11 @@ import (
 // order.
 //
 // The first row that decide uses chooses the partition, so that row must follow from the cause alone. [Decision.Now]
-// is the time when the follow-up was due, and [Decision.NewID] follows from the cause: see also
-// [Options.StableEffectKeys]. One wrong clock, of the log or of an instance, fires no timer early.
+// is the time when the follow-up was due, and [Decision.NewID] follows from the cause, also after
+// a restore. One wrong clock, of the log or of an instance, fires no timer early.
 //
 // name has up to 64 letters, digits, '.', '_' and '-'. The log keeps the reaction's state under the name, so never
-// rename a reaction. A new name begins at its release's takeover, or else when the first instance begins to serve. In
-// edition 1, it begins when the first instance is opened.
+// rename a reaction. A new name begins at its release's takeover, or else when the first instance begins to serve.
 func Then[T any](name string, delay time.Duration, decide func(d *Decision, cause T) error) Event {
 	return Event{reaction: &reaction{
 		name: name, value: reflect.TypeFor[T](), delay: delay,
@@ -43,8 +42,8 @@ func Then[T any](name string, delay time.Duration, decide func(d *Decision, caus
 // Effect declares a call to the outside that is made after each committed transaction with the Go type T, its cause. [Then] says what name is.
 //
 // call runs at least once for each cause, and once if nothing fails. key is a UUID that is the same each time, and different for every
-// other cause, reaction and log. Give key to the provider as its idempotency key. With
-// [Options.StableEffectKeys], key also stays the same if a restore has lost the cause and the cause is
+// other cause, reaction and log. Give key to the provider as its idempotency key.
+// key also stays the same if a restore has lost the cause and the cause is
 // committed again. ctx ends after [ReactionOptions.Timeout], and [AttemptOf] finds the attempt in ctx.
 //
 // result is a transaction to commit, a pointer to one, or nil. A nil pointer is nil, too. result is ignored if there

@@ -63,13 +63,9 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 		return nil, err
 	}
 	ro := reactor.Options{Service: by.name, Log: by.log, Host: r, Lease: o.ReactionLease, Now: by.now, LookEvery: o.lookEvery, Logger: by.logger.Logger}
-	ro.StableKeys = o.StableEffectKeys
 	ro.StopMax = o.StopMax
 	ro.Held = o.HoldReactions
-	ro.HoldRestored = by.rules.HoldRestored
 	ro.Set = by.set
-	ro.AwaitServe = by.rules.BeginWhenServing
-	ro.OwnersLease = by.rules.OwnersLease
 	for _, d := range all {
 		ro.Reactions = append(ro.Reactions, r.describe(d))
 	}
@@ -250,7 +246,7 @@ func (r *reactions) Lacks(name string) {
 
 // StoreFailure implements reactor.Host.
 func (r *reactions) StoreFailure(ctx context.Context, t records.Task, f *records.Failure) error {
-	if !r.by.tables.metadata.KeepsErrors() || !r.by.tables.HasAside() {
+	if !r.by.tables.HasAside() {
 		return nil
 	}
 	return r.by.tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {

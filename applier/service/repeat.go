@@ -78,10 +78,7 @@ func (c *call) doneElsewhere(ctx context.Context, r *keyed, res txcontext.Result
 		}
 	}
 	if d.set != nil && d.codeOf(declined) == CodeDeclined {
-		if err := c.violates(errEarlyDecline); err != nil {
-			return res, &waltz.UnknownError{Partition: c.partition, Err: err}
-		}
-		c.storeViolations(ctx)
+		return res, &waltz.UnknownError{Partition: c.partition, Err: errEarlyDecline}
 	}
 	return res, declined
 }

@@ -26,9 +26,8 @@ func (t *tables) openReports(ctx context.Context, o *Options, db *sql.DB) error 
 	site := &report.Site{
 		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: anydb.Of(t.database).OpenDB, Migrating: o.migrating,
 		Tables: t.Store, Rename: t.names.Around, ReaderPrefix: o.ReaderPrefix, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
-		KeepReaders: e.rules.KeepReaders, Totals: e.rules.RollupTotals, Loading: t.metadata.Loading,
+		Loading: t.metadata.Loading,
 	}
-	site.OnlyActive = e.rules.AwaitReports && !o.migrating
 	site.Building = t.metadata.Building()
 	if len(e.program.Reports) == 0 {
 		has, err := site.HasReports(ctx, db)
@@ -68,7 +67,7 @@ func (r *reporting) activate(ctx context.Context) {
 // awaited says for which report a new instance must wait, or returns "".
 func (r *reporting) awaited(ctx context.Context, raises bool) (string, error) {
 	keeper, is := r.keeper.(report.Readiness)
-	if !is || !r.site.OnlyActive {
+	if !is || r.site.Migrating {
 		return "", nil
 	}
 	return keeper.Awaited(ctx, raises)

@@ -14,7 +14,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/txcontext"
@@ -35,8 +34,6 @@ type Sandbox struct {
 	Partition waltz.Partition
 	// RequestKeysFor is [Options.RequestKeysFor]. In a sandbox, a key expires exactly after that time.
 	RequestKeysFor time.Duration
-	// Edition is [Options.Edition], for the rules on decisions. NewSandbox of package app sets it.
-	Edition int
 	// Database is the server on which [Report.In] runs a SELECT. Use the kind of database that the service has, because
 	// functions, LIKE and division differ. Each call creates a schema of PostgreSQL or a database of MySQL beside
 	// Database, and drops it again. Default: SQLite in memory.
@@ -104,7 +101,6 @@ func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error
 }
 
 func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error) {
-	b.decider.rules = rules.Of(b.Edition)
 	d := &Decision{call: c, ctx: ctx, source: &b.state}
 	b.deciding = d
 	err := d.execute()

@@ -142,8 +142,5 @@ func (s *steps) commit(ctx context.Context, takesOver bool) error {
 	}
 
 	// The release is stored before its first decision, so that a rollback is also checked after a kill.
-	if takesOver || s.checks.Rules.RememberReleases {
-		return t.remember(ctx)
-	}
-	return nil
+	return t.remember(ctx)
 }

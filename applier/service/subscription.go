@@ -25,16 +25,16 @@ type Message struct {
 	Kind     string   `json:"kind"`
 	Event    any      `json:"event"` // a value of the kind's Go type
 	// Key is a UUID for the receiver's deduplication. It is the same each time, and differs for every other event
-	// and subscription, also for an event that is committed again after a restore. [StableKeyOf] survives that.
+	// and subscription. Like the key of an [Effect], it stays the same if a restore loses the event, and its request
+	// is sent again with the same idempotency key. That includes the events of the request's follow-ups and effects.
 	Key string `json:"key"`
 }
 
 // batchKey is the key of the [*reactor.Attempt] in the context of a subscription.
 type batchKey struct{}
 
-// StableKeyOf returns a UUID for the receiver's deduplication, like the key of an [Effect]. Unlike [Message.Key], it
-// stays the same if a restore loses the event, and its request is sent again with the same idempotency key. That
-// includes the events of the request's follow-ups and effects, for which it reads their causes from the log.
+// StableKeyOf returns m.Key, except for the events that Waltz 0.9.0 may have delivered with a key from their position.
+// For those, too, it returns the key that survives a restore. Keep calling it if your receiver has such keys already.
 //
 // ctx must be that of the subscription's function, and m a message of its batch. A [Sandbox] gives m.Key.
 func StableKeyOf(ctx context.Context, m Message) (string, error) {
@@ -54,6 +54,10 @@ func StableKeyOf(ctx context.Context, m Message) (string, error) {
 		return "", errors.New("service.StableKeyOf needs a message of the running batch")
 	}
 
+	return stableKey(ctx, a, event)
+}
+
+func stableKey(ctx context.Context, a *reactor.Attempt, event *waltz.Committed) (string, error) {
 	sum, err := a.IdentityOf(ctx, event)
 	if err != nil {
 		return "", fmt.Errorf("read the causes of the event %d:%d: %w", event.Partition, event.ID, err)
@@ -162,9 +166,17 @@ func (r *reactions) readBatch(ctx context.Context, a *reactor.Attempt) (batch []
 			err = notApplied
 		}
 
+		var m Message
+		if err == nil {
+			m = newMessage(a.Lane, t)
+		}
+		if err == nil && a.HasIdentity(c.ID) {
+			m.Key, err = stableKey(ctx, a, &c)
+		}
+
 		switch {
 		case err == nil:
-			batch = append(batch, newMessage(a.Lane, t))
+			batch = append(batch, m)
 		case errors.Is(err, errCauseDiscarded):
 		case i == 0:
 			a.Following = nil

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,11 +19,17 @@ import (
 
 // Verify replays the log in memory, and compares every row and index entry of the program's Version with the
 // result. It finds edited functions, and rows that were changed by hand. It also compares each report with its
-// SELECT. It writes nothing, and instances may run meanwhile.
+// SELECT. Instances may run meanwhile. It stores its verdict with the tables, if the user may write there. So waltz
+// status learns of a difference, or forgets the damage that was known.
 // It logs its progress. If the rows need more than [Options.MemoryMax], it reads the log several times.
 //
 // Differences are part of the result: see [Verification.OK]. An error means that Verify could not check.
 func Verify(ctx context.Context, o Options, all ...Event) (*Verification, error) {
+	return withCandidate(ctx, o, all, verifyAndRecord)
+}
+
+// VerifyReadOnly is like [Verify], but does not store its verdict.
+func VerifyReadOnly(ctx context.Context, o Options, all ...Event) (*Verification, error) {
 	return withCandidate(ctx, o, all, verifyTables)
 }
 
@@ -88,6 +95,8 @@ type Verification struct {
 	// Unresolved names the earlier differences that waltz status keeps, because their checks have not run. It is set
 	// only if the verdict is recorded.
 	Unresolved []string `json:"unresolved,omitempty"`
+	// NotRecorded says why [Verify] could not store the verdict, as on a standby or with a role that may only read.
+	NotRecorded string `json:"not_recorded,omitempty"`
 
 	excused int64    // rows that differ, and are not judged
 	ownSQL  []string // the entries of Unchecked that VerifySQL answers
@@ -188,8 +197,8 @@ func (v *Verification) String() string {
 	for _, text := range v.Unchecked {
 		lines = append(lines, "not checked: "+text)
 	}
-	if known := !v.KnownDamage.IsZero(); known == v.rowsEqual() {
-		lines = append(lines, "waltz status does not know this result: run verify --record")
+	if known := !v.KnownDamage.IsZero(); known == v.rowsEqual() || v.NotRecorded != "" {
+		lines = append(lines, "waltz status does not know this result: "+cmp.Or(v.NotRecorded, "verify again, without --record=false"))
 	}
 	if len(v.Unresolved) > 0 {
 		lines = append(lines, fmt.Sprintf("waltz status keeps the earlier differences in %q, which were not checked again", v.Unresolved))

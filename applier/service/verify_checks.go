@@ -63,7 +63,7 @@ func (v *Verification) AddSQL(result *verify.Result) {
 func (v *Verification) addReports(ctx context.Context, c candidate) {
 	site := &report.Site{
 		Service: c.name, Program: c.program, Partitions: c.partitioner.Count, Dialect: anydb.Of(c.options.Database).Dialect,
-		OpenDB: func() (*sql.DB, error) { return c.openOwnVersion(ctx) }, Logger: c.logger, Totals: c.rules.RollupTotals,
+		OpenDB: func() (*sql.DB, error) { return c.openOwnVersion(ctx) }, Logger: c.logger,
 	}
 
 	for _, r := range c.program.Reports {

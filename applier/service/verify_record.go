@@ -15,12 +15,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
-// VerifyAndRecord is like [Verify], and stores the verdict on the rows and the reports with the tables. So waltz
-// status learns of a difference, or forgets the damage that was known. It needs the privileges of the service.
-func VerifyAndRecord(ctx context.Context, o Options, all ...Event) (*Verification, error) {
-	return withCandidate(ctx, o, all, verifyAndRecord)
-}
-
 func verifyAndRecord(ctx context.Context, c candidate) (*Verification, error) {
 	db, err := c.openOwnVersion(ctx)
 	if err != nil {
@@ -28,12 +22,15 @@ func verifyAndRecord(ctx context.Context, c candidate) (*Verification, error) {
 	}
 	defer db.Close()
 
-	// A service also runs without the table of verdicts. It then records only its rows.
 	recording, unrecorded := verdicts.Begin(ctx, db, anydb.Of(c.options.Database).Dialect, viewstate.Service(c.name))
 
 	v, err := verifyTables(ctx, c)
 	if err != nil {
 		return nil, err
+	}
+	if unrecorded != nil {
+		v.NotRecorded = unrecorded.Error()
+		return v, nil
 	}
 
 	// The verdict on the rows is in the deploy metadata, where running instances and earlier releases keep theirs.
@@ -49,12 +46,6 @@ func verifyAndRecord(ctx context.Context, c candidate) (*Verification, error) {
 		return v, err
 	}
 
-	if unrecorded != nil {
-		if len(v.Checks) > 0 {
-			c.logger.Warn("waltz status does not learn the verdict on the reports", "error", unrecorded)
-		}
-		return v, nil
-	}
 	v.addChecksTo(recording, c.program.HasOwnSQL())
 	return v, recording.Store(ctx, db)
 }

@@ -55,7 +55,8 @@ func VerifySQL(ctx context.Context, o Options, scratch Database, v verify.Option
 		OpenLive:    func() (*sql.DB, error) { return c.openOwnVersion(ctx) },
 		OpenScratch: anydb.Of(scratch).OpenDB,
 		OpenView: func(ctx context.Context, log applier.Log, o applier.Options) (verify.View, error) {
-			return openEach(ctx, scratch, log, o.Hosted(), c.replayOne)
+			o.Internal.Hosted = true
+			return openEach(ctx, scratch, log, o, c.replayOne)
 		},
 	}
 	result, err := d.Verify(ctx, applier.FromClient(c.log), c.options.applier(), v)

@@ -71,6 +71,9 @@ func (d *database) Close() error {
 	return d.Tables.Close()
 }
 
+// LoadingDump implements driver.Database. A dump of SQLite is loaded in one SQL transaction.
+func (d *database) LoadingDump(context.Context) (bool, error) { return false, nil }
+
 // Fault implements driver.Database.
 func (d *database) Fault(err error) (driver.Fault, bool) { return fault(err) }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -20,19 +21,24 @@ type Audit struct {
 	Name    string  // for waltz status
 	DB      *sql.DB // of the view
 	Dialect migrations.Dialect
-	View    applier.Options // only Name, Version and Migrate are used
+	View    applier.Options // only Name, Version and Logger are used
 	// VersionTable is goose's table of the program's migrations. Without it, the status notes no migration.
 	VersionTable string
 }
 
-// Record calls check, and stores its verdict as [Options.Record] does. If check fails, nothing is stored.
+// Record calls check, and stores its verdict as a verification does. If check fails, nothing is stored. If the user may
+// not store the verdict, Record logs that, and only calls check.
 func (a Audit) Record(ctx context.Context, check func() (differs bool, err error)) error {
-	recording, err := beginRecording(ctx, a.DB, a.Dialect, a.View)
+	dialect := sqldialect.Of(a.Dialect)
+	view := viewstate.View{Name: a.View.Name, Version: cmp.Or(a.View.Version, 1)}
+	recording, err := verdicts.Begin(ctx, a.DB, dialect, view)
 	if err != nil {
+		cmp.Or(a.View.Logger, slog.Default()).Warn("waltz status will not know the result of this check", "error", err)
+		_, err = check()
 		return err
 	}
 	if a.VersionTable != "" {
-		seen, err := verdicts.Migrations{Table: a.VersionTable}.Current(ctx, sqltable.Standard(a.DB), sqldialect.Of(a.Dialect))
+		seen, err := verdicts.Migrations{Table: a.VersionTable}.Current(ctx, sqltable.Standard(a.DB), dialect)
 		if err != nil {
 			return err
 		}
@@ -44,23 +50,10 @@ func (a Audit) Record(ctx context.Context, check func() (differs bool, err error
 		return err
 	}
 	recording.Add("check "+a.Name, differs)
-	return recording.Store(ctx, a.DB)
-}
-
-// beginRecording also creates the table for the verdict, if the view creates Waltz's tables itself.
-func beginRecording(ctx context.Context, db *sql.DB, d migrations.Dialect, view applier.Options) (*verdicts.Recording, error) {
-	id := viewstate.View{Name: view.Name, Version: cmp.Or(view.Version, 1)}
-	recording, err := verdicts.Begin(ctx, db, sqldialect.Of(d), id)
-	if err == nil || view.Migrate != applier.MigrateAuto {
-		return recording, err
+	if err := recording.Store(ctx, a.DB); err != nil || differs {
+		return err
 	}
-
-	migrator, err := migrations.New(db, d, migrations.Options{Heartbeats: true})
-	if err != nil {
-		return nil, err
-	}
-	_, _ = migrator.Up(ctx) // if it fails, the error of Begin has the remedy
-	return verdicts.Begin(ctx, db, sqldialect.Of(d), id)
+	return viewstate.On(sqltable.Standard(a.DB), dialect).MarkVerified(ctx, view)
 }
 
 // noteMigrations adds the state of the live version tables to a recording.
@@ -110,7 +103,13 @@ func (v *verification) record(ctx context.Context, recording *verdicts.Recording
 
 	result.Unresolved = slices.DeleteFunc(recording.Open(), func(check string) bool { return !strings.HasPrefix(check, verdicts.TablePrefix) })
 	result.forgettable = slices.ContainsFunc(result.Unresolved, v.mayForget)
-	return recording.Store(ctx, v.live)
+	if err := recording.Store(ctx, v.live); err != nil {
+		return err
+	}
+	if passed := result.Err() == nil; !passed || v.view.Internal.Hosted {
+		return nil
+	}
+	return v.state(v.live).MarkVerified(ctx, v.id())
 }
 
 // mayForget reports whether [Options.Omit] is the reason why the table of a check was not compared fully.

@@ -25,8 +25,10 @@ type Result struct {
 	// It is empty for a service.
 	LiveOnly []string `json:"live_only,omitempty"`
 	// Unresolved names the earlier differences that waltz status keeps, because this verification has not compared
-	// their tables or columns. It is set only with [Options.Record].
+	// their tables or columns. It is set only if the verdict was recorded.
 	Unresolved []string `json:"unresolved,omitempty"`
+	// NotRecorded says why the verdict could not be stored, as on a standby or with a role that may only read.
+	NotRecorded string `json:"not_recorded,omitempty"`
 
 	forgettable bool // Options.ForgetOmitted would clear one of them
 }
@@ -87,6 +89,9 @@ func (r *Result) String() string {
 			remedy = "if what you omit does not follow from the log, verify once with Options.ForgetOmitted"
 		}
 		fmt.Fprintf(&b, "\nwaltz status keeps the earlier differences in %q, which were not compared fully: %s", r.Unresolved, remedy)
+	}
+	if r.NotRecorded != "" {
+		fmt.Fprintf(&b, "\nwaltz status does not know this result: %s", r.NotRecorded)
 	}
 	return b.String()
 }

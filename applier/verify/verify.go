@@ -2,8 +2,8 @@
 // of your database's package, such as applier/postgres, or VerifySQL of package [applier/service].
 //
 // A verification runs the program's migrations in an empty scratch database, and applies the log there, up to the
-// live view's high-water marks. Then it compares every table that the migrations have created. It only reads the
-// live database, unless [Options.Record] is set, and instances may keep writing it. The last transactions are applied, and the rows are read, within
+// live view's high-water marks. Then it compares every table that the migrations have created. It stores only its verdict in the
+// live database, and instances may keep writing there. The last transactions are applied, and the rows are read, within
 // one snapshot of the live database. Rows that don't fit into memory are sorted in temporary files.
 //
 // The replay leaves out what the view lacks on purpose or openly: void and discarded transactions, open dead letters,
@@ -44,11 +44,12 @@ type Options struct {
 	// Waltz's own tables and goose's version table are always omitted.
 	Omit []string
 
-	// Record stores the verdict in the live database, in the table waltz_heartbeats. After a difference, waltz status
-	// is bad until a recorded verification finds that table equal, or the view is rebuilt. The status also notes
-	// each later migration of goose. No values of rows are stored. Default: only read.
-	Record bool
-	// ForgetOmitted lets Record also clear earlier differences in the tables and columns that Omit names.
+	// NoRecord keeps the verdict out of the live database. By default it is stored in the table waltz_heartbeats, if the
+	// user may write there: see [Result.NotRecorded]. After a difference, waltz status is bad until a verification finds
+	// that table equal, or the view is rebuilt. The status also notes each later migration of goose. No values of rows
+	// are stored.
+	NoRecord bool
+	// ForgetOmitted also clears earlier differences in the tables and columns that Omit names.
 	// Set it once, after you have added to Omit what does not follow from the log. Default: those differences stay.
 	// They also stay if the release lacks the database's latest migration.
 	ForgetOmitted bool
@@ -81,7 +82,7 @@ func (d Driver) Verify(ctx context.Context, log applier.Log, view applier.Option
 		return nil, errors.New("verify: Options.Migrate is nil: want the function that creates the program's tables")
 	}
 	view.Version = cmp.Or(view.Version, 1)
-	view.Logger = cmp.Or(view.Logger, slog.New(slog.DiscardHandler))
+	view.Logger = cmp.Or(view.Logger, slog.Default())
 
 	live, err := d.OpenLive()
 	if err != nil {
@@ -138,13 +139,18 @@ func (v *verification) run(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !v.o.Record {
+	if v.o.NoRecord {
 		return v.replayAndCompare(ctx, early, tables)
 	}
 
-	recording, err := beginRecording(ctx, v.live, v.driver.Dialect, v.view)
-	if err != nil {
-		return nil, err
+	recording, refusal := verdicts.Begin(ctx, v.live, v.dialect, v.id())
+	if refusal != nil {
+		result, err := v.replayAndCompare(ctx, early, tables)
+		if err != nil {
+			return nil, err
+		}
+		result.NotRecorded = refusal.Error()
+		return result, nil
 	}
 	if err := v.noteMigrations(ctx, recording); err != nil {
 		return nil, err

@@ -59,11 +59,11 @@ be repaired, the exit code is 1.
 	f.StringVar(&flags.to, "to", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
 	f.BoolVar(&flags.options.Follow, "follow", false, "keep copying new transactions until the process is stopped")
 	f.DurationVar(&flags.options.Interval, "interval", time.Second, "with --follow, the longest time between two copies; each makes an object if there are new transactions")
-	f.BoolVar(&flags.options.Packs, "packs", false, "keep the transactions in large packs for each partition, from now on; edition 2 switches this on")
+	f.BoolVar(&flags.options.Packs, "packs", true, "keep the transactions in large packs for each partition; a backup that has packs keeps them")
 	f.DurationVar(&flags.options.PackAge, "pack-age", backup.DefaultPackAge, "with packs, the time after which all partitions are packed, however little they have")
 	f.DurationVar(&flags.options.PruneAfter, "prune-after", 0, "with packs, delete incremental objects this long after they were packed, as waltz backup prune does (default: never)")
 	f.BoolVar(&flags.options.Check, "repair", false, "with packs, check the whole backup now, and repair it")
-	f.DurationVar(&flags.options.CheckEvery, "check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next; edition 2 has 720h for S3")
+	f.DurationVar(&flags.options.CheckEvery, "check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next; for S3, the default is 720h")
 	f.StringVar(&flags.checkRate, "check-rate", "8MiB", "with packs and --follow, the most that a check reads in a second")
 	f.StringVar(&flags.verificationFile, "verification-file", "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
 	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, "also copy the wrapped keys of personal data from this database: sqlite://, postgres:// or mysql://; repeat the flag for each table of keys; WALTZ_KEYS_DB does not set it")
@@ -104,7 +104,6 @@ func (flags *backupRunFlags) backupOptions(ctx context.Context, cmd *invocation)
 	case o.Follow && strings.HasPrefix(strings.ToLower(cmd.log), "file:") && !isSharedFolder(ctx, cmd.log):
 		return o, usagef("--follow would keep the log's folder locked, so that nothing could append to it. %s", reachEmbedded)
 	}
-	o.Edition = cmd.process.edition
 	if !cmd.given("check-every") {
 		o.CheckEvery = 0
 	}

@@ -20,7 +20,6 @@ import (
 type backupVerifyFlags struct {
 	from      string
 	runConfig string
-	edition   int // of that configuration
 	lostKeys  int
 }
 
@@ -42,7 +41,7 @@ of keys there. Otherwise the exit code is 1. This needs no master secret.
 
 With --run-config, the command verifies the backup that waltz backup run makes with that
 configuration file. If the file has the key verification-file, the result is recorded
-there, and the metrics of waltz backup run show it. In edition 2, a backup in S3 is then
+there, and the metrics of waltz backup run show it. A backup in S3 is then
 skipped for 30 days after a success, because each verification downloads it.
 
 ` + destinationHelp,
@@ -104,7 +103,7 @@ func (flags *backupVerifyFlags) run(ctx context.Context, cmd *invocation, _ []st
 		return err
 	}
 	last := lastVerification(resultFile, store)
-	period := backup.CheckPeriod(flags.edition, store)
+	period := backup.CheckPeriod(store)
 	if period > backup.DefaultCheckEvery && !last.Failed && time.Since(last.EndedAt) < period {
 		warnf(cmd, "the backup was verified lately, and is not downloaded again. To verify it now, use --from")
 		return printObject(cmd, last)
@@ -137,7 +136,6 @@ func (flags *backupVerifyFlags) backupToVerify(cmd *invocation) (store backup.St
 	if _, err := config.Load(keys); err != nil {
 		return nil, "", usagef("--run-config: %w", err)
 	}
-	flags.edition = runCommand.process.edition
 	store, err = openDestination("to", run.to)
 	if err != nil {
 		return nil, "", err

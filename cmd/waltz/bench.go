@@ -9,12 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/logbench"
-	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -39,30 +36,19 @@ func benchLogFlags(cmd *command) {
 // disposableFlags adds the flags of [checkDisposable].
 func disposableFlags(cmd *command) {
 	cmd.Flags().Bool("disposable", false, "confirm that nobody needs the log of --log, although it has transactions")
-	editionFlag(cmd)
-	cmd.Flag("edition").Usage = "with 2, a log that has transactions needs --disposable; or set WALTZ_EDITION"
 }
 
 // checkDisposable protects a log that somebody may need. A benchmark's transactions can't be removed, and their
-// headers may be those of an application. Edition 1 only warns, except for a log in PostgreSQL,
-// and for the folder of a service with package app.
+// headers may be those of an application.
 func checkDisposable(ctx context.Context, cmd *invocation, c *waltz.Client) error {
-	if err := config.LoadVariables(cmd.flagSet, "edition"); err != nil {
-		return usagef("%w", err)
-	}
 	if disposable, _ := cmd.flagSet.GetBool("disposable"); disposable {
 		return nil
 	}
-	refuses := cmd.process.edition >= edition.Second || pgaddress.IsURL(cmd.log) || isSharedFolder(ctx, cmd.log)
 	ctx, cancel := withLogTimeout(ctx)
 	defer cancel()
 	ends, err := logEnds(ctx, c)
 	if err == nil && slices.Max(ends) >= 0 {
 		err = errors.New("the log has transactions, and would keep those of the benchmark forever: remove --log to use a temporary log, or add --disposable if nobody needs this log")
-	}
-	if err != nil && !refuses {
-		cmd.logger.Warn("edition 2 would refuse this benchmark", "reason", err)
-		return nil
 	}
 	return err
 }

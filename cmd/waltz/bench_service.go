@@ -76,7 +76,7 @@ Three more ways are not services. They don't have the state warm, and don't take
 
   contexts  a transaction context with one query and LazySnapshot, and a handler with
             three statements. EXECUTIONS is how often a context runs for each commit
-  exec      like contexts; on PostgreSQL, with Exec and PipelineExec instead of Queue
+  exec      like contexts; on PostgreSQL, with Exec instead of Queue
   locking   no log and no instances: an SQL transaction that decides after SELECT FOR
             UPDATE, in two round trips on PostgreSQL, and five on MySQL and MariaDB
 

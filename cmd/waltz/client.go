@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
@@ -57,7 +55,6 @@ func dialWith(ctx context.Context, cmd *invocation, addr, clusterKey string, inF
 // logSchemes returns the schemes for an address. A command that would create a log in a folder also creates
 // one in PostgreSQL, unless --cluster names a certain log.
 func logSchemes(cmd *invocation, addr string, inFolder embedded.Options, orReadOnly bool) ([]waltz.Scheme, error) {
-	inFolder.Edition = cmp.Or(cmd.process.edition, edition.Latest) // a short command begins no check before its time
 	creates := cmd.createsLog || inFolder.Mode != embedded.OpenExisting
 	inDatabase := pglog.Options{Existing: !creates || cmd.cluster != "", Guest: cmd.served == nil}
 	if cmd.served != nil {

@@ -24,9 +24,8 @@ type clusterCreateFlags struct {
 func newClusterCreate() *command {
 	var flags clusterCreateFlags
 	cmd := newCommand(flags.run, &cobra.Command{
-		Use:     "create",
-		Aliases: []string{"init"},
-		Short:   "Create a cluster",
+		Use:   "create",
+		Short: "Create a cluster",
 		Long: `Create a cluster. This chooses the number of partitions, the storage nodes, and the
 storage nodes that keep a replica of each partition. The cluster's metadata is in
 ZooKeeper (--zk), and several servers can share it, or in a folder (--metadata), which

@@ -69,8 +69,8 @@ func (cmd *command) prepare(*cobra.Command, []string) (err error) {
 	if err := cmd.checkFlags(); err != nil {
 		return cmd.settings.Explain(err)
 	}
-	if err := cmd.applyEdition(); err != nil {
-		return cmd.settings.Explain(err)
+	if loss := "accept-data-loss"; cmd.settings.Stored(loss) && cmd.Flag(loss).Value.String() == "true" {
+		return cmd.settings.Explain(usagef("--accept-data-loss would also accept every later loss: remove this setting, and give the flag on the command line for one start"))
 	}
 	for _, sentence := range cmd.settings.Mistyped() {
 		cmd.logger.Warn(sentence)

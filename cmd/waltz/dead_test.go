@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -89,7 +90,7 @@ func newNotebook(t *testing.T, db string, open opener, texts ...string) *noteboo
 	_, err = pool.Exec("CREATE TABLE notes (text varchar(100) NOT NULL)")
 	require.NoError(t, err)
 	require.NoError(t, pool.Close())
-	o := applier.Options{Name: "notes", Policy: applier.PolicyQuarantineKey, LettersEvery: 10 * time.Millisecond}
+	o := applier.Options{Name: "notes", Policy: applier.PolicyQuarantineKey, Internal: viewtuning.Options{LettersEvery: 10 * time.Millisecond}}
 	n.view, err = open(t, n.db, n.log, o, n.text)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.view.Close()) })

@@ -176,7 +176,6 @@ func damaged(w *embedded.Waltz) []int {
 func (flags *devFlags) devOptions(cmd *invocation) (o embedded.Options, err error) {
 	o = flags.options
 	o.Logger = cmd.logger
-	o.Edition = cmd.process.edition
 	if cmd.given("partitions") {
 		if err := checkPartitions(o.Partitions, 1); err != nil {
 			return o, err

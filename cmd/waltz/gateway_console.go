@@ -4,14 +4,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/ops/sinkfile"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 )
@@ -24,10 +22,9 @@ func (flags *httpFlags) addConsoleFlags(cmd *command) {
 
 // healthFlags name what a verdict covers apart from the log.
 type healthFlags struct {
-	databases        []string
-	sinkFiles        []string
-	backups          []string
-	droppedReactions []string
+	databases []string
+	sinkFiles []string
+	backups   []string
 }
 
 func (flags *healthFlags) addSourceFlags(cmd *command, purpose string) {
@@ -40,19 +37,12 @@ func (flags *healthFlags) addHealthFlags(cmd *command, purpose string) {
 	flags.addSourceFlags(cmd, purpose)
 	f := cmd.Flags()
 	f.StringArrayVar(&flags.backups, "backup", nil, "backup of the log to check: a folder or s3://BUCKET/PREFIX; repeat it for several")
-	f.StringSliceVar(&flags.droppedReactions, "dropped-reactions", nil, "deprecated, use service.Ignore; reactions whose tasks are no problem: SERVICE/REACTION,...")
 }
 
 // healthOptions checks the flags of [healthFlags]. It connects to nothing. The log's client must be dialled
 // with the option of the observer. checkSink returns the absolute path of a sink file, or refuses it.
 func (flags *healthFlags) healthOptions(cmd *invocation, checkSink func(file string) (string, error)) (health.Options, error) {
 	o := health.Options{Observer: new(adminrpc.Observer), TLSFlags: sameTLS(cmd), SinkVersions: sinkfile.VersionsIn}
-	o.Dropped = flags.droppedReactions
-	for _, name := range o.Dropped {
-		if service, own, _ := strings.Cut(name, "/"); service == "" || !reaction.ValidName(own) {
-			return o, usagef("--dropped-reactions %q: want SERVICE/REACTION, such as shop/charge", name)
-		}
-	}
 	o.Backups = flags.backups
 	o.OpenBackup = s3.Open
 	for _, address := range o.Backups {

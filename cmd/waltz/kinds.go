@@ -14,10 +14,10 @@ import (
 )
 
 // kindArgument reads a value of a flag: the name of a kind, or a number. For a number, name is "".
-func kindArgument(flag, text string) (_ waltz.Header, name string, _ error) {
+func kindArgument(text string) (_ waltz.Header, name string, _ error) {
 	h, name, err := notation.Kind(text)
 	if err != nil {
-		return 0, "", usagef("--%s %v", flag, err)
+		return 0, "", usagef("--kind %v", err)
 	}
 	return h, name, nil
 }
@@ -29,8 +29,7 @@ type kindFilter struct {
 }
 
 type kindFlags struct {
-	kind   []string
-	header []string
+	kind []string
 }
 
 // addKindFilterFlag adds a --kind that takes a list.
@@ -40,26 +39,18 @@ func (flags *kindFlags) addKindFilterFlag(cmd *command) {
 
 // newKindFilter reads a --kind that takes a list.
 func (flags *kindFlags) newKindFilter(cmd *invocation) (k kindFilter, _ error) {
-	for _, flag := range []string{"kind", "header"} {
-		if !cmd.given(flag) {
-			continue
+	texts := flags.kind
+	if len(texts) == 0 && cmd.given("kind") {
+		texts = []string{""} // an unset variable in a script must not choose everything
+	}
+	for _, text := range texts {
+		h, name, err := kindArgument(text)
+		if err != nil {
+			return k, err
 		}
-		texts := flags.kind
-		if flag == "header" {
-			texts = flags.header
-		}
-		if len(texts) == 0 {
-			texts = []string{""} // an unset variable in a script must not choose everything
-		}
-		for _, text := range texts {
-			h, name, err := kindArgument(flag, text)
-			if err != nil {
-				return k, err
-			}
-			k.headers = append(k.headers, h)
-			if name != "" {
-				k.names = append(k.names, name)
-			}
+		k.headers = append(k.headers, h)
+		if name != "" {
+			k.names = append(k.names, name)
 		}
 	}
 	return k, nil

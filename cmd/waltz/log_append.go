@@ -17,7 +17,6 @@ import (
 
 type logAppendFlags struct {
 	kind   string
-	header string
 	key    string
 	read   []string
 	write  []string
@@ -50,8 +49,6 @@ views, which store all keys. So this command can use it again.`,
 	partitionFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.kind, "kind", "", "name of the transaction's kind, or its header as a number (default: 0)")
-	f.StringVar(&flags.header, "header", "", "the earlier name of --kind")
-	cmd.Flag("header").Hidden = true
 	f.StringVar(&flags.key, "key", "", "idempotency key; it works like one more write lock")
 	f.StringArrayVar(&flags.read, "read", nil, "lock to take for read; may be repeated")
 	f.StringArrayVar(&flags.write, "write", nil, "lock to take for write; may be repeated")
@@ -157,13 +154,8 @@ func promptForStdin(cmd *invocation) {
 
 // kindFlag reads a --kind that has one value.
 func (flags *logAppendFlags) kindFlag(cmd *invocation) (_ waltz.Header, name string, _ error) {
-	switch {
-	case cmd.given("kind") && cmd.given("header"):
-		return 0, "", usagef("--header is the earlier name of --kind: leave it out")
-	case cmd.given("kind"):
-		return kindArgument("kind", flags.kind)
-	case cmd.given("header"):
-		return kindArgument("header", flags.header)
+	if !cmd.given("kind") {
+		return 0, "", nil
 	}
-	return 0, "", nil
+	return kindArgument(flags.kind)
 }

@@ -34,8 +34,6 @@ func newLogTail() *command {
 	f.Int64Var(&flags.from, "from", 0, "first transaction ID (default: the next one that is committed)")
 	f.IntVar(&flags.count, "count", 0, "stop after this many transactions (default: run until Ctrl-C)")
 	flags.addKindFilterFlag(cmd)
-	f.StringSliceVar(&flags.header, "header", nil, "the earlier name of --kind")
-	cmd.Flag("header").Hidden = true
 	linesFormat(cmd)
 	f.BoolVar(&flags.headersOnly, "headers-only", false, "print the transactions without their data")
 	return cmd

@@ -24,10 +24,6 @@ const voidAdvice = `If another service has applied the transaction, it is better
 that refuses it, or to commit an event that compensates it, because later transactions
 may depend on it. Those stay, and each view or sink that has applied it needs a rebuild.
 
-Upgrade all readers first. Waltz 0.8.0 and earlier still apply a void transaction. They
-pass the record, but may stop at it with StopUnknown, or if a handler or rule takes all
-kinds.
-
 The transaction keeps its idempotency key, so book it again with a new one. Effects that
 have run are not undone. The events that reactions have committed because of it stay, and
 their open tasks will run, as may its own. So first pause those reactions. Then find such

@@ -18,22 +18,6 @@ func newMigrate() *command {
 	}, newMigrateUp(), newMigrateStatus(), newMigrateSQL(), newMigrateGrants())
 }
 
-// migrateFlags are the flags that say what is migrated.
-type migrateFlags struct {
-	sinks      bool
-	services   bool
-	heartbeats bool
-	kinds      bool
-}
-
-func (flags *migrateFlags) addMigrateFlags(cmd *command) {
-	dbFlags(cmd)
-	cmd.Flags().BoolVar(&flags.sinks, "sinks", false, "take the migrations of waltz_sinks, the registry of sinks, which have versions of their own")
-	cmd.Flags().BoolVar(&flags.services, "services", false, "take the migrations of the tables of services, which have versions of their own")
-	cmd.Flags().BoolVar(&flags.heartbeats, "heartbeats", false, "take the migrations of waltz_heartbeats, which have versions of their own")
-	cmd.Flags().BoolVar(&flags.kinds, "kinds", false, "take the migrations of waltz_view_kinds, which have versions of their own")
-}
-
 // migrationsResult lists the migrations that up has applied, or all that status has
 // found.
 type migrationsResult struct {
@@ -50,22 +34,22 @@ type migrationJSON struct {
 }
 
 // onDatabase is like onMigrations, but first makes sure that the database answers.
-func (flags *migrateFlags) onDatabase(ctx context.Context, cmd *invocation, do func(m *migrations.Migrator) error) error {
+func onDatabase(ctx context.Context, cmd *invocation, do func(m *migrations.Migrator) error) error {
 	if err := connectDB(ctx, cmd.stderr, cmd.db); err != nil {
 		return err
 	}
-	return flags.onMigrations(cmd, do)
+	return onMigrations(cmd, do)
 }
 
 // onMigrations runs do with the migrations for the database that the flags name. It does
 // not connect to the database itself.
-func (flags *migrateFlags) onMigrations(cmd *invocation, do func(m *migrations.Migrator) error) error {
+func onMigrations(cmd *invocation, do func(m *migrations.Migrator) error) error {
 	db, dialect, err := openDB(cmd.db)
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	m, err := flags.newMigrator(cmd, db, dialect)
+	m, err := migrations.New(db, dialect, migrations.Options{Logger: cmd.logger})
 	if err == nil {
 		err = do(m)
 	}

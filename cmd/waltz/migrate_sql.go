@@ -13,7 +13,6 @@ import (
 )
 
 type migrateSQLFlags struct {
-	migrateFlags
 	from   int64
 	to     int64
 	format string
@@ -28,13 +27,13 @@ func newMigrateSQL() *command {
 		Long: `Print the migrations as SQL, or write each of them to a file in the folder --dir. The
 command does not connect to the database. It uses --db only to choose the kind of SQL.
 
-The files of each set are numbered from 1. So give each set its own folder, apart from
-your own migrations, and with goose also its own version table.`,
+The files are numbered from 1. So give them their own folder, apart from your own
+migrations, and with goose also their own version table.`,
 		Example: `  waltz migrate sql --db postgres://app@localhost/app --format plain
   waltz migrate sql --db sqlite:///var/tmp/view.db --from 1 --dir migrations`,
 		Args: cobra.NoArgs,
 	})
-	flags.addMigrateFlags(cmd)
+	dbFlags(cmd)
 	f := cmd.Flags()
 	f.Int64Var(&flags.from, "from", 1, "first version")
 	f.Int64Var(&flags.to, "to", 0, "last version (default: the newest)")
@@ -58,7 +57,7 @@ func (flags *migrateSQLFlags) run(_ context.Context, cmd *invocation, _ []string
 	if style != migrations.Goose && style != migrations.Plain {
 		return usagef("--format %q: want goose or plain", style)
 	}
-	return flags.onMigrations(cmd, func(m *migrations.Migrator) error {
+	return onMigrations(cmd, func(m *migrations.Migrator) error {
 		files, err := m.SQL(flags.from, flags.to, style)
 		if err != nil {
 			return usagef("%s: %w", versionFlags(cmd, flags.from, flags.to), err)

@@ -30,7 +30,6 @@ type processSettings struct {
 	tlsAllow              []string
 	drain                 time.Duration
 	procs                 int
-	edition               int
 	pprof                 bool
 	profile               string // of a benchmark
 }
@@ -57,10 +56,9 @@ func processFlags(cmd *command) {
 func daemonFlags(cmd *command) {
 	f := cmd.Flags()
 	config.AddFlags(f)
-	editionFlag(cmd)
 	f.StringVar(&cmd.process.metricsListen, "metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
 	config.Check(f.Lookup("metrics-listen"), orEmpty(checkListen))
-	f.BoolVar(&cmd.process.pprof, "pprof", true, "serve profiles at /debug/pprof of --metrics-listen; --pprof=false and edition 2 switch them off")
+	f.BoolVar(&cmd.process.pprof, "pprof", false, "serve profiles at /debug/pprof of --metrics-listen")
 }
 
 // checkListen returns an error if a process can't listen on an address.

@@ -47,16 +47,15 @@ metadata with --zk or --metadata. Start the servers afterwards. No log is overwr
 Transactions keep their IDs, stamps, times, keys and locks. The log gets a new cluster
 key, so restart all applications. A view continues, unless it has more than was restored.
 
-Providers remember effects that the backup lacks. So services of edition 2 run no
-reactions in the new log before waltz resume. Start others with HoldReactions.
+Providers remember effects that the backup lacks. So services run no reactions in the new
+log before waltz resume.
 
 To move a log, run waltz log seal and waltz backup run, and name it with --move-from.
 The command then refuses a backup that lacks anything, and reactions need no release.
 
 The partitions of a backup may end at different moments. --until complete restores the
 latest state that is consistent across them, and --until end all that the backup has. If
-the two differ, the command says what each loses. Without --until, it restores all. But if
-the log has follow-ups, it writes nothing, and the exit code is 2.
+the two differ, the command says what each loses. The default is complete.
 
 --until with a time cuts by the times of the transactions. If a server's clock was wrong,
 --clock backup cuts at the backup's last recovery point up to that time.
@@ -79,16 +78,16 @@ If the command is stopped, run it again: it continues where it stopped. Until it
 finished, nobody can use the new log.
 
 ` + destinationHelp,
-		Example: `  waltz restore --from /var/backups/waltz --until complete --dir /var/lib/ledger
+		Example: `  waltz restore --from /var/backups/waltz --dir /var/lib/ledger
   waltz restore --from /var/backups/waltz --until 2026-01-31T12:00:00Z --dir /tmp/yesterday
-  waltz restore --from /mnt/archive/ledger --adopt --until complete --dir /var/lib/ledger
+  waltz restore --from /mnt/archive/ledger --adopt --dir /var/lib/ledger
   waltz restore --from /var/backups/waltz --move-from file:///var/lib/ledger --into postgres://app@db/app
-  waltz restore --from s3://backups/ledger --until complete --zk 10.0.0.1:2181 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --storage s3=10.0.0.3:7272`,
+  waltz restore --from s3://backups/ledger --zk 10.0.0.1:2181 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --storage s3=10.0.0.3:7272`,
 		Args: cobra.NoArgs,
 	})
 	f := cmd.Flags()
 	f.StringVar(&flags.options.From, "from", "", "the backup: a folder or s3://BUCKET/PREFIX")
-	f.StringVar(&flags.until, "until", "", `where to cut the partitions: "complete", "end", or a time such as 2026-01-31T12:00:00Z (default: the end)`)
+	f.StringVar(&flags.until, "until", "", `where to cut the partitions: "complete", "end", or a time such as 2026-01-31T12:00:00Z (default: complete)`)
 	f.StringVar(&flags.clock, "clock", "log", `whose clock a time in --until refers to: "log" or "backup"`)
 	f.BoolVar(&flags.options.AcceptLoss, "accept-data-loss", false, "if the backup is damaged, end each partition before its first lost transaction")
 	f.BoolVar(&flags.options.AllowHoles, "allow-holes", false, "if the backup is damaged, keep what precedes and what follows the lost transactions")
@@ -108,8 +107,7 @@ finished, nobody can use the new log.
 }
 
 const effectsAdvice = `If services with effects use this log: providers may have done tasks that are open again.
-Edition 2 holds all reactions until you have checked that: see waltz resume --help.
-Edition 1 runs them at once, unless you start it with HoldReactions.
+All reactions are held until you have checked that: see waltz resume --help.
 ` + reaction.ReceiverWarning
 
 // restoredLog is what restore prints.
@@ -343,11 +341,5 @@ func (flags *restoreFlags) planRestore(ctx context.Context, cmd *invocation) (_ 
 	plan, err := restore.NewPlan(ctx, r)
 	stop()
 	warn(cmd, plan.Warnings...)
-	if cmd.wantsJSON() && plan.Undecided {
-		if err := printObject(cmd, map[string]restore.Choices{"choices": plan.Choices}); err != nil {
-			return nil, err
-		}
-		return nil, err
-	}
 	return plan, plan.Advise(err)
 }

@@ -14,6 +14,7 @@ type resumeFlags struct {
 	yes     bool
 
 	keepTimersPaused bool
+	acceptNewKeys    bool
 }
 
 func newResume() *command {
@@ -32,6 +33,7 @@ func newResume() *command {
 	f.StringVar(&cmd.db, "db", "", "database of the services: sqlite://file, postgres://user:pw@host/db or mysql://user:pw@host:port/db (required if a service has reactions or personal data)")
 	f.StringVar(&flags.service, "service", "", "name of the service (default: all of the database)")
 	f.BoolVar(&flags.yes, "yes", false, resume.YesUsage)
+	f.BoolVar(&flags.acceptNewKeys, "accept-new-keys", false, resume.NewKeysUsage)
 	f.BoolVar(&flags.keepTimersPaused, "keep-timers-paused", false, resume.KeepTimersUsage)
 	fromVariables(cmd, "db")
 	return cmd
@@ -48,7 +50,7 @@ func (flags *resumeFlags) run(ctx context.Context, cmd *invocation, _ []string) 
 	}
 
 	c := resume.Command{
-		DB: cmd.db, Service: flags.service, Yes: flags.yes, KeepTimersPaused: flags.keepTimersPaused, Limit: cmd.withTimeout,
+		DB: cmd.db, Service: flags.service, Yes: flags.yes, AcceptNewKeys: flags.acceptNewKeys, KeepTimersPaused: flags.keepTimersPaused, Limit: cmd.withTimeout,
 		Stdin: cmd.stdin, Stdout: cmd.stdout, Stderr: cmd.stderr, JSON: cmd.wantsJSON(), Complete: cmd.complete,
 	}
 	c.Dial = func(ctx context.Context) (*waltz.Client, error) { return dial(ctx, cmd) }

@@ -141,6 +141,9 @@ func unknownFlag(c *cobra.Command, err *pflag.NotExistError) error {
 		name, dashes = short, "-"
 	}
 	name, _, _ = strings.Cut(name, "=")
+	if name == "edition" {
+		return errors.New("the flag --edition has gone, because the safe behaviour is the only one: delete the flag and its value")
+	}
 	flags := &cobra.Command{}
 	c.Flags().VisitAll(func(f *flag) {
 		flags.AddCommand(&cobra.Command{Use: "--" + f.Name, Run: func(*cobra.Command, []string) {}})

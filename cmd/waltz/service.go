@@ -21,7 +21,7 @@ func newService() *command {
 service names, the later ones in a schema, database or file whose name ends in _v2, _v3
 and so on. Give --db the address that the service has, and the commands find them all.`,
 		Example: "  waltz service status --db postgres://app@localhost/app",
-	}, newServiceList(), newServiceStatus(), newServiceVerify(), newServiceCompare(), newServiceFence(), newServiceRetire(), newServiceForget(), newServiceDrop())
+	}, newServiceList(), newServiceStatus(), newServiceVerify(), newServiceCompare(), newServiceFence(), newServiceRetire(), newServiceDrop())
 }
 
 // findServices returns the services of the database that --db names.

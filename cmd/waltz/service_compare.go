@@ -35,8 +35,9 @@ func newServiceCompare() *command {
 		Long: `Compare each shared row of two services, or of two databases of one service, at one
 position of the log. It changes no row, and prints no values but keys. If a database has
 several services, name both in the order of --db. With --log, the services can take
-traffic, and their OwnColumns are skipped. With --record, waltz status reports the
-columns that differ and forgets those that agree, and plan admits their repair.
+traffic, and their OwnColumns are skipped. Then the result is also stored with the log,
+so waltz status reports the columns that differ and forgets those that agree, and plan
+admits their repair.
 The exit code is 1 if rows differ, or if the comparison did not finish.`,
 		Example: "  waltz service compare --db postgres://app@localhost/ledger --db mysql://app@localhost/cards --log waltz://127.0.0.1:7171",
 		Args:    cobra.MaximumNArgs(2),
@@ -44,7 +45,7 @@ The exit code is 1 if rows differ, or if the comparison did not finish.`,
 	optionalLogFlags(cmd)
 	cmd.Flags().StringArrayVar(&flags.databases, "db", nil, "database of a service; give it twice")
 	cmd.Flags().DurationVar(&flags.Wait, "wait", 30*time.Second, "how long to wait for the services to reach one position")
-	cmd.Flags().BoolVar(&flags.record, "record", false, "store the result in the log's metadata; needs --log")
+	cmd.Flags().BoolVar(&flags.record, "record", true, "with --log, store the result in the log's metadata, if the user may write there")
 	return cmd
 }
 
@@ -52,7 +53,7 @@ func (flags *serviceCompareFlags) run(ctx context.Context, cmd *invocation, name
 	if len(flags.databases) != 2 || len(names) == 1 || len(names) == 0 && flags.databases[0] == flags.databases[1] {
 		return usagef("give --db for each of two services, and both names if a database has several; see %s --help", cmd.path)
 	}
-	if flags.record && cmd.log == "" {
+	if flags.record && cmd.given("record") && cmd.log == "" {
 		return usagef("--record stores the result with the log: give --log")
 	}
 	for i, address := range flags.databases {
@@ -78,12 +79,12 @@ func (flags *serviceCompareFlags) run(ctx context.Context, cmd *invocation, name
 	return onLog(ctx, cmd, func(c *waltz.Client) error {
 		limited, cancel := cmd.withTimeout(ctx)
 		defer cancel()
-		if catalog, err := contract.Load(limited, c); err == nil {
-			flags.Builds = catalog.Others("")
-		} else if !errors.Is(err, errors.ErrUnsupported) {
+		catalog, err := contract.Load(limited, c)
+		if err != nil {
 			return err
 		}
 
+		flags.Builds = catalog.Others("")
 		flags.Log = c
 		return flags.compare(ctx, cmd)
 	})
@@ -98,8 +99,12 @@ func (flags *serviceCompareFlags) compare(ctx context.Context, cmd *invocation) 
 	stop()
 
 	var unrecorded error // the result is still worth printing
-	if err == nil && flags.record {
+	if err == nil && flags.record && flags.Log != nil {
 		unrecorded = report.Record(ctx, flags.Options, began)
+	}
+	if unrecorded != nil && !cmd.given("record") {
+		warnf(cmd, "waltz status does not know this result: %v", unrecorded)
+		unrecorded = nil
 	}
 	if err == nil {
 		err = printResult(cmd, report, func(w io.Writer) error { return printComparison(w, report) })

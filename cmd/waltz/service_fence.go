@@ -41,9 +41,9 @@ With --back, undo the last takeover. Then start the previous release, and stop t
 one. Each move prints the command that undoes it.
 
 A move is checked first. If the admitted release could not serve, as after the first value
-in a column that it lacks, the command names the reason and ends with exit code 1. For a
-service of edition 1, only --back refuses, and the other moves warn. Keep an instance of
-the serving release running during the move, so that the tables get its last transactions.
+in a column that it lacks, the command names the reason and ends with exit code 1. Keep
+an instance of the serving release running during the move, so that the tables get its
+last transactions.
 
 With --to, move the fence to a number that it has had before. 0 admits the releases
 without Options.Fence. Instances with that number become ready within a moment, and all

@@ -112,6 +112,6 @@ func printDeclarations(w io.Writer, d health.Declarations) error {
 		fmt.Fprintf(w, "\n%s  %s\n", f.Level, oneLine(f.String()))
 	}
 
-	_, err := fmt.Fprintln(w, "\nOnly services that have run with Waltz 0.6.0 or later are listed.")
+	_, err := fmt.Fprintln(w, "\nOnly services that have published their declarations are listed.")
 	return err
 }

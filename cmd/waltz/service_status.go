@@ -213,14 +213,14 @@ func (out *serviceStatus) print(to io.Writer) error {
 		fmt.Fprintln(w, note)
 	}
 	if len(out.Instances) > 0 {
-		fmt.Fprintln(w, "\nSERVICE\tVERSION\tINSTANCE\tRELEASE\tEDITION\tFENCE\tSTATE")
+		fmt.Fprintln(w, "\nSERVICE\tVERSION\tINSTANCE\tRELEASE\tFENCE\tSTATE")
 	}
 	for _, i := range out.Instances {
 		state := cmp.Or(i.Obstacle, "ready")
 		if i.Held {
 			state += ", with HoldReactions"
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%d\t%d\t%s\n", i.Name, i.Version, oneLine(i.Instance), oneLine(i.Release), i.Edition, i.Fence, state)
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%d\t%s\n", i.Name, i.Version, oneLine(i.Instance), oneLine(i.Release), i.Fence, state)
 	}
 	return w.Flush()
 }

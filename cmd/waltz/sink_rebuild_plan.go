@@ -106,6 +106,5 @@ func (p rebuildPlan) print(w io.Writer) {
 		line("rollback", p.WayBack)
 		line("not checked", strings.Join(p.Unchecked, "\n"))
 	}
-	line("in edition 2", strings.Join(p.EditionChanges, "\n"))
 	fmt.Fprintln(w)
 }

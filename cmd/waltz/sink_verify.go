@@ -15,7 +15,6 @@ import (
 
 type sinkVerifyFlags struct {
 	sample int
-	keys   int
 	record bool
 }
 
@@ -30,9 +29,9 @@ see another one. The sink can keep running meanwhile. Large tables need temporar
 in $TMPDIR. The exit code is 1 if something is wrong. If a table has wrong rows, the
 output ends with the command that builds the tables again.
 
-The command only reads. With --record, it also stores which checks have found something
-wrong. Then waltz status is bad until those checks pass with --record and without
---sample, or until the tables are built again.
+The command stores which checks have found something wrong, if its user may write. Then
+waltz status is bad until those checks pass without --sample, or until the tables are
+built again. With --record=false, it only reads.
 
 The first check says DOUBT, and keeps the exit code 0, if the file may not be what you
 meant: if no event has had a kind or a field that it names, or if the sink skips a kind
@@ -45,32 +44,27 @@ If the source is a captured database, each mirror is compared with its table, an
 view with its SELECT on the source, at one position. The source can be written meanwhile.
 The sink must be running, and stands still for a moment. The source needs a free
 replication slot for that moment, and its open transactions must end within 30 seconds.`,
-		Example: "  waltz sink verify balances.yaml\n  waltz sink verify balances.yaml --record\n  waltz sink verify balances.yaml --sample 10000",
+		Example: "  waltz sink verify balances.yaml\n  waltz sink verify balances.yaml --record=false\n  waltz sink verify balances.yaml --sample 10000",
 		Args:    cobra.ExactArgs(1),
 	})
 	sinkFlags(cmd, true)
 	postgresFlag(cmd)
 	cmd.Flags().IntVar(&flags.sample, "sample", 0, "check only about this many rows of each table, chosen at random (default: all rows)")
-	cmd.Flags().BoolVar(&flags.record, "record", false, "store the result for waltz status")
-	cmd.Flags().IntVar(&flags.keys, "keys", 0, "the earlier name of --sample")
-	cmd.Flags().Lookup("keys").Hidden = true
+	cmd.Flags().BoolVar(&flags.record, "record", true, "store the result for waltz status")
 	return cmd
 }
 
 func (flags *sinkVerifyFlags) run(ctx context.Context, cmd *invocation, args []string) error {
-	flag, sample := "sample", flags.sample
-	if cmd.given("keys") && !cmd.given(flag) {
-		flag, sample = "keys", flags.keys
-	}
-	if sample < 1 && cmd.given(flag) {
-		return usagef("--%s %d: want 1 or more", flag, sample)
+	sample := flags.sample
+	if sample < 1 && cmd.given("sample") {
+		return usagef("--sample %d: want 1 or more", sample)
 	}
 	s, err := loadBuiltSink(cmd, args[0])
 	if err != nil {
 		return err
 	}
 	if s.Captured() && sample > 0 {
-		return usagef("--%s: the source is captured, so all rows are compared with it", flag)
+		return usagef("--sample: the source is captured, so all rows are compared with it")
 	}
 	var c *waltz.Client
 	first := "reading the state of the sink"
@@ -82,7 +76,7 @@ func (flags *sinkVerifyFlags) run(ctx context.Context, cmd *invocation, args []s
 		}
 	}
 	show, stop := statusLine(ctx, cmd.stderr, first)
-	checks, err := s.VerifyWith(ctx, c, sinks.VerifyOptions{Sample: sample, Record: flags.record, Progress: show})
+	checks, err := s.VerifyWith(ctx, c, sinks.VerifyOptions{Sample: sample, NoRecord: !flags.record, Progress: show})
 	stop()
 	if c != nil {
 		err = errors.Join(err, c.Close())

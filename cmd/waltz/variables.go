@@ -11,7 +11,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 )
@@ -25,7 +24,7 @@ import (
 //   - Benchmarks ignore them, because they write a lot.
 //
 // A command with --config reads every flag from a variable, before all this. So for waltz sink run, a
-// variable overrides a sink file of edition 1. In edition 2, they must agree: see [checkVariable].
+// variable and a sink file must agree: see [checkVariable].
 
 const (
 	wantsVariable = "waltz_wants_variable" // annotation of a flag that its variable fills
@@ -156,13 +155,13 @@ func explainSinkVariables(cmd *invocation, file string, s *sinks.Sink) {
 	}
 }
 
-// checkVariable refuses a sink file of edition 2 if the variable of a flag has another address than the file.
+// checkVariable refuses a sink file if the variable of a flag has another address than the file.
 // Either address may be "".
 func checkVariable(file string, s *sinks.Sink, flag, variable string) error {
 	log, db := s.Written()
 	written := map[string]string{"log": log, "db": db, "postgres": s.WrittenPostgres()}[flag]
 	variable, _ = sqlite.Absolute(variable, ".") // other addresses stay as they are
-	if s.Edition() < edition.Second || written == "" || variable == "" || written == variable {
+	if written == "" || variable == "" || written == variable {
 		return nil
 	}
 	other := safeurl.Show(variable)

@@ -7,5 +7,5 @@ func newView() *command {
 		Use:     "view",
 		Short:   "Check and repair the database of a service, a sink or an applier",
 		Example: "  waltz view check --db sqlite:///var/backups/seats.db --log waltz://127.0.0.1:7171",
-	}, newViewCheck(), newViewCross(), newViewDrop(), newViewForget())
+	}, newViewAccept(), newViewCheck(), newViewCross(), newViewDrop(), newViewForget())
 }

@@ -63,7 +63,6 @@ var opened = service.Apply("opened", func(w *service.Writes, o Opened) {
 
 // Open opens the bank.
 func Open(ctx context.Context, o service.Options) (*service.Service, error) {
-	o.Edition = 2
 	return service.Open(ctx, o, opened, transferred, withdrawn, service.Commits("opened", "transferred", "withdrawn"))
 }
 

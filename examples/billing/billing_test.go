@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/app"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/waltz"
@@ -21,7 +20,7 @@ import (
 const day = 24 * time.Hour
 
 func TestOneSubscriptionForEachCustomer(t *testing.T) {
-	box := app.NewSandbox(kinds...)
+	box := service.NewSandbox(kinds...)
 	box.Caller = "c17"
 	require.NoError(t, box.Given(Subscribed{uuid.New(), "c17", "basic", box.Now}))
 	subscribing := service.Putting(func(d *service.Decision) (Subscribed, error) {
@@ -39,7 +38,7 @@ func TestOneSubscriptionForEachCustomer(t *testing.T) {
 
 func TestAYearOfRenewals(t *testing.T) {
 	charges := map[string]int64{}
-	box := app.NewSandbox(events(func(_ context.Context, key, _ string, cents int64) error {
+	box := service.NewSandbox(events(func(_ context.Context, key, _ string, cents int64) error {
 		charges[key] = cents
 		return nil
 	})...)
@@ -56,7 +55,7 @@ func TestAYearOfRenewals(t *testing.T) {
 }
 
 func TestAnUnpaidInvoiceEndsTheSubscription(t *testing.T) {
-	box := app.NewSandbox(events(func(context.Context, string, string, int64) error {
+	box := service.NewSandbox(events(func(context.Context, string, string, int64) error {
 		return service.Decline(errors.New("the card has expired"))
 	})...)
 	box.Caller = "c17"

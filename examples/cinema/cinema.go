@@ -38,7 +38,6 @@ var bought = service.On("bought", insert, service.ChangesEach(seats, func(c Cart
 // Open opens the cinema.
 func Open(ctx context.Context, o service.Options) (*service.Service, error) {
 	o.Tables = []string{createSeats}
-	o.Edition = 2
 	return service.Open(ctx, o, bought, service.Commits("bought"))
 }
 

@@ -57,7 +57,7 @@ func main() {
 	exitOn(err)
 	defer client.Close()
 
-	options := applier.Options{Name: "credit", Edition: 2}
+	options := applier.Options{Name: "credit"}
 	view, err := sqlite.Open(ctx, client, "credit.db", options, applier.On(charged, insert))
 	exitOn(err)
 	defer view.Close()

@@ -44,7 +44,7 @@ can notice. It answers the requests that it has accepted, and ends with exit cod
 
 If the log can't be reached, writes are refused with status 503. One at a time waits for the
 log, up to --request-max. The others are refused at once.`,
-		Example: `  ledger serve --edition 2 --log waltz://127.0.0.1:7171 --db sqlite:///tmp/bank/view.db --listen 127.0.0.1:8080
+		Example: `  ledger serve --log waltz://127.0.0.1:7171 --db sqlite:///tmp/bank/view.db --listen 127.0.0.1:8080
   curl -X PUT -H 'Content-Type: application/json' -d '{"deposit_minor":10000}' http://127.0.0.1:8080/v1/accounts/1
   curl -H 'Content-Type: application/json' -H 'Idempotency-Key: rent-2026-01' \
     -d '{"from":1,"to":2,"amount_minor":2500}' http://127.0.0.1:8080/v1/transfers`,
@@ -99,9 +99,7 @@ func (f *serveFlags) options(c *cobra.Command) (o service.Options, err error) {
 	if o.Policy, err = command.Policy(f.onPoison); err != nil {
 		return o, err
 	}
-	if o.Edition, o.Ignore, err = command.Edition(c); err != nil {
-		return o, err
-	}
+	o.Ignore = command.Ignore(c)
 	o.Database, err = command.Database(f.db)
 	return o, err
 }
@@ -120,7 +118,6 @@ func runServe(c *cobra.Command, f serveFlags) (err error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	o.Metrics = registry
-	o.Heartbeat = o.Database.Heartbeat()
 	s, err := service.New(c.Context(), o)
 	if err != nil {
 		return err

@@ -30,7 +30,6 @@ var imported = service.Apply("account.imported", func(w *service.Writes, i Impor
 
 // Open opens the service.
 func Open(ctx context.Context, o service.Options) (*service.Service, error) {
-	o.Edition = 2
 	return service.Open(ctx, o, imported, service.Commits("account.imported"))
 }
 

@@ -20,6 +20,5 @@ var importedWithSQL = service.On("account.imported", func(ctx context.Context, t
 // OpenWithSQL opens the same service with its own SQL, for SQLite and PostgreSQL.
 func OpenWithSQL(ctx context.Context, o service.Options) (*service.Service, error) {
 	o.Tables = []string{createAccounts}
-	o.Edition = 2
 	return service.Open(ctx, o, importedWithSQL, service.Commits("account.imported"))
 }

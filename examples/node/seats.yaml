@@ -1,5 +1,4 @@
 # The tables on which seats.mjs decides, and the report on its page.
-edition: 2
 sink: theatre
 target: ${env:REPORTS_DB:-sqlite:///var/tmp/theatre.db}
 source:

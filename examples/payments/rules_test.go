@@ -8,7 +8,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/app"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/examples/payments/books"
 	"github.com/waltz-log/waltz/examples/payments/ledger"
@@ -45,7 +44,7 @@ func TestAHoldIsCapturedOrReleasedOnce(t *testing.T) {
 }
 
 func TestACardsHoldExpiresInTheLedger(t *testing.T) {
-	box := app.NewSandbox(ledger.Events...)
+	box := service.NewSandbox(ledger.Events...)
 	box.Now = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	held := books.Held{ID: uuid.New(), Hold: books.Hold{Payer: "a", Payee: "b", Amount: 5, ExpiresAt: box.Now.Add(time.Hour)}}
 	require.NoError(t, box.Given(books.Opened{Account: "a"}, books.Authorized{Held: held}))

@@ -1,5 +1,4 @@
 # The trial balance. It is computed from the log, with no code of the services.
-edition: 2
 sink: trial
 source:
   kinds:

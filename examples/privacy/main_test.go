@@ -38,7 +38,7 @@ func found(t *testing.T, dir string, texts ...string) map[string]bool {
 
 func TestAnErasureFreesTheAddressAndEndsTheMail(t *testing.T) {
 	var sent []string
-	box := app.NewSandbox(append(events, welcome(func(to string) error {
+	box := service.NewSandbox(append(events, welcome(func(to string) error {
 		sent = append(sent, to)
 		return nil
 	}))...)
@@ -62,7 +62,7 @@ func TestAnErasureFreesTheAddressAndEndsTheMail(t *testing.T) {
 
 func TestTheProviderForgetsAnAddressBeforeItsKeyIsDestroyed(t *testing.T) {
 	var calls []string
-	box := app.NewSandbox(append(events, unsubscribe(func(address string) error {
+	box := service.NewSandbox(append(events, unsubscribe(func(address string) error {
 		if calls = append(calls, address); len(calls) == 1 {
 			return errors.New("the provider is down")
 		}

@@ -1,5 +1,4 @@
 # The balance of each account, and when it last changed.
-edition: 2
 sink: balances
 source:
   log: ${env:WALTZ_LOG:-waltz://127.0.0.1:7171}

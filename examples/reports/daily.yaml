@@ -1,5 +1,4 @@
 # What the bank booked each day: how many transactions of each type, and how much money.
-edition: 2
 sink: daily
 source:
   log: ${env:WALTZ_LOG:-waltz://127.0.0.1:7171}

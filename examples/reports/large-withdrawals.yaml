@@ -1,6 +1,5 @@
 # Withdrawals of 20,000 CZK or more that somebody should look at. When money comes back to the
 # account, its withdrawal leaves the list.
-edition: 2
 sink: large-withdrawals
 source:
   log: ${env:WALTZ_LOG:-waltz://127.0.0.1:7171}

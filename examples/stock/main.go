@@ -5,11 +5,9 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -53,18 +51,16 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 		return err
 	}
 
-	inPostgreSQL := pglog.NewScheme(pglog.Options{Logger: slog.Default()})
-	schemes := []waltz.Scheme{embedded.Scheme, inPostgreSQL, zk.Scheme, zk.TLSScheme(log)}
-	client, err := waltz.Dial(ctx, log, waltz.Options{Schemes: schemes, Logger: slog.Default()})
+	schemes := []waltz.Scheme{embedded.Scheme, pglog.Scheme, zk.Scheme, zk.TLSScheme(log)}
+	client, err := waltz.Dial(ctx, log, waltz.Options{Schemes: schemes})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
 
-	options := applier.Options{Name: "stock", Edition: 2, Migrate: applier.MigrateCheck, Logger: slog.Default()}
-	options.Heartbeat = &applier.Heartbeat{Dialect: schema.Dialect, OpenDB: func() (*sql.DB, error) { return openDB(db) }}
+	options := applier.Options{Name: "stock", Migrate: applier.MigrateCheck}
 	if scratch != "" {
-		result, err := verifyView(ctx, client, db, options, verify.Options{Scratch: scratch, Migrate: schema.Up, Record: true}, handlers()...)
+		result, err := verifyView(ctx, client, db, options, verify.Options{Scratch: scratch, Migrate: schema.Up}, handlers()...)
 		if err != nil {
 			return err
 		}
@@ -84,7 +80,7 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 	}
 	defer func() { err = errors.Join(err, runner.Close()) }()
 
-	ready := &serve.Readiness{Log: client, View: view, BehindMax: behindMax}
+	ready := &serve.Readiness{Log: client, View: view}
 	mux := routes(&Stock{runner, client.PartitionFor}, view)
 	mux.Handle("GET /readyz", ready)
 	mux.Handle("GET /metrics", metrics)
@@ -93,6 +89,3 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 		Shutdown: runner.Shutdown, Draining: ready.Drain,
 	})
 }
-
-// behindMax is how many transactions the view of a ready instance may be behind the log.
-const behindMax = 1000

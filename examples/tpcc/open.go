@@ -46,7 +46,7 @@ const fillFactors = `
 
 func (o *options) openService(ctx context.Context) (*service.Service, error) {
 	return service.Open(ctx, service.Options{
-		Name: "tpcc", Edition: 2, Log: o.log, Schemes: []waltz.Scheme{embedded.Scheme, pglog.Scheme}, Database: o.driver().at(o.db),
+		Name: "tpcc", Log: o.log, Schemes: []waltz.Scheme{embedded.Scheme, pglog.Scheme}, Database: o.driver().at(o.db),
 		MemoryMax: 1 << 30,
 	}, wholesale.Events()...)
 }

@@ -31,8 +31,6 @@ type Report struct {
 	// Unreachable has the errors of the archives, present or earlier, that are away as a whole.
 	Unreachable []string `json:"unreachable,omitempty"`
 	Damage      []Damage `json:"damage,omitempty"`
-	// Unasked has the servers whose release does not tell whether they can read the archive.
-	Unasked []string `json:"unasked,omitempty"`
 }
 
 // Damage is a damaged object, as it is stored and reported.

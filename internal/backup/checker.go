@@ -87,7 +87,6 @@ func (c *checker) step(ctx context.Context) error {
 	}
 	age := c.now().Sub(c.state.Began)
 	if c.Follow && c.state.At == nil && (age >= c.CheckEvery || age < -ClockSlack) {
-		c.warnOfCost()
 		c.begin()
 	}
 	if c.state.At == nil || !c.Follow && !c.Check {

@@ -328,11 +328,8 @@ func (c *copier) addSettings(ctx context.Context) error {
 	retention, retentionErr := c.r.client.Retention(ctx)
 	kinds, kindsErr := c.r.client.Kinds(ctx)
 	holesErr := c.addHoles(ctx, retention)
-	err := cmp.Or(kindsErr, holesErr)
 	declarations, _, declarationsErr := c.r.client.Declarations(ctx)
-	if !errors.Is(declarationsErr, errors.ErrUnsupported) {
-		err = cmp.Or(err, declarationsErr)
-	}
+	err := cmp.Or(kindsErr, holesErr, declarationsErr)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/archive"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -51,9 +50,8 @@ type Options struct {
 	// Check begins a check of the whole backup at once. Without Follow, Run completes it at full speed.
 	Check bool
 	// CheckEvery is the time from the beginning of one check to that of the next, with Follow.
-	// Default: [CheckPeriod] of Edition.
+	// Default: [CheckPeriod].
 	CheckEvery time.Duration
-	Edition    int
 	// CheckBytesPerSecond limits a check, with Follow. Default: 8 MiB.
 	CheckBytesPerSecond int64
 
@@ -71,7 +69,7 @@ type Options struct {
 	Monitor *Monitor
 	// Board gets the jobs that keep failing. It may be nil.
 	Board *retry.Board
-	// Logger gets a line when trouble begins and when it ends. Default: no logging.
+	// Logger gets a line when trouble begins and when it ends. Default slog.Default().
 	Logger *slog.Logger
 
 	now func() time.Time // the clock for recovery points; default: time.Now
@@ -101,7 +99,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.Monitor = NewMonitor()
 	}
 	o.Board = cmp.Or(o.Board, new(retry.Board))
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o, m.Err("backup options")
 }
 
@@ -127,8 +125,7 @@ type Counts struct{ Objects, Records, Bytes int64 }
 // With packs, damage does not stop it. But if some is known and not repaired at the end, Run returns
 // it as a [*DamageError].
 func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, error) {
-	costly := o.CheckEvery == 0 && CheckPeriod(o.Edition, s) < CheckPeriod(edition.Latest, s)
-	o.CheckEvery = cmp.Or(o.CheckEvery, CheckPeriod(o.Edition, s))
+	o.CheckEvery = cmp.Or(o.CheckEvery, CheckPeriod(s))
 	o, err := o.withDefaults()
 	if err != nil {
 		return Result{}, err
@@ -137,7 +134,7 @@ func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, erro
 		s = archive.Tolerant(s)
 	}
 	ctx = retry.WithBoard(ctx, o.Board)
-	r := &run{Options: o, client: c, store: s, costly: costly}
+	r := &run{Options: o, client: c, store: s}
 	o.Monitor.update(func(s *Status) { s.CheckEvery = o.CheckEvery })
 	r.period = r.choosePeriod(ctx)
 	r.copying = retry.Job{Name: "copy the log", Pauses: retry.Backoff{Min: o.tick(), Max: copyPauseTicks * o.tick()}}
@@ -175,7 +172,6 @@ type run struct {
 	exists   bool          // the store had a backup at the start
 	opened   bool          // the backup was open once
 	period   time.Duration // for the heartbeats
-	costly   bool          // a later edition would check less often
 	result   Result
 
 	mu      sync.Mutex

@@ -13,8 +13,6 @@ type Identity struct {
 	Columns   []ColumnIdentity `json:"columns"`             // in the order of the table's columns
 	Relations []Relation       `json:"relations"`           // the table, then its partitions at all levels
 	Reordered bool             `json:"reordered,omitempty"` // a partition has its columns in another order
-	// Run is set only by release 0.4.0. Programs can reach it through package sinks.
-	Run string `json:"run,omitempty"`
 
 	Publication        uint32     `json:"publication"` // its OID, or 0 if there is none
 	PublicationVersion RowVersion `json:"publication_version"`
@@ -73,7 +71,6 @@ type Relation struct {
 	File            uint32 `json:"file,omitempty"`
 	Toast           uint32 `json:"toast,omitempty"`
 	Link            uint32 `json:"link,omitempty"` // the transaction that made it a partition
-	Born            bool   `json:"born,omitempty"` // like [Identity.Run]
 	Parent          uint32 `json:"parent,omitempty"`
 	Default         bool   `json:"default,omitempty"` // it has the rows that its siblings don't take
 	Bound           *Bound `json:"bound,omitempty"`   // within its parent; nil if targets can't evaluate it

@@ -100,7 +100,7 @@ func New(client *waltz.Client, o Options) http.Handler {
 	o.Heartbeat = cmp.Or(o.Heartbeat, HeartbeatDefault)
 	o.Probe = cmp.Or(o.Probe, ProbeDefault)
 	o.FeedsMax = cmp.Or(o.FeedsMax, FeedsDefault)
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	g := &gateway{
 		o:        o,
 		client:   client,

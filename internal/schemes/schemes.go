@@ -33,7 +33,7 @@ func ExistingFolder() embedded.Options {
 }
 
 // For returns the schemes with which to dial an address. ZooKeeper and a log in PostgreSQL get the
-// TLS files of the address, or else files. Such a log has the edition and the hold of inFolder.
+// TLS files of the address, or else files. Such a log has the hold of inFolder.
 func For(address string, files waltz.TLS, inFolder embedded.Options, inDatabase pglog.Options, logger *slog.Logger) ([]waltz.Scheme, error) {
 	named, _, err := secure.FromAddress(address) // waltz.Dial reports the error
 	if err == nil && named != (waltz.TLS{}) {
@@ -51,7 +51,6 @@ func For(address string, files waltz.TLS, inFolder embedded.Options, inDatabase 
 	inFolder.Server.OpenArchive = s3.Open
 
 	inDatabase.TLS = files
-	inDatabase.Edition = inFolder.Edition
 	inDatabase.Logger = logger
 	inDatabase.Server.OpenArchive = s3.Open
 	inDatabase.Server.Hold = inFolder.Hold

@@ -2,7 +2,7 @@
 // below the sink's mark, so the log would accept a decision that has not seen it.
 //
 // The gateway searches the log before it answers a read for a decision. So the answer also covers what was skipped
-// before the file had edition 2, or by an older instance. The gateway can't write to the database. So the running
+// by an older instance. The gateway can't write to the database. So the running
 // sink makes the same search, and stores checkpoints, from which a gateway continues: see [Recorder] and
 // [viewstate.Checkpoint]. A missing checkpoint costs only time.
 //

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/options"
+	"github.com/waltz-log/waltz/internal/base/quiet"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -39,7 +40,7 @@ type Options struct {
 	// process, too. ServerName is set for each server, if it is empty. May be called concurrently.
 	TLS func() *tls.Config
 	// Logger gets one line whenever the connection or the session is lost or made. Default:
-	// no logging.
+	// the warnings and errors go to slog.Default().
 	Logger *slog.Logger
 }
 
@@ -107,7 +108,7 @@ func (o Options) filled() (Options, error) {
 	m.Want((o.User == "") == (o.Password == ""), "user and password must both be set, or neither")
 	m.Want(!strings.Contains(o.User, ":"), "the user's name has a colon")
 	options.AtLeast(&m, "SessionTimeout", &o.SessionTimeout, SessionTimeoutDefault, time.Millisecond)
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, quiet.Logger(slog.Default()))
 	return o, m.Err("ZooKeeper options")
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/url"
 
+	"github.com/waltz-log/waltz/internal/base/quiet"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -18,7 +19,7 @@ func TLSScheme(address string) waltz.Scheme {
 		if err != nil {
 			return waltz.Transport{}, err
 		}
-		id, err := secure.Load(files, slog.New(slog.DiscardHandler))
+		id, err := secure.Load(files, quiet.Logger(slog.Default()))
 		if err != nil {
 			return waltz.Transport{}, err
 		}

@@ -323,14 +323,9 @@ groups:
           summary: "Decisions of {{ $labels.service }} end as unavailable, unknown or internal."
           runbook_url: &service-down https://github.com/waltz-log/waltz/blob/main/docs/runbooks/service-down.md
       - alert: WaltzServiceOverloaded
-        # An instance before 0.8.0 has only the metrics after "or".
         expr: |
-          sum by (job, service) (
-            rate(waltz_service_refused_total[2m]) + (rate(waltz_service_lost_total[2m]) or rate(waltz_service_abandoned_total[2m]))
-          )
-          > 0.1 + 0.01 * sum by (job, service) (
-            rate(waltz_service_requests_total[2m]) or sum without (code) (rate(waltz_service_decisions_total[2m]))
-          )
+          sum by (job, service) (rate(waltz_service_refused_total[2m]) + rate(waltz_service_lost_total[2m]))
+          > 0.1 + 0.01 * sum by (job, service) (rate(waltz_service_requests_total[2m]))
         for: 3m
         labels: { severity: warning }
         annotations:

@@ -89,7 +89,7 @@ type StatusResponse struct {
 	Storages        []*Storage             `protobuf:"bytes,5,rep,name=storages,proto3" json:"storages,omitempty"`
 	States          []*Partition           `protobuf:"bytes,6,rep,name=states,proto3" json:"states,omitempty"`
 	Servers         []*Server              `protobuf:"bytes,7,rep,name=servers,proto3" json:"servers,omitempty"`                                         // empty if a single server owns all partitions
-	Protocol        int32                  `protobuf:"varint,8,opt,name=protocol,proto3" json:"protocol,omitempty"`                                      // highest version of the protocol that the answering server speaks; 0 means 1
+	Protocol        int32                  `protobuf:"varint,8,opt,name=protocol,proto3" json:"protocol,omitempty"`                                      // highest version of the protocol that the answering server speaks
 	Release         string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`                                         // its release, for people
 	StoppedServers  []*Server              `protobuf:"bytes,10,rep,name=stopped_servers,json=stoppedServers,proto3" json:"stopped_servers,omitempty"`    // they have run, and are not running now
 	MetadataProblem string                 `protobuf:"bytes,11,opt,name=metadata_problem,json=metadataProblem,proto3" json:"metadata_problem,omitempty"` // why the metadata can't be read; only with without_metadata
@@ -612,7 +612,7 @@ type Storage struct {
 	DiskReserveBytes int64                  `protobuf:"varint,12,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"` // appends are refused when no more than this is free
 	DiskLow          bool                   `protobuf:"varint,13,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`                              // the log has nine tenths of the space that it can get, or more
 	DiskFull         bool                   `protobuf:"varint,14,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`                           // it refuses appends
-	Stopped          *bool                  `protobuf:"varint,15,opt,name=stopped,proto3,oneof" json:"stopped,omitempty"`                                       // its machine answers, but no storage runs there. Earlier releases set neither this nor disk_full
+	Stopped          *bool                  `protobuf:"varint,15,opt,name=stopped,proto3,oneof" json:"stopped,omitempty"`                                       // its machine answers, but no storage runs there.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1064,7 +1064,7 @@ func (x *Replica) GetCommand() string {
 	return ""
 }
 
-// Remedy is a detail of the errors of this service. Earlier releases don't send it.
+// Remedy is a detail of the errors of this service.
 type Remedy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Commands      []string               `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"` // the commands in the message that connect to a storage
@@ -2218,7 +2218,7 @@ type PreferRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
 	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`                                     // running servers, in order, with commas between them; empty: any will do
-	AllPartitions bool                   `protobuf:"varint,3,opt,name=all_partitions,json=allPartitions,proto3" json:"all_partitions,omitempty"` // partition should then be negative, so that an older server refuses
+	AllPartitions bool                   `protobuf:"varint,3,opt,name=all_partitions,json=allPartitions,proto3" json:"all_partitions,omitempty"` // partition is then ignored
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

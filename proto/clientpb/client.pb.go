@@ -8,7 +8,8 @@
 // client.
 //
 // Each call should have the header waltz-protocol-max: the highest version of the protocol that the
-// client speaks. This file describes version 5. A client without the header is sent version 1.
+// client speaks. This file describes version 5. Append refuses a client without the header, or with a
+// lower version.
 
 package clientpb
 
@@ -54,25 +55,21 @@ const (
 	Reason_REASON_CORRUPT Reason = 13
 	// The ID is above the log's high-water mark. For an append, that is sent_high_water_mark, because
 	// the log has lost its end: lower it to Refused.transaction_id, and send the transaction again.
-	// A client below version 5 gets INVALID for an append.
 	Reason_REASON_OUT_OF_RANGE Reason = 14
 	// The log has lost transactions that the client has seen, and may have given their IDs to others.
-	// This is final. A client below version 5 gets INVALID for an append.
+	// This is final.
 	Reason_REASON_DIVERGED Reason = 15
 	// Only for appends: the partition is not open on the server now, for example because no
 	// majority of the storages answers. Nothing was done. Send the transaction again later.
-	// A client of version 1 gets SHUTTING_DOWN in its place, which asks for the same.
 	Reason_REASON_NOT_OPEN Reason = 16
 	// Only for transactions with after, and without after_committed: the server does not know
 	// one of the requests. Nothing was done, and this is not final, since that request may still
 	// arrive. Send the transaction again behind it. If it is refused for good, so is this one.
 	Reason_REASON_TOO_EARLY Reason = 17
 	// The log has discarded a transaction that the call needs. This is final. For an append, it
-	// means that an earlier sending may have been committed in the discarded part. A client below
-	// version 4 gets CORRUPT for an append, and INVALID for other calls.
+	// means that an earlier sending may have been committed in the discarded part.
 	Reason_REASON_TRIMMED Reason = 18
-	// Only for appends: the log is sealed, and does not have the transaction. This is final. A client
-	// below version 5 gets INVALID.
+	// Only for appends: the log is sealed, and does not have the transaction. This is final.
 	Reason_REASON_SEALED Reason = 19
 )
 
@@ -253,7 +250,7 @@ type DescribeResponse struct {
 	// server knows of none. Use it as Transaction.sent_high_water_mark. It may be too low:
 	// only HighWaterMark returns the exact mark. The list may be empty.
 	Committed     []int64 `protobuf:"zigzag64,6,rep,packed,name=committed,proto3" json:"committed,omitempty"`
-	Protocol      int32   `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"`    // highest version of the protocol that the server speaks; 0 means 1
+	Protocol      int32   `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"`    // highest version of the protocol that the server speaks
 	Release       string  `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"`       // the server's release, for people
 	Stamps        []int64 `protobuf:"varint,9,rep,packed,name=stamps,proto3" json:"stamps,omitempty"` // the stamp of each ID in committed, or 0; the list may be empty
 	unknownFields protoimpl.UnknownFields
@@ -490,20 +487,17 @@ type Transaction struct {
 	AppendLocks       []uint64 `protobuf:"fixed64,10,rep,packed,name=append_locks,json=appendLocks,proto3" json:"append_locks,omitempty"`
 	Key               string   `protobuf:"bytes,11,opt,name=key,proto3" json:"key,omitempty"` // business key, at most 255 bytes
 	Data              []byte   `protobuf:"bytes,12,opt,name=data,proto3" json:"data,omitempty"`
-	// Since version 3: locks that were read on top of other transactions, which may still be
-	// in flight. An older server ignores these three fields. So with after, set
-	// client_high_water_mark to -1. And without after_committed, send the transaction only on a
-	// stream whose server has told version 3 or more.
+	// Locks that were read on top of other transactions, which may still be in flight.
 	After              []*After `protobuf:"bytes,13,rep,name=after,proto3" json:"after,omitempty"`
 	AfterHighWaterMark int64    `protobuf:"zigzag64,14,opt,name=after_high_water_mark,json=afterHighWaterMark,proto3" json:"after_high_water_mark,omitempty"` // with after, it replaces client_high_water_mark
 	// The client knows that all requests of after are committed. sent_high_water_mark must
 	// be at least the highest of their IDs.
 	AfterCommitted bool `protobuf:"varint,15,opt,name=after_committed,json=afterCommitted,proto3" json:"after_committed,omitempty"`
 	// If it is not 0, the transaction waits for the reservations of other contenders, and later
-	// transactions of the stream may overtake it. Older servers ignore it.
+	// transactions of the stream may overtake it.
 	Contender uint64 `protobuf:"fixed64,16,opt,name=contender,proto3" json:"contender,omitempty"`
 	// The history that the transaction was computed from: its high-water mark with a stamp. If the log
-	// has lost a part of it, the reason is DIVERGED. Servers below version 5 ignore it.
+	// has lost a part of it, the reason is DIVERGED.
 	Seen          *Point `protobuf:"bytes,17,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -834,10 +828,10 @@ type Committed struct {
 	Count     uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	FirstId   int64                  `protobuf:"varint,4,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`
-	// Since version 3, a hint: another stream has lately lost a conflict on a write lock of each
+	// A hint: another stream has lately lost a conflict on a write lock of each
 	// of these transactions.
 	Contended     bool  `protobuf:"varint,5,opt,name=contended,proto3" json:"contended,omitempty"`
-	Stamp         int64 `protobuf:"varint,6,opt,name=stamp,proto3" json:"stamp,omitempty"` // of these transactions; 0 for a client or from a server below version 5
+	Stamp         int64 `protobuf:"varint,6,opt,name=stamp,proto3" json:"stamp,omitempty"` // of these transactions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1381,7 +1375,7 @@ type HighWaterMarkResponse struct {
 	Sealed        bool                   `protobuf:"varint,4,opt,name=sealed,proto3" json:"sealed,omitempty"`                           // the partition refuses all appends
 	Stamp         int64                  `protobuf:"varint,5,opt,name=stamp,proto3" json:"stamp,omitempty"`                             // of high_water_mark; 0 if it is not known
 	// For each point of seen, the ID up to which the log has it, or -1 if the log has nothing with its
-	// stamp. Servers below version 5 send none.
+	// stamp.
 	Kept          []int64 `protobuf:"zigzag64,6,rep,packed,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1654,7 +1648,7 @@ func (*DeclareKindsResponse) Descriptor() ([]byte, []int) {
 type DeclarationsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
-	KnownSha256   []byte                 `protobuf:"bytes,2,opt,name=known_sha256,json=knownSha256,proto3" json:"known_sha256,omitempty"` // of a document that the client has; older servers ignore it
+	KnownSha256   []byte                 `protobuf:"bytes,2,opt,name=known_sha256,json=knownSha256,proto3" json:"known_sha256,omitempty"` // of a document that the client has
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

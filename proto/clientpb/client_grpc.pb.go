@@ -8,7 +8,8 @@
 // client.
 //
 // Each call should have the header waltz-protocol-max: the highest version of the protocol that the
-// client speaks. This file describes version 5. A client without the header is sent version 1.
+// client speaks. This file describes version 5. Append refuses a client without the header, or with a
+// lower version.
 
 package clientpb
 
@@ -55,8 +56,7 @@ type WaltzClient interface {
 	// without an answer may or may not be committed. Send them again with the same request
 	// ID and with resend.
 	//
-	// From version 3 on, the server begins each stream with the header waltz-protocol-max, if
-	// the client has sent 3 or more.
+	// The server begins each stream with the header waltz-protocol-max.
 	Append(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[AppendRequest, AppendResponse], error)
 	// Subscribe streams the committed transactions of a partition above a high-water mark,
 	// in order and without gaps. The stream does not end at the end of the log.
@@ -71,36 +71,32 @@ type WaltzClient interface {
 	At(ctx context.Context, in *AtRequest, opts ...grpc.CallOption) (*AtResponse, error)
 	// DeclareKinds tells the log names of kinds of transactions, so that tools can show them. A
 	// kind's header is 2^30 plus the lower 30 bits of the XXH3-64 hash of its name. If a name is
-	// refused, the reason is INVALID, and the other names are kept all the same. Older servers
-	// answer this call and Kinds with gRPC's status UNIMPLEMENTED.
+	// refused, the reason is INVALID, and the other names are kept all the same.
 	DeclareKinds(ctx context.Context, in *DeclareKindsRequest, opts ...grpc.CallOption) (*DeclareKindsResponse, error)
 	// Kinds returns the names that were declared.
 	Kinds(ctx context.Context, in *KindsRequest, opts ...grpc.CallOption) (*KindsResponse, error)
 	// Declarations returns what the services of the log have published about themselves. Servers
-	// store that document without reading it. Older servers answer this call and ReplaceDeclarations
-	// with gRPC's status UNIMPLEMENTED.
+	// store that document without reading it.
 	Declarations(ctx context.Context, in *DeclarationsRequest, opts ...grpc.CallOption) (*DeclarationsResponse, error)
 	// ReplaceDeclarations replaces the document by compare-and-set.
 	ReplaceDeclarations(ctx context.Context, in *ReplaceDeclarationsRequest, opts ...grpc.CallOption) (*ReplaceDeclarationsResponse, error)
-	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
-	// with gRPC's status UNIMPLEMENTED, which means that there are none.
+	// Ancestors returns the logs from whose backups this log was restored.
 	Ancestors(ctx context.Context, in *AncestorsRequest, opts ...grpc.CallOption) (*AncestorsResponse, error)
 	// Retention returns how much of the log the storage nodes keep, and where the rest is. Older
 	// servers answer with gRPC's status UNIMPLEMENTED, which means that they keep everything.
 	Retention(ctx context.Context, in *RetentionRequest, opts ...grpc.CallOption) (*RetentionResponse, error)
 	// ArchiveReport returns what the servers know of the log's archives. It is for Waltz's own tools.
-	// Older servers answer with gRPC's status UNIMPLEMENTED.
 	ArchiveReport(ctx context.Context, in *ArchiveReportRequest, opts ...grpc.CallOption) (*ArchiveReportResponse, error)
 	// ImportIndex returns the summary of a partition's imports, or stores a later one. It is for
-	// Waltz's own tools. Older servers answer with gRPC's status UNIMPLEMENTED.
+	// Waltz's own tools.
 	ImportIndex(ctx context.Context, in *ImportIndexRequest, opts ...grpc.CallOption) (*ImportIndexResponse, error)
 	// Reserve reserves locks for a contender. The server sends one response when it grants the
 	// reservation. Until the stream ends, transactions of other contenders wait if they would make
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
-	// after one second. Older servers answer with gRPC's status UNIMPLEMENTED.
+	// after one second.
 	Reserve(ctx context.Context, in *ReserveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReserveResponse], error)
 	// Seal seals the log, or undoes that. It succeeds when the partition follows, and is refused as
-	// UNAVAILABLE until then. Call it for each partition. Older servers answer with gRPC's status UNIMPLEMENTED.
+	// UNAVAILABLE until then. Call it for each partition.
 	Seal(ctx context.Context, in *SealRequest, opts ...grpc.CallOption) (*SealResponse, error)
 }
 
@@ -314,8 +310,7 @@ type WaltzServer interface {
 	// without an answer may or may not be committed. Send them again with the same request
 	// ID and with resend.
 	//
-	// From version 3 on, the server begins each stream with the header waltz-protocol-max, if
-	// the client has sent 3 or more.
+	// The server begins each stream with the header waltz-protocol-max.
 	Append(grpc.BidiStreamingServer[AppendRequest, AppendResponse]) error
 	// Subscribe streams the committed transactions of a partition above a high-water mark,
 	// in order and without gaps. The stream does not end at the end of the log.
@@ -330,36 +325,32 @@ type WaltzServer interface {
 	At(context.Context, *AtRequest) (*AtResponse, error)
 	// DeclareKinds tells the log names of kinds of transactions, so that tools can show them. A
 	// kind's header is 2^30 plus the lower 30 bits of the XXH3-64 hash of its name. If a name is
-	// refused, the reason is INVALID, and the other names are kept all the same. Older servers
-	// answer this call and Kinds with gRPC's status UNIMPLEMENTED.
+	// refused, the reason is INVALID, and the other names are kept all the same.
 	DeclareKinds(context.Context, *DeclareKindsRequest) (*DeclareKindsResponse, error)
 	// Kinds returns the names that were declared.
 	Kinds(context.Context, *KindsRequest) (*KindsResponse, error)
 	// Declarations returns what the services of the log have published about themselves. Servers
-	// store that document without reading it. Older servers answer this call and ReplaceDeclarations
-	// with gRPC's status UNIMPLEMENTED.
+	// store that document without reading it.
 	Declarations(context.Context, *DeclarationsRequest) (*DeclarationsResponse, error)
 	// ReplaceDeclarations replaces the document by compare-and-set.
 	ReplaceDeclarations(context.Context, *ReplaceDeclarationsRequest) (*ReplaceDeclarationsResponse, error)
-	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
-	// with gRPC's status UNIMPLEMENTED, which means that there are none.
+	// Ancestors returns the logs from whose backups this log was restored.
 	Ancestors(context.Context, *AncestorsRequest) (*AncestorsResponse, error)
 	// Retention returns how much of the log the storage nodes keep, and where the rest is. Older
 	// servers answer with gRPC's status UNIMPLEMENTED, which means that they keep everything.
 	Retention(context.Context, *RetentionRequest) (*RetentionResponse, error)
 	// ArchiveReport returns what the servers know of the log's archives. It is for Waltz's own tools.
-	// Older servers answer with gRPC's status UNIMPLEMENTED.
 	ArchiveReport(context.Context, *ArchiveReportRequest) (*ArchiveReportResponse, error)
 	// ImportIndex returns the summary of a partition's imports, or stores a later one. It is for
-	// Waltz's own tools. Older servers answer with gRPC's status UNIMPLEMENTED.
+	// Waltz's own tools.
 	ImportIndex(context.Context, *ImportIndexRequest) (*ImportIndexResponse, error)
 	// Reserve reserves locks for a contender. The server sends one response when it grants the
 	// reservation. Until the stream ends, transactions of other contenders wait if they would make
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
-	// after one second. Older servers answer with gRPC's status UNIMPLEMENTED.
+	// after one second.
 	Reserve(*ReserveRequest, grpc.ServerStreamingServer[ReserveResponse]) error
 	// Seal seals the log, or undoes that. It succeeds when the partition follows, and is refused as
-	// UNAVAILABLE until then. Call it for each partition. Older servers answer with gRPC's status UNIMPLEMENTED.
+	// UNAVAILABLE until then. Call it for each partition.
 	Seal(context.Context, *SealRequest) (*SealResponse, error)
 	mustEmbedUnimplementedWaltzServer()
 }

@@ -31,7 +31,7 @@ const (
 type ContactClient interface {
 	// Ping says who answers at an address. A server that does not know the call is alive, too.
 	Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*PingResponse, error)
-	// ProbeArchive says whether the server can read the archive. Releases before 0.5.0 lack it.
+	// ProbeArchive says whether the server can read the archive.
 	ProbeArchive(ctx context.Context, in *ProbeArchiveRequest, opts ...grpc.CallOption) (*ProbeArchiveResponse, error)
 }
 
@@ -71,7 +71,7 @@ func (c *contactClient) ProbeArchive(ctx context.Context, in *ProbeArchiveReques
 type ContactServer interface {
 	// Ping says who answers at an address. A server that does not know the call is alive, too.
 	Ping(context.Context, *PingRequest) (*PingResponse, error)
-	// ProbeArchive says whether the server can read the archive. Releases before 0.5.0 lack it.
+	// ProbeArchive says whether the server can read the archive.
 	ProbeArchive(context.Context, *ProbeArchiveRequest) (*ProbeArchiveResponse, error)
 	mustEmbedUnimplementedContactServer()
 }

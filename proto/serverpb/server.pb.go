@@ -183,7 +183,7 @@ func (x *LeadersRequest) GetTraffic() bool {
 type LeadersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Leaders       []*Leader              `protobuf:"bytes,1,rep,name=leaders,proto3" json:"leaders,omitempty"`
-	Protocol      int32                  `protobuf:"varint,2,opt,name=protocol,proto3" json:"protocol,omitempty"`              // highest version of the protocol that the server speaks; 0 means 1
+	Protocol      int32                  `protobuf:"varint,2,opt,name=protocol,proto3" json:"protocol,omitempty"`              // highest version of the protocol that the server speaks
 	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`                 // its release, for people
 	Traffic       *Traffic               `protobuf:"bytes,4,opt,name=traffic,proto3" json:"traffic,omitempty"`                 // absent if the server's release does not have it
 	DiskLow       bool                   `protobuf:"varint,5,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"` // the log runs in one process, and its disk is nearly full

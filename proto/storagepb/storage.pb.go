@@ -7,7 +7,7 @@
 // The contract between servers and storages, and between operators and storages.
 //
 // Every call has two headers. waltz-protocol is the lowest version of the protocol that the caller
-// speaks; the optional waltz-protocol-max is the highest. This file describes version 4.
+// speaks; waltz-protocol-max is the highest. This file describes version 5, and a storage refuses lower ones.
 // waltz-cluster is the cluster's key. If the storage belongs to another cluster, it refuses
 // the call, and names both keys. A new storage belongs to the cluster of the first server
 // that calls it. Calls of StorageAdmin may leave out waltz-cluster.
@@ -239,7 +239,7 @@ type DescribeResponse struct {
 	Start            uint64                 `protobuf:"fixed64,3,opt,name=start,proto3" json:"start,omitempty"`                                                 // random number of this start of the process
 	Full             bool                   `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`                                                    // its disk is full, or only the reserve is left
 	Failed           string                 `protobuf:"bytes,5,opt,name=failed,proto3" json:"failed,omitempty"`                                                 // why it has stopped for good; empty if it works
-	Protocol         int32                  `protobuf:"varint,6,opt,name=protocol,proto3" json:"protocol,omitempty"`                                            // highest version of the protocol that it speaks; 0 means 1
+	Protocol         int32                  `protobuf:"varint,6,opt,name=protocol,proto3" json:"protocol,omitempty"`                                            // highest version of the protocol that it speaks
 	Release          string                 `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`                                               // its release, for people
 	DiskSizeBytes    int64                  `protobuf:"varint,8,opt,name=disk_size_bytes,json=diskSizeBytes,proto3" json:"disk_size_bytes,omitempty"`           // 0 if it is unknown; then the next two are unknown, too
 	DiskFreeBytes    int64                  `protobuf:"varint,9,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`           // includes the reserve
@@ -1503,19 +1503,8 @@ func (*TrimResponse) Descriptor() ([]byte, []int) {
 }
 
 type ConfirmRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Fields 1 to 4 ask one replica, and count only without confirms. Its refusal is the error of the
-	// call. Use confirms instead.
-	//
-	// Deprecated: Marked as deprecated in storagepb/storage.proto.
-	Partition int32 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Deprecated: Marked as deprecated in storagepb/storage.proto.
-	Session int64 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
-	// Deprecated: Marked as deprecated in storagepb/storage.proto.
-	Incarnation uint64 `protobuf:"fixed64,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// Deprecated: Marked as deprecated in storagepb/storage.proto.
-	Start         uint64     `protobuf:"fixed64,4,opt,name=start,proto3" json:"start,omitempty"`
-	Confirms      []*Confirm `protobuf:"bytes,5,rep,name=confirms,proto3" json:"confirms,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Confirms      []*Confirm             `protobuf:"bytes,5,rep,name=confirms,proto3" json:"confirms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1548,38 +1537,6 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
 	return file_storagepb_storage_proto_rawDescGZIP(), []int{19}
-}
-
-// Deprecated: Marked as deprecated in storagepb/storage.proto.
-func (x *ConfirmRequest) GetPartition() int32 {
-	if x != nil {
-		return x.Partition
-	}
-	return 0
-}
-
-// Deprecated: Marked as deprecated in storagepb/storage.proto.
-func (x *ConfirmRequest) GetSession() int64 {
-	if x != nil {
-		return x.Session
-	}
-	return 0
-}
-
-// Deprecated: Marked as deprecated in storagepb/storage.proto.
-func (x *ConfirmRequest) GetIncarnation() uint64 {
-	if x != nil {
-		return x.Incarnation
-	}
-	return 0
-}
-
-// Deprecated: Marked as deprecated in storagepb/storage.proto.
-func (x *ConfirmRequest) GetStart() uint64 {
-	if x != nil {
-		return x.Start
-	}
-	return 0
 }
 
 func (x *ConfirmRequest) GetConfirms() []*Confirm {
@@ -3756,13 +3713,9 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\x03map\x18\a \x03(\v2\x1c.waltz.storage.v1.StampStartR\x03map\x12\x18\n" +
 	"\asetting\x18\b \x01(\fR\asetting\x12#\n" +
 	"\rsegment_bytes\x18\t \x01(\x03R\fsegmentBytes\"\x0e\n" +
-	"\fTrimResponse\"\xc7\x01\n" +
-	"\x0eConfirmRequest\x12 \n" +
-	"\tpartition\x18\x01 \x01(\x05B\x02\x18\x01R\tpartition\x12\x1c\n" +
-	"\asession\x18\x02 \x01(\x03B\x02\x18\x01R\asession\x12$\n" +
-	"\vincarnation\x18\x03 \x01(\x06B\x02\x18\x01R\vincarnation\x12\x18\n" +
-	"\x05start\x18\x04 \x01(\x06B\x02\x18\x01R\x05start\x125\n" +
-	"\bconfirms\x18\x05 \x03(\v2\x19.waltz.storage.v1.ConfirmR\bconfirms\"y\n" +
+	"\fTrimResponse\"u\n" +
+	"\x0eConfirmRequest\x125\n" +
+	"\bconfirms\x18\x05 \x03(\v2\x19.waltz.storage.v1.ConfirmR\bconfirmsJ\x04\b\x01\x10\x05R\tpartitionR\asessionR\vincarnationR\x05start\"y\n" +
 	"\aConfirm\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x03R\asession\x12 \n" +

@@ -7,7 +7,7 @@
 // The contract between servers and storages, and between operators and storages.
 //
 // Every call has two headers. waltz-protocol is the lowest version of the protocol that the caller
-// speaks; the optional waltz-protocol-max is the highest. This file describes version 4.
+// speaks; waltz-protocol-max is the highest. This file describes version 5, and a storage refuses lower ones.
 // waltz-cluster is the cluster's key. If the storage belongs to another cluster, it refuses
 // the call, and names both keys. A new storage belongs to the cluster of the first server
 // that calls it. Calls of StorageAdmin may leave out waltz-cluster.
@@ -75,8 +75,7 @@ type StorageClient interface {
 	// the refusal.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
 	// Trim raises the local start of a replica, which then deletes its records below it. The new
-	// start is durable when Trim returns. A replica with a local start above 0 or with a setting
-	// refuses Open to callers below version 4. Since version 4.
+	// start is durable when Trim returns.
 	Trim(ctx context.Context, in *TrimRequest, opts ...grpc.CallOption) (*TrimResponse, error)
 	// Read returns the records from first on, up to last. It returns at least one record. It
 	// may return fewer than asked for, and no more than fit into bytes_max. It can leave out
@@ -84,7 +83,7 @@ type StorageClient interface {
 	Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*ReadResponse, error)
 	// At returns the ID of the first record that was committed at a time or later.
 	At(ctx context.Context, in *AtRequest, opts ...grpc.CallOption) (*AtResponse, error)
-	// Suffix returns about the first ID of the newest so many bytes of a replica. Since version 4.
+	// Suffix returns about the first ID of the newest so many bytes of a replica.
 	Suffix(ctx context.Context, in *SuffixRequest, opts ...grpc.CallOption) (*SuffixResponse, error)
 }
 
@@ -239,8 +238,7 @@ type StorageServer interface {
 	// the refusal.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
 	// Trim raises the local start of a replica, which then deletes its records below it. The new
-	// start is durable when Trim returns. A replica with a local start above 0 or with a setting
-	// refuses Open to callers below version 4. Since version 4.
+	// start is durable when Trim returns.
 	Trim(context.Context, *TrimRequest) (*TrimResponse, error)
 	// Read returns the records from first on, up to last. It returns at least one record. It
 	// may return fewer than asked for, and no more than fit into bytes_max. It can leave out
@@ -248,7 +246,7 @@ type StorageServer interface {
 	Read(context.Context, *ReadRequest) (*ReadResponse, error)
 	// At returns the ID of the first record that was committed at a time or later.
 	At(context.Context, *AtRequest) (*AtResponse, error)
-	// Suffix returns about the first ID of the newest so many bytes of a replica. Since version 4.
+	// Suffix returns about the first ID of the newest so many bytes of a replica.
 	Suffix(context.Context, *SuffixRequest) (*SuffixResponse, error)
 	mustEmbedUnimplementedStorageServer()
 }

@@ -39,7 +39,7 @@ func main() {
 
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("cluster", flag.ContinueOnError)
-	o := localcluster.Options{Storages: 3, Servers: 3, Replicas: 3, Flags: []string{"--edition=2"}}
+	o := localcluster.Options{Storages: 3, Servers: 3, Replicas: 3}
 	flags.StringVar(&o.Dir, "dir", dirDefault, "folder of the cluster")
 	flags.StringVar(&o.Waltz, "waltz", "bin/waltz", "the program waltz")
 	flags.IntVar(&o.Partitions, "partitions", 4, "partitions of a new cluster")

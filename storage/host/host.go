@@ -93,7 +93,7 @@ func (o Options) withDefaults() (Options, error) {
 	var m options.Mistakes
 	options.AtLeast(&m, "ReadsMax", &o.ReadsMax, 4, 1)
 	options.AtLeast(&m, "ReadBytesMax", &o.ReadBytesMax, 4<<20, 4<<10)
-	o.Storage.Logger = cmp.Or(o.Storage.Logger, slog.New(slog.DiscardHandler))
+	o.Storage.Logger = cmp.Or(o.Storage.Logger, slog.Default())
 	if o.Storage.FS == nil {
 		o.Storage.FS = vfs.OS{}
 	}

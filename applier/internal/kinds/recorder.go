@@ -73,7 +73,7 @@ func (r *Recorder) Statement(skips []Skip, uses []Use) string {
 		news[f] = detail
 	}
 
-	if news == nil || !r.register.Remembers() {
+	if news == nil || r.register.DB == nil {
 		return ""
 	}
 	return r.register.DB.SkipStatement(r.register.View, news)

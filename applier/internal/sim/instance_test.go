@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -27,8 +28,8 @@ func (w *world) start(number int) *instance {
 	in := &instance{database: &database{world: w, instance: number, pools: [pools]*server{w.primary, w.primary, w.primary}}}
 	w.starts++
 	o := applier.Options{
-		Name: "view", Instance: strconv.Itoa(w.starts), Mode: w.mode, Policy: w.policy, AnyInARow: true, Linger: w.linger,
-		LettersEvery: 150_000_001, LeaseDuration: 400_000_009, RetryMin: 1, RetryMax: 1, StopGrace: 1,
+		Name: "view", Instance: strconv.Itoa(w.starts), Mode: w.mode, Policy: w.policy, Linger: w.linger, LeaseDuration: 400_000_009,
+		Internal: viewtuning.Options{AnyInARow: true, LettersEvery: 150_000_001, RetryMin: 1, RetryMax: 1, StopGrace: 1},
 	}
 	log := scheduledLog{w.log, in.database}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -12,9 +12,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-var _ driver.Discarder = (*Tables)(nil)
-
-// Discards implements [driver.Discarder].
+// Discards implements [driver.Letters].
 func (t *Tables) Discards(ctx context.Context, name string) ([]driver.Letter, error) {
 	const where = `WHERE name = ? AND state = 'discarded' AND error_code NOT LIKE ? ORDER BY {partition}, transaction_id, version`
 	return t.letters(ctx, t.DB, "data", where, name, viewstate.CodeVoid+"%")
@@ -32,7 +30,7 @@ INSERT INTO waltz_dead_letters (name, version, {partition}, transaction_id, stat
 VALUES (?, ?, ?, ?, 'discarded', ?, ?, ?, '', ?, ?, ?, ?, ?, ?, {now}, 0, ?, ?)`
 )
 
-// DiscardAhead implements [driver.Discarder].
+// DiscardAhead implements [driver.Letters].
 func (t *Tables) DiscardAhead(ctx context.Context, name string, version int, l driver.Letter) error {
 	partition := int(l.Partition)
 	return t.transaction(ctx, func(x *tx) error {
@@ -72,7 +70,7 @@ func (t *Tables) insertDiscard(x *tx, name string, version int, l driver.Letter)
 	return err
 }
 
-// ForgetDiscard implements [driver.Discarder].
+// ForgetDiscard implements [driver.Letters].
 func (t *Tables) ForgetDiscard(ctx context.Context, r driver.Ref, lost waltz.Committed) error {
 	const query = `DELETE FROM waltz_dead_letters` + ofPartition + ` AND transaction_id = ? AND state = 'discarded' AND header = ? AND data = ?`
 	return t.transaction(ctx, func(x *tx) error {

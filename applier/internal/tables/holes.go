@@ -22,9 +22,7 @@ INSERT INTO waltz_dead_letters (name, version, {partition}, transaction_id, stat
 VALUES (?, ?, ?, ?, 'dead', 0, '', '', 'a hole, which needs Waltz 0.5.0', ?, ?, 'data', ?, ?, '', {now}, 0, '', ?)`
 )
 
-var _ driver.Crosser = (*Tables)(nil)
-
-// Cross implements [driver.Crosser].
+// Cross implements [driver.Letters].
 func (t *Tables) Cross(ctx context.Context, r driver.Ref, h waltz.Hole, by string) error {
 	data, _ := json.Marshal(h) // numbers can't fail
 	text := fmt.Sprintf("the log has lost %s, and the view continues without them", h)

@@ -5,10 +5,14 @@ import (
 	"database/sql"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/migrations"
 )
 
-// Migrate creates or updates Waltz's tables, or only checks them, as the options say. It closes db.
+// Migrate creates or updates Waltz's tables, or only checks them, as the options say. Then it makes sure that no
+// process of the database is too old. It closes db.
 func Migrate(ctx context.Context, db *sql.DB, d migrations.Dialect, o applier.Options) error {
 	defer db.Close()
 	m, err := migrations.New(db, d, migrations.Options{Logger: o.Logger})
@@ -16,16 +20,12 @@ func Migrate(ctx context.Context, db *sql.DB, d migrations.Dialect, o applier.Op
 		return err
 	}
 	if o.Migrate == applier.MigrateCheck {
-		return m.Check(ctx)
+		err = m.Check(ctx)
+	} else {
+		_, err = m.Up(ctx)
 	}
-	if _, err := m.Up(ctx); err != nil || o.NoKinds {
-		return err
-	}
-
-	optional, err := migrations.New(db, d, migrations.Options{Kinds: true})
 	if err != nil {
 		return err
 	}
-	_, _ = optional.Up(ctx) // without the table, the applier warns
-	return nil
+	return heartbeat.RefuseOld(ctx, sqltable.Standard(db), sqldialect.Of(d))
 }

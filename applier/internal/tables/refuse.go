@@ -1,8 +1,10 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"log/slog"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -32,9 +34,7 @@ func isNew(ctx context.Context, db *sql.DB, d sqldialect.Dialect, name string) b
 	return err == nil && !exists
 }
 
-// Warn logs a warning about a view, if its options have a logger.
+// Warn logs a warning about a view.
 func Warn(o applier.Options, message string, args ...any) {
-	if o.Logger != nil {
-		o.Logger.With("view", o.Name).Warn(message, args...)
-	}
+	cmp.Or(o.Logger, slog.Default()).With("view", o.Name).Warn(message, args...)
 }

@@ -10,14 +10,12 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-var _ driver.Voider = (*Tables)(nil)
-
 const (
 	ofLetter    = ofPartition + ` AND transaction_id = ?`
 	closeLetter = `UPDATE waltz_dead_letters SET state = 'discarded', error_code = ?, reason = ?, changed_by = ?` + ofLetter
 )
 
-// Void implements [driver.Voider].
+// Void implements [driver.Letters].
 func (t *Tables) Void(ctx context.Context, r driver.Ref, l driver.Letter, handled bool) (code string, err error) {
 	err = t.transaction(ctx, func(x *tx) (err error) {
 		code = ""
@@ -83,7 +81,7 @@ func (t *Tables) void(ctx context.Context, x *tx, r driver.Ref, l driver.Letter,
 	return l.Code, err
 }
 
-// Repaired implements [driver.Voider].
+// Repaired implements [driver.Letters].
 func (t *Tables) Repaired(ctx context.Context, r driver.Ref, id waltz.ID, reason, by string) (bool, error) {
 	n, err := t.change(ctx, r, 0, closeLetter+` AND error_code = ?`,
 		viewstate.CodeVoid, Fit(reason, TextMax), Fit(by, 100), r.Name, r.Version, int(r.Partition), int64(id), viewstate.CodeVoidApplied)

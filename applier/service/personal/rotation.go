@@ -1,12 +1,9 @@
 package personal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
-	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
-	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
 
@@ -56,18 +53,6 @@ func (f *follower) announceRotation(ctx context.Context) (obstacle string, _ err
 
 	if agreed, err := f.propose(ctx, rotationRow, "?"+first.wrap(rotationRow, newKey())); !agreed {
 		return "a running instance lacks the new secret: restart the instances of all services with both secrets, and then run migrate again", err
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, f.options.RequestMax)
-	defer cancel()
-	catalog, err := contract.Load(ctx, f.vault.host.Log)
-	if err != nil && !peers.Unusable(err) {
-		return "", err
-	}
-	for _, b := range cmp.Or(catalog, &contract.Catalog{}).Others("") {
-		if b.Keys == nil && b.HasPersonalData() && len(b.Instances) > 0 {
-			return "the service " + b.Service + " seems to run on a Waltz before 0.7.0, which can't tell its secrets: upgrade or stop it, and then run migrate again", nil
-		}
 	}
 	return "", nil
 }

@@ -73,7 +73,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.Metrics = prometheus.NewRegistry()
 	}
 	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
+		o.Logger = slog.Default()
 	}
 	var errs []error
 	for _, c := range []struct {

@@ -32,8 +32,8 @@ discarded.
 Both steps leave out the transactions that waltz log void has declared void, once the view
 has read that declaration. The view is wrong if it has applied one of them.
 
-With --record, the command also stores whether the view differs. Then waltz status is bad
-until a check with --record passes, and it notes each later migration.
+The command stores whether the view differs, unless --record=false. Then waltz status is
+bad until a check passes, and it notes each later migration.
 
 The exit code is 1 if anything is wrong, or if the check can't be finished. With --output
 json, the object then has "check":"failed", and "reason" says why. "differences" lists the
@@ -48,7 +48,7 @@ first problems.`,
 		},
 	}
 	c.Flags().StringVar(&log, "log", "", "the log: postgres://user@host/db, file:///abs/dir or waltz://host:port,... (required)")
-	c.Flags().BoolVar(&record, "record", false, "store in the database whether the view differs, for waltz status")
+	c.Flags().BoolVar(&record, "record", true, "store in the database whether the view differs, for waltz status")
 	command.DatabaseFlag(c, &db)
 	command.OutputFlag(c, "table", "json")
 	return c

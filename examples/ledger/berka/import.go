@@ -39,8 +39,8 @@ account_id, date, type and amount, in any order.
 
 The whole file is checked first. If a row is malformed, the command prints its line and
 imports nothing. With --skip-bad, it skips the malformed rows and counts them.`,
-		Example: `  ledger import --edition 2 --log file:///tmp/bank/log --db sqlite:///tmp/bank/view.db --allow-overdraft trans.asc
-  ledger import --edition 2 --log waltz://127.0.0.1:7171 --db postgres://bank:secret@127.0.0.1:5432/bank trans.asc`,
+		Example: `  ledger import --log file:///tmp/bank/log --db sqlite:///tmp/bank/view.db --allow-overdraft trans.asc
+  ledger import --log waltz://127.0.0.1:7171 --db postgres://bank:secret@127.0.0.1:5432/bank trans.asc`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := f.check(c); err != nil {
@@ -95,9 +95,7 @@ func importFile(c *cobra.Command, f importFlags, file string) error {
 	if o.Policy, err = command.Policy(f.onPoison); err != nil {
 		return err
 	}
-	if o.Edition, o.Ignore, err = command.Edition(c); err != nil {
-		return err
-	}
+	o.Ignore = command.Ignore(c)
 	rows, skipped, err := readRows(c, f, file)
 	if err != nil {
 		return err

@@ -68,13 +68,8 @@ func Policy(word string) (applier.Policy, error) {
 	return policies[i].policy, nil
 }
 
-// Edition reads --edition and --ignore.
-func Edition(c *cobra.Command) (edition int, ignore []string, err error) {
-	flags := c.Root().PersistentFlags()
-	edition, _ = flags.GetInt("edition") // Root has defined both
-	ignore, _ = flags.GetStringSlice("ignore")
-	if edition != 1 && edition != 2 {
-		return 0, nil, Usagef("--edition %d: want 1 or 2", edition)
-	}
-	return edition, ignore, nil
+// Ignore reads --ignore.
+func Ignore(c *cobra.Command) []string {
+	ignore, _ := c.Root().PersistentFlags().GetStringSlice("ignore") // Root has defined it
+	return ignore
 }

@@ -39,10 +39,12 @@ func Root(name, short string, commands ...*cobra.Command) *cobra.Command {
 	}
 	asGroup(root)
 	root.PersistentFlags().String("log-level", "warn", "lowest level logged on stderr: debug, info, warn or error")
-	root.PersistentFlags().Int("edition", 1, "with 2, the view waits before a kind or field that it does not know, instead of skipping it; use 2")
-	root.PersistentFlags().StringSlice("ignore", nil, "kinds of other services that the view may skip with --edition 2: names, or headers as numbers")
+	root.PersistentFlags().StringSlice("ignore", nil, "kinds of other services that the view may skip: names, or headers as numbers")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		text, _, _ := strings.Cut(err.Error(), "=") // the rest may contain an address with a password
+		if strings.HasSuffix(text, "--edition") {
+			text = "the flag --edition has gone, because the safe behaviour is the only one: delete the flag and its value"
+		}
 		return Usagef("%s; see %s --help", text, c.CommandPath())
 	})
 	root.AddCommand(commands...)

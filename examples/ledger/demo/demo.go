@@ -46,9 +46,9 @@ It must hold nothing but ledgers. With --db, the view is in another database.
 
 With the --dir (and --db) of an earlier run, the demo adds to that log and view. It opens
 new accounts, and first finishes the transfers that are still pending.`,
-		Example: `  ledger demo --edition 2
-  ledger demo --edition 2 --dir /tmp/bank --seed 7 --output json
-  ledger demo --edition 2 --dir /tmp/bank2 --db postgres://bank:secret@127.0.0.1:5432/bank`,
+		Example: `  ledger demo
+  ledger demo --dir /tmp/bank --seed 7 --output json
+  ledger demo --dir /tmp/bank2 --db postgres://bank:secret@127.0.0.1:5432/bank`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return demo(c, dir, log, db, seed, transfers) },
 	}
@@ -128,9 +128,7 @@ func demo(c *cobra.Command, dir, log, db string, seed uint64, transfers int) err
 	if o.Logger, err = command.Logger(c); err != nil {
 		return err
 	}
-	if o.Edition, o.Ignore, err = command.Edition(c); err != nil {
-		return err
-	}
+	o.Ignore = command.Ignore(c)
 	f, err := newFolder(dir, log, db)
 	if err != nil {
 		return err

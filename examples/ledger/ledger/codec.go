@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // Codec writes and reads entries as JSON. It refuses entries that are not valid.
@@ -30,24 +29,6 @@ func (Codec) Encode(e Entry) ([]byte, error) {
 	return w.buf, nil
 }
 
-// Decode reads data into e. It drops the fields that it does not know.
-func (Codec) Decode(data []byte, e *Entry) error { return decode(data, e, json.Unmarshal) }
-
-// StrictCodec is the [Codec] of a view with edition 2. It refuses an entry with a field of a later version, so
-// that the view waits for that version.
-type StrictCodec struct{ Codec }
-
-// Decode reads data into e.
-func (StrictCodec) Decode(data []byte, e *Entry) error { return decode(data, e, unmarshalStrictly) }
-
-// CodecOf returns the codec for an edition of the view.
-func CodecOf(edition int) waltz.Codec[Entry] {
-	if edition >= 2 {
-		return StrictCodec{}
-	}
-	return Codec{}
-}
-
 func unmarshalStrictly(data []byte, to any) error {
 	if err := json.Unmarshal(data, to); err != nil {
 		return err
@@ -62,12 +43,13 @@ func unmarshalStrictly(data []byte, to any) error {
 	return nil
 }
 
-func decode(data []byte, e *Entry, unmarshal func([]byte, any) error) error {
+// Decode reads data into e. It refuses an entry with a field of a later version, so that the view waits for that version.
+func (Codec) Decode(data []byte, e *Entry) error {
 	*e = Entry{}
 	r := objectReader{rest: data}
 	if r.entry(e); r.unusual || len(r.rest) > 0 {
 		*e = Entry{}
-		if err := unmarshal(data, e); err != nil {
+		if err := unmarshalStrictly(data, e); err != nil {
 			return fmt.Errorf("%w: %w", errMalformed, err)
 		}
 	}

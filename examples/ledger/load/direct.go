@@ -29,13 +29,9 @@ func inProcess(c *cobra.Command, f loadFlags, work func(context.Context, target)
 	if err != nil {
 		return err
 	}
-	edition, ignore, err := command.Edition(c)
-	if err != nil {
-		return err
-	}
 	s, err := service.New(c.Context(), service.Options{
 		LogOptions: service.LogOptions{Log: f.log, Logger: slog.New(slog.DiscardHandler)}, Database: db,
-		Runner: txcontext.Options{InFlightMax: f.connections, AttemptsMax: -1}, Edition: edition, Ignore: ignore,
+		Runner: txcontext.Options{InFlightMax: f.connections, AttemptsMax: -1}, Ignore: command.Ignore(c),
 	})
 	if err != nil {
 		return err

@@ -52,7 +52,7 @@ With --baseline, the same load then runs in plain SQL on that PostgreSQL. Each t
 a SERIALIZABLE transaction of five statements, which is repeated if it is refused.`,
 		Example: `  ledger load --url http://127.0.0.1:8080 --connections 64 --accounts 10000
   ledger load --url http://127.0.0.1:8080,http://127.0.0.1:8081 --accounts 100 --output json
-  ledger load --edition 2 --log waltz://127.0.0.1:7171 --db sqlite:///tmp/bank/view.db`,
+  ledger load --log waltz://127.0.0.1:7171 --db sqlite:///tmp/bank/view.db`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := f.check(c); err != nil {

@@ -36,11 +36,9 @@ type Options struct {
 	Database view.Database
 	Runner   txcontext.Options     // limits and hooks of the transaction contexts
 	Policy   applier.Policy        // for transactions that can't be applied
-	Edition  int                   // of the applier; with 2, the view waits before a kind that it does not know
 	Ignore   []string              // the kinds of other services, which the view may skip
 	Metrics  prometheus.Registerer // gets the metrics of client, runner and applier; nil: no metrics
 
-	Heartbeat *applier.Heartbeat // for a process that should always run; nil: none
 }
 
 // Service is the ledger in one process. All methods may be called concurrently.
@@ -82,7 +80,7 @@ func (s *Service) open(ctx context.Context, o Options) (err error) {
 	if s.Client, err = Dial(ctx, o.LogOptions); err != nil {
 		return err
 	}
-	applying := applier.Options{Edition: o.Edition, Ignore: o.Ignore, Logger: o.Logger, Policy: o.Policy, Heartbeat: o.Heartbeat, Linger: linger}
+	applying := applier.Options{Ignore: o.Ignore, Logger: o.Logger, Policy: o.Policy, Linger: linger}
 	if s.View, err = o.Database.Open(ctx, applier.FromClient(s.Client), applying); err != nil {
 		return err
 	}
@@ -136,13 +134,6 @@ func wrap(what string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", what, err)
-}
-
-// While is [serve.While].
-//
-// Deprecated: Call that function.
-func While(ctx context.Context, work func(context.Context) error, background ...func(context.Context) error) error {
-	return serve.While(ctx, work, background...)
 }
 
 // CatchUp waits until the view shows everything that is in the log now.

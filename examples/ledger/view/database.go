@@ -121,14 +121,6 @@ func (d Database) Open(ctx context.Context, log applier.Log, o applier.Options) 
 	return v, nil
 }
 
-// Heartbeat returns the option with which waltz status sees whether the view is running.
-func (d Database) Heartbeat() *applier.Heartbeat {
-	return &applier.Heartbeat{
-		Dialect: d.kind.framework,
-		OpenDB:  func() (*sql.DB, error) { return d.kind.openDB(d.address) },
-	}
-}
-
 // Record calls check, and stores its verdict on the view for waltz status.
 func (d Database) Record(ctx context.Context, check func() (differs bool, err error)) error {
 	db, err := d.kind.openDB(d.address)

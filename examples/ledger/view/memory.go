@@ -16,8 +16,7 @@ var accounts = memory.NewEntity("account", func(ctx context.Context, s Snapshot,
 
 // Remember returns a view of the accounts in memory. v is the ledger's view in SQL.
 func Remember(log applier.Log, v View, o memory.Options) (*memory.View[Snapshot], error) {
-	codec := ledger.CodecOf(v.Status()[0].Edition)
-	o.Changes = func(c waltz.Committed) ([]memory.Change, error) { return changes(codec, c) }
+	o.Changes = changes
 	o.Kinds = map[waltz.Header]string{}
 	for _, k := range ledger.Kinds() {
 		o.Headers = append(o.Headers, k.Header)
@@ -28,12 +27,12 @@ func Remember(log applier.Log, v View, o memory.Options) (*memory.View[Snapshot]
 }
 
 // changes says what an entry does to accounts. It must do the same as fold.
-func changes(codec waltz.Codec[ledger.Entry], c waltz.Committed) (all []memory.Change, err error) {
+func changes(c waltz.Committed) (all []memory.Change, err error) {
 	if !ledger.IsHeader(c.Header) {
 		return nil, nil
 	}
 	var e ledger.Entry
-	if err := codec.Decode(c.Data, &e); err != nil {
+	if err := (ledger.Codec{}).Decode(c.Data, &e); err != nil {
 		return nil, err
 	}
 	for _, p := range e.Postings {

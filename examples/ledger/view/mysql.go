@@ -32,7 +32,7 @@ func missingMySQL(err error) bool {
 }
 
 func openMySQL(ctx context.Context, k *kind, log applier.Log, address string, db *sql.DB, o applier.Options) (View, error) {
-	v, err := mysql.OpenLog(ctx, log, address, o, handlers(o.Edition, writeMySQL)...)
+	v, err := mysql.OpenLog(ctx, log, address, o, handlers(writeMySQL)...)
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func openable(db *sql.DB, err error) error {
 }
 
 func openPostgres(ctx context.Context, k *kind, log applier.Log, address string, db *sql.DB, o applier.Options) (View, error) {
-	v, err := postgres.OpenLog(ctx, log, address, o, handlers(o.Edition, writePostgres)...)
+	v, err := postgres.OpenLog(ctx, log, address, o, handlers(writePostgres)...)
 	if err != nil {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ func missingSQLite(err error) bool {
 }
 
 func openSQLite(ctx context.Context, k *kind, log applier.Log, address string, db *sql.DB, o applier.Options) (View, error) {
-	v, err := sqlite.OpenLog(ctx, log, address, o, handlers(o.Edition, writeSQLite)...)
+	v, err := sqlite.OpenLog(ctx, log, address, o, handlers(writeSQLite)...)
 	if err != nil {
 		return nil, err
 	}

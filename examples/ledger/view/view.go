@@ -82,9 +82,8 @@ func (v native[Tx, S]) Close() error { return errors.Join(v.Applier.Close(), v.d
 
 // handlers returns the handlers of the ledger's entries. The tables don't depend on the order
 // between kinds, so each handler is called only once for a batch.
-func handlers[Tx any](edition int, write func(ctx context.Context, tx Tx, records []waltz.Record[ledger.Entry], b *batch) error) (all []applier.Handler[Tx]) {
+func handlers[Tx any](write func(ctx context.Context, tx Tx, records []waltz.Record[ledger.Entry], b *batch) error) (all []applier.Handler[Tx]) {
 	for _, k := range ledger.Kinds() {
-		k.Codec = ledger.CodecOf(edition)
 		all = append(all, applier.Keyed(applier.Unordered(applier.OnBatch(k, func(ctx context.Context, tx Tx, records []waltz.Record[ledger.Entry]) error {
 			return wrap(write(ctx, tx, records, fold(records)), "apply %d entries", len(records))
 		})), keys))

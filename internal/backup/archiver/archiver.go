@@ -51,7 +51,6 @@ type Options struct {
 	PruneAfter time.Duration // as in [backup.Options]; negative: never; 0: a day
 	Cluster    metadata.Cluster
 	Lock       writerlock.Locker
-	Edition    int
 	HasEarlier bool // the log has earlier archives
 
 	EndsAt func(context.Context, []waltz.ID, []waltz.Stamp) bool // as in [backup.Options]
@@ -187,7 +186,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	a.locked = true
 	a.o.Writer.Decide("")
 	return writerlock.Run(ctx, a.o.Lock, a.client, store, backup.Options{
-		Follow: follow, PruneAfter: max(cmp.Or(a.o.PruneAfter, pruneDefault), 0), Edition: a.o.Edition,
+		Follow: follow, PruneAfter: max(cmp.Or(a.o.PruneAfter, pruneDefault), 0),
 		EndsAt: a.o.EndsAt, Monitor: a.monitor, Board: &a.o.Writer.Board, Logger: a.o.Logger,
 	}, a.job.Reset)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,8 +21,6 @@ type Excess struct {
 	Transactions []int64
 	// Orphans are those of them that are outcomes of follow-ups whose cause the cut lacks.
 	Orphans []int64
-
-	crossed bool // one of them is an outcome in another partition than its cause
 }
 
 // FindExcess compares a cut with a consistent one. It reads the records between them.
@@ -34,56 +31,12 @@ func FindExcess(ctx context.Context, b *backup.Reader, consistent, cut []txn.ID)
 	}
 	o := backup.ReadOptions{From: backup.Next(consistent), To: cut}
 	err := eachCrossing(ctx, b, o, func(p txn.Partition, cause reaction.Position) error {
-		e.crossed = true
 		if cause.ID > cut[cause.Partition] {
 			e.Orphans[p]++
 		}
 		return nil
 	})
 	return e, err
-}
-
-// ErrSearchTooLong: a backup has reactions, and is too large to find out if any is a follow-up.
-var ErrSearchTooLong = errors.New("the backup is too large to search it for follow-ups")
-
-// searchBytesMax is how much of a backup with packs is searched for follow-ups.
-const searchBytesMax = 256 << 20
-
-// HasFollowUps reports whether a backup has the claim of a follow-up. The claims of older releases don't
-// tell follow-ups from effects, so an outcome in another partition than its cause counts, too.
-//
-// It reads the backup up to the first such record, but only if the log has reactions at all. If
-// the backup lacks the names of kinds, e still shows every outcome that the cut can harm. For a backup
-// with packs, the error can be [ErrSearchTooLong].
-func HasFollowUps(ctx context.Context, b *backup.Reader, e Excess) (bool, error) {
-	if e.crossed || !slices.Contains(b.Kinds, reaction.Kind) {
-		return e.crossed, nil
-	}
-	found := errors.New("found")
-	searched := 0
-	err := b.Read(ctx, backup.ReadOptions{}, func(f record.Frame, s record.Span) error {
-		if searched += len(f); b.Packs && searched > searchBytesMax {
-			return ErrSearchTooLong
-		}
-		for r := range f.Trusted() {
-			if _, crosses := crossing(b, s.Partition, r.Key); crosses || claimsFollowUp(r.Header, r.Data) {
-				return found
-			}
-		}
-		return nil
-	})
-	if errors.Is(err, found) {
-		return true, nil
-	}
-	return false, err
-}
-
-func claimsFollowUp(h txn.Header, data []byte) bool {
-	if h != reaction.Header {
-		return false
-	}
-	r, err := reaction.Parse(data)
-	return err == nil && r.Claim != nil && r.Claim.FollowUp
 }
 
 // crossing returns the cause of a transaction, if that is an outcome in another partition.
@@ -121,17 +74,17 @@ type Choice struct {
 type Choices []Choice
 
 // findChoices returns the choices for a backup that has more than its consistent cut.
-func findChoices(ctx context.Context, b *backup.Reader, consistent []txn.ID) (Choices, Excess, error) {
+func findChoices(ctx context.Context, b *backup.Reader, consistent []txn.ID) (Choices, error) {
 	excess, err := FindExcess(ctx, b, consistent, b.Last())
 	if err != nil {
-		return nil, excess, err
+		return nil, err
 	}
 	var all Choices
 	none := make(PerPartition, b.Partitions)
 	if b.Complete() != 0 {
 		all = append(all, Choice{UntilComplete, consistent, excess.Transactions, none, none})
 	}
-	return append(all, Choice{UntilEnd, b.Last(), none, excess.Transactions, excess.Orphans}), excess, nil
+	return append(all, Choice{UntilEnd, b.Last(), none, excess.Transactions, excess.Orphans}), nil
 }
 
 // explain returns a line for each choice.

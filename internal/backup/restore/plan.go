@@ -10,7 +10,6 @@ import (
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/internal/base/usage"
 )
 
 // The names of the cuts that are not times.
@@ -19,7 +18,8 @@ const (
 	UntilEnd      = "end"      // all that the backup has
 )
 
-// Until says where the partitions are cut. The zero value means the end, unless that cut would harm follow-ups.
+// Until says where the partitions are cut. The zero value means [UntilComplete], or the end of a log with one partition,
+// which is consistent wherever it ends.
 type Until struct {
 	Name        string        // UntilComplete, UntilEnd, or "" for a time
 	Time        txn.Timestamp // 0 unless the cut is at a time
@@ -43,10 +43,9 @@ type Request struct {
 // Plan says what is restored of a backup. Add the new log's place to its options, and pass them to [Run].
 type Plan struct {
 	Options
-	Complete  txn.Timestamp // the log will have all that was acknowledged before this time; 0 if unknown
-	Choices   Choices       // empty if the partitions of the backup end at the same moment
-	Undecided bool          // the plan was refused, because the operator must pick one of the choices
-	Warnings  []string
+	Complete txn.Timestamp // the log will have all that was acknowledged before this time; 0 if unknown
+	Choices  Choices       // empty if the partitions of the backup end at the same moment
+	Warnings []string
 
 	request   Request
 	ends      []txn.ID // where planHoles ends the partitions, or nil
@@ -89,12 +88,12 @@ func (p *Plan) chooseCut(ctx context.Context, u Until) error {
 	switch {
 	case u.BackupClock:
 		return p.cutByBackupClock(ctx, u.Time)
-	case u.Name == UntilComplete:
+	case u.Name == UntilComplete, u == Until{} && p.Backup.Partitions > 1:
 		return p.cutAtComplete(ctx)
 	case u.Time != 0:
 		return p.cutAtTime(ctx, u)
 	}
-	return p.checkMoments(ctx, u)
+	return p.checkMoments(ctx)
 }
 
 func (p *Plan) cutByBackupClock(ctx context.Context, t txn.Timestamp) error {
@@ -119,7 +118,7 @@ func (p *Plan) cutAtComplete(ctx context.Context) (err error) {
 		return err
 	}
 	p.warnf("--until complete loses %s that the backup has; --until end keeps all", Lost(p.Backup, p.Cut).describe("transaction"))
-	p.Choices, _, err = findChoices(ctx, p.Backup, p.Cut)
+	p.Choices, err = findChoices(ctx, p.Backup, p.Cut)
 	return unlessDamage(err) // it is after the cut
 }
 
@@ -143,11 +142,11 @@ func (p *Plan) cutAtTime(ctx context.Context, u Until) (err error) {
 	case u.Time > complete && complete != 0:
 		p.warnf("the backup is complete only until %s, so the log may lack transactions from before --until", complete.Time().Format(time.RFC3339Nano))
 	}
-	return p.checkMoments(ctx, u)
+	return p.checkMoments(ctx)
 }
 
-// checkMoments warns or refuses if the plan's cut has more than the backup's consistent one.
-func (p *Plan) checkMoments(ctx context.Context, u Until) error {
+// checkMoments warns if the plan's cut has more than the backup's consistent one.
+func (p *Plan) checkMoments(ctx context.Context) error {
 	b := p.Backup
 	consistent, err := b.CompleteCut(ctx)
 	if errors.Is(err, backup.ErrIncomplete) {
@@ -159,28 +158,11 @@ func (p *Plan) checkMoments(ctx context.Context, u Until) error {
 	if b.Partitions == 1 || backup.AtMost(p.Cut, consistent) {
 		return nil
 	}
-	var excess Excess
-	if p.Choices, excess, err = findChoices(ctx, b, consistent); err != nil {
+	if p.Choices, err = findChoices(ctx, b, consistent); err != nil {
 		return err
 	}
-	const different = "the partitions of the backup end at different moments"
-	followUps := false
-	if u.Name != UntilEnd {
-		p.request.Status("looking for follow-ups in the backup")
-		followUps, err = HasFollowUps(ctx, b, excess)
-	}
-	has := "has follow-ups"
-	switch {
-	case errors.Is(err, ErrSearchTooLong):
-		has = "has reactions, which may be follow-ups"
-	case err != nil:
-		return err
-	case !followUps:
-		p.warnf("%s, and so will those of the log. The choices are:%s", different, p.Choices.explain())
-		return nil
-	}
-	p.Undecided = true
-	return usage.Errorf("%s, and the log %s. Nothing was written. Choose one:%s", different, has, p.Choices.explain())
+	p.warnf("the partitions of the backup end at different moments, and so will those of the log. The choices are:%s", p.Choices.explain())
+	return nil
 }
 
 // unlessDamage returns nil for the error of a damaged backup, and any other error unchanged.

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
+	googleuuid "github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/internal/base/jsontype"
 )
@@ -117,7 +118,7 @@ func (p *parts) detach(v reflect.Value) (inUTC bool) {
 func partsOf(t reflect.Type, outer []reflect.Type) (_ *parts, exact bool) {
 	kind := t.Kind()
 	switch {
-	case t == reflect.TypeFor[uuid.UUID]():
+	case t == reflect.TypeFor[uuid.UUID](), t == reflect.TypeFor[googleuuid.UUID]():
 		return nil, true
 	case t == reflect.TypeFor[time.Time]():
 		return &parts{isTime: true}, true

@@ -61,6 +61,6 @@ func (o Options) filled() (Options, error) {
 	options.AtLeast(&m, "SilenceMax", &o.SilenceMax, 2*time.Minute, time.Millisecond)
 	options.AtLeast(&m, "QueryMax", &o.QueryMax, 2*time.Minute, time.Millisecond)
 	options.Between(&m, "ChunkBytes", &o.ChunkBytes, 4<<20, 1, 64<<20)
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o, m.Err("capture options")
 }

@@ -30,8 +30,6 @@ func (c *console) traffic(ctx context.Context, _ *http.Request) (any, error) {
 	switch t.Servers, err = c.Observer.Traffic(ctx, c.Client.LogID()); {
 	case errors.Is(err, adminrpc.ErrNoRole):
 		t.Lacking = "Needs the role admin"
-	case errors.Is(err, adminrpc.ErrOldServer):
-		t.Lacking = "Needs servers of this release"
 	case err != nil:
 		t.Lacking = "No server answers"
 	}

@@ -76,7 +76,7 @@ func Select(ctx context.Context, from Sources) (*Selection, error) {
 			s.allSinks = true
 		}
 	}
-	log := cmp.Or(from.Logger, slog.New(slog.DiscardHandler))
+	log := cmp.Or(from.Logger, slog.Default())
 	var mistakes []error
 	if s.allSinks && len(from.Sinks) == 0 && !from.MoreSinks {
 		mistakes = append(mistakes, errors.New("all stands for the reports of all sinks, and there is none: add --sink FILE, or name a service's reports as SERVICE/*"))

@@ -68,7 +68,7 @@ func (o Options) filled() Options {
 	o.ReadsMax = cmp.Or(o.ReadsMax, max(o.FeedsMax, FeedsDefault))
 	o.SendingBytesMax = cmp.Or(o.SendingBytesMax, SendingBytesDefault)
 	o.Connections = max(2, cmp.Or(o.Connections, ConnectionsDefault))
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
 
@@ -127,7 +127,7 @@ func (s *Server) handle(path string, serve func(http.ResponseWriter, *http.Reque
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
 
 // SetSinks replaces the sinks of its last call. Those of [Sources] stay. The feeds of a sink end if it is
-// gone, or if its database, its columns or its SELECTs have changed, and in edition 2 also if its rules have.
+// gone, or if its database, its columns, its SELECTs or its rules have changed.
 func (s *Server) SetSinks(sinks []Sink) { s.catalog.setSinks(sinks) }
 
 // SetLog gives a sink its own log. nil takes that away again, and ends the sink's reads and feeds.

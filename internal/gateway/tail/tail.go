@@ -178,10 +178,6 @@ func (t *tail) findHead(ctx context.Context) (Position, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.all.probeWait)
 	defer cancel()
 	end, err := t.all.client.Bounds(ctx, t.partition)
-	if err == nil && end.Stamp == 0 { // an older server
-		// The last transaction may be in an archive that is away. New ones can be followed all the same.
-		end.Stamp, _ = StampOf(ctx, t.all.client, t.partition, end.HighWaterMark)
-	}
 	return Position{end.HighWaterMark, end.Stamp}, err
 }
 

@@ -85,7 +85,7 @@ func (c *compiler) groupingSets(s *clauses) {
 	if c.Dialect == sqldialect.MySQL {
 		g.checkRepeated(s.outs)
 	}
-	if len(empty) > 0 && (c.Dialect != sqldialect.MySQL || c.Totals) {
+	if len(empty) > 0 {
 		s.totals = &totals{g.number, g.always(empty)}
 	}
 	s.groupBy = append([]*expr{g.number}, g.masked...)

@@ -32,7 +32,6 @@ type Catalog struct {
 	Eager   bool   // expressions that can fail are stored, so that a batch notices that before a reader does
 	Typed   bool   // a table may be created again with other types, so those are a part of the names of steps
 	Service bool   // the tables are those of a service, not of a sink; this changes only the problems
-	Totals  bool   // on MySQL, a rollup without input has a row if the server gives one; otherwise it has none
 	Tables  []Table
 	Views   []Definition // each reads only tables and the views before it
 

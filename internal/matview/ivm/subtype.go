@@ -45,8 +45,8 @@ func (c *compiler) plainColumns(tree *sqltree.Expr, args []*expr, s *scope) []*e
 
 func givesJSON(e *expr) bool { return e.name == "->" || strings.HasPrefix(e.name, "json") }
 
-// passesSubtype reports whether an expression always gives JSON that it takes from an operand or a
-// subquery. SQLite itself drops the subtype when it sorts rows.
+// passesSubtype reports whether an expression always gives JSON that it takes from an operand. The result of
+// a subquery has no subtype.
 func passesSubtype(e *sqltree.Expr) bool {
 	isJSON := func(e *sqltree.Expr) bool {
 		builds := slices.Contains(embedding, e.Name) || e.Name == "json" || e.Name == "->"
@@ -54,9 +54,6 @@ func passesSubtype(e *sqltree.Expr) bool {
 			return true
 		}
 		return passesSubtype(e)
-	}
-	if q := e.Query; q != nil {
-		return e.Name == "scalar" && len(q.OrderBy) == 0 && len(q.Columns) == 1 && isJSON(q.Columns[0].Expr)
 	}
 	chooses := slices.Contains([]string{"min", "max", "coalesce", "ifnull"}, e.Name)
 	return e.Kind == sqltree.Function && chooses && !hasWindow(e) && every(e.Args, isJSON)

@@ -7,11 +7,10 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
-// checkTimes refuses a calculation with a time in the report of a service, unless the database is
-// PostgreSQL. SQLite would take the year, and MySQL the digits. Sinks accept it, because their
-// released files must keep working.
+// checkTimes refuses a calculation with a time in a report, unless the database is PostgreSQL. SQLite would take the
+// year, and MySQL the digits. The SQL of a test may be meant for another database.
 func (c *compiler) checkTimes(e *expr) {
-	if !c.Service || c.Dialect == sqldialect.PostgreSQL {
+	if c.Foreign || c.Dialect == sqldialect.PostgreSQL {
 		return
 	}
 	operands := e.args

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,10 +127,7 @@ func (c *Cluster) now() time.Time {
 }
 
 func (c *Cluster) logger() *slog.Logger {
-	if c.Logger == nil {
-		return slog.New(slog.DiscardHandler)
-	}
-	return c.Logger
+	return cmp.Or(c.Logger, slog.Default())
 }
 
 // change changes a partition's state by compare-and-set. If somebody else changes the state

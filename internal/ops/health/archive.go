@@ -28,8 +28,8 @@ const (
 // archiveState is what a client sees of a log's archives.
 type archiveState struct {
 	waltz.Retention
-	report   *archive.Report // nil from servers before 0.5.0
-	point    time.Time       // of the last recovery point; zero if none is known
+	report   *archive.Report
+	point    time.Time // of the last recovery point; zero if none is known
 	findings []Finding
 	keysFlag string // see logCopy
 }
@@ -62,10 +62,6 @@ func (m *Monitor) checkArchive(ctx context.Context) (a archiveState, err error) 
 	a.findings = c.damage(a.report.Damage)
 	for _, text := range a.report.Unreachable {
 		a.unreadable(text)
-	}
-	for _, name := range a.report.Unasked {
-		text := fmt.Sprintf("Server %s is of an earlier release, and does not tell whether it can read the archive. Trimming does not wait for it.", name)
-		a.findings = append(a.findings, Finding{Level: Note, Text: text})
 	}
 	for _, f := range a.report.Failures {
 		a.findings = append(a.findings, retrying("", f))

@@ -214,7 +214,7 @@ func (s slot) problem() (Level, string) {
 	case s.capturer.Behind:
 		return Note, fmt.Sprintf("It is catching up, and is %s of WAL behind its source.", bytesize.Show(s.LagBytes))
 	case s.capturer.Release == "":
-		return Note, "Its lag in time is not checked. That needs a capturer from release 0.5.0 on, four spare connections to the source, and the capturer's role or pg_read_all_stats."
+		return Note, "Its lag in time is not checked. That needs a running capturer, four spare connections to the source, and the capturer's role or pg_read_all_stats."
 	}
 	return OK, ""
 }

@@ -174,7 +174,7 @@ func withTables(kind string, tables []string) string {
 	return strings.TrimSuffix(kind+" ("+strings.Join(tables, ", ")+")", " ()")
 }
 
-// Declarations describes the services of the log. Old servers have none. It waits as [Monitor.Log] does.
+// Declarations describes the services of the log. It waits as [Monitor.Log] does.
 func (m *Monitor) Declarations(ctx context.Context, patience time.Duration) (Declarations, error) {
 	return m.declarations.get(ctx, m.runner, patience, func(ctx context.Context) (Declarations, error) {
 		ctx, cancel := context.WithTimeout(ctx, m.o.Timeout/2)

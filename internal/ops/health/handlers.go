@@ -118,21 +118,19 @@ func (in *inspector) judgeKinds(ctx context.Context, v *View, db viewdb.DB) erro
 		v.addWith(runbook.ViewMisfit, Bad, text, in.forgetCommand(v, facts, h))
 	}
 
-	if facts.Has(0, viewstate.FirstEdition) {
-		v.addFirstEdition()
+	if facts.Has(0, viewstate.Unverified) {
+		const text = "An earlier release of Waltz has filled its tables, and may have dropped fields that the handlers did not know. " +
+			"When no instance of that release runs, verify the view with the function Verify of its database's package. " +
+			"Only if no verification can pass, as on a trimmed log, accept the tables as they are:"
+		v.addWith(runbook.ViewMisfit, Bad, text, in.viewCommand(v, "accept")+` --reason "${WHY:?}"`)
+	}
+	if detail, accepted := facts[viewstate.KindFact{Fact: viewstate.Accepted}]; accepted {
+		v.notice("", "Its tables were accepted without a verification, "+detail+".")
 	}
 	if err != nil {
 		return err
 	}
 	return v.noteOverlap(ctx, db, facts)
-}
-
-// addFirstEdition adds the risk of edition 1 once. Both the kinds and the heartbeats show it, and either may be missing.
-func (v *View) addFirstEdition() {
-	const text = "It has edition 1, so it skips the kinds and fields that it does not know. Set Edition: 2 in its applier.Options."
-	if !slices.ContainsFunc(v.notices, func(f Finding) bool { return f.Text == text }) {
-		v.risk(text)
-	}
 }
 
 // abandonedAfter is the time without a batch after which a view that is behind may have been replaced.

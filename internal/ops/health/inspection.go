@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/shell"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -45,7 +46,6 @@ type inspector struct {
 	source  Source
 	history *history
 	ends    []*waltz.ID
-	edition int                // of the sink file, or 0
 	recopy  *sinkstate.Capture // of a captured sink that is replacing the version that readers see, or nil
 	fitTime time.Duration      // spent on comparing views with the log
 	dropped []droppedVersion
@@ -143,7 +143,7 @@ func (in *inspector) place(ctx context.Context, p viewdb.Place, wanted func(name
 		switch has, known, err := db.Schema(ctx); {
 		case err != nil || has == 0:
 			return err
-		case has < known:
+		case has < migrations.Inspectable:
 			in.Findings = append(in.Findings, otherSchema(p, has, known, in.source.environ))
 			return nil
 		}

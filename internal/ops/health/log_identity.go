@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -23,15 +22,17 @@ func (m *Monitor) identityFindings(ctx context.Context, served bool) (all []Find
 	case v.Staging:
 		add(Note, "Its address says that this is staging, so reactions run without a promotion.", "")
 	case v.Unconfirmed() && !v.Standby:
-		level := map[identity.Policy]Level{identity.Hold: Bad, identity.Warn: Warn}[v.Record.Policy]
-		result := map[Level]string{Bad: ", so reactions are held", Warn: ", and reactions of edition 1 run all the same"}[level]
+		level, result := Note, ""
+		if v.Record.Policy != 0 { // a service with reactions has used the log
+			level, result = Bad, ", so reactions are held"
+		}
 		text := fmt.Sprintf("Its database may be a copy%s: %s. In staging, add environment=staging to the log's address. ", result, v.Doubt)
 		source := xslices.Find(m.o.Sources(), func(s Source) bool { return s.DB != "" })
 		source.environ = m.o.Environ
 
 		// A loss that an instance has recorded says more, and so explains this finding.
 		all = append(all, Finding{
-			Level: cmp.Or(level, Note), About: "log", Text: text + nextSteps(m.o.keptBefore(ctx, v.Record.Doubted)), Command: m.o.resumeCommand(source),
+			Level: level, About: "log", Text: text + nextSteps(m.o.keptBefore(ctx, v.Record.Doubted)), Command: m.o.resumeCommand(source),
 			Runbook: runbook.DatabaseCopy, guide: runbook.AfterCopy, stage: wentBack, afterSetback: true,
 		})
 	}

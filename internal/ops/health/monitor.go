@@ -34,8 +34,6 @@ type Options struct {
 	// SinkVersions reads a sink whose file was not given. The default misses the warnings about readers' own
 	// views, and about values that a mirror can't store.
 	SinkVersions func(ctx context.Context, db, sink string) ([]sinkstate.Version, error)
-	// Dropped names the reactions that their services no longer have, as SERVICE/REACTION.
-	Dropped []string
 	// Backups are the addresses of backups. OpenBackup is required with them.
 	Backups    []string
 	OpenBackup func(address string) (backup.Store, error)

@@ -104,7 +104,7 @@ func (t *tally) count(ctx context.Context) error {
 	for _, name := range names {
 		if name != reaction.StableMarker {
 			t.reaction(name).AwaitsRelease = t.losses != nil || t.copied || holdErr == nil && hold.Applies()
-			t.reaction(name).Dropped = releases.Ignores(name) || slices.Contains(t.o.Dropped, t.view.Name+"/"+name)
+			t.reaction(name).Dropped = releases.Ignores(name)
 		}
 	}
 	for _, p := range x.Set() {

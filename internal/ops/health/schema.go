@@ -6,17 +6,14 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
+	"github.com/waltz-log/waltz/migrations"
 )
 
-// OfSchema returns the verdict on the version of Waltz's tables in a database. flag selects their
-// migrations in a command, and begins with a space.
-func OfSchema(address, flag string, has, known int64) Verdict {
+// OfSchema returns the verdict on the version of Waltz's tables in a database.
+func OfSchema(address string, has, known int64) Verdict {
 	var findings []Finding
 	if has != known {
 		f := otherSchema(viewdb.Place{Name: "database " + safeurl.Show(address), Address: address}, has, known, os.Environ())
-		if f.Command != "" {
-			f.Command += flag
-		}
 		findings = append(findings, f)
 	}
 	return newVerdict(newPart(PartViews, "only the migrations were checked", findings))
@@ -28,6 +25,8 @@ func otherSchema(p viewdb.Place, has, known int64, environ []string) Finding {
 	switch {
 	case has == 0:
 		f.Text = "It lacks these tables of Waltz. If the address is right, run:"
+	case has < known && has >= migrations.Inspectable:
+		f.Text = "Waltz's tables are those of an earlier release, or one is missing. Its programs may keep running. Run:"
 	case has < known:
 		f.Text = "Waltz's tables are those of an earlier release. Stop its programs, and run:"
 	default:

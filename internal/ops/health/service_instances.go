@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
@@ -181,22 +180,15 @@ func (f *fleet) findings() (all []Finding) {
 		const text = "Its fixed names for SQL readers are missing, as after waltz service drop --force. An instance of the active version creates them within a minute, or at its start."
 		all = append(all, Finding{Level: Warn, Text: text, Command: f.command("status"), Runbook: runbook.ReportBroken, stage: waiting})
 	}
-	var leases []time.Duration
+	for _, b := range f.alive() {
+		if err := b.TooOld(); err != nil {
+			add(Bad, tooOldText(err))
+		}
+	}
 	for _, b := range deciding {
-		if b.Edition < edition.Second {
-			add(Risk, "It has edition 1. Set Edition: 2 in its options, and run its plan.")
-		}
-		if b.Edition < edition.Second && b.LeaseMS > 0 {
-			leases = xslices.AppendNew(leases, millis(b.LeaseMS))
-		}
 		for _, risk := range b.Risks {
 			add(Risk, fmt.Sprintf("It warns %q.", risk))
 		}
-	}
-	if len(leases) > 1 {
-		slices.Sort(leases)
-		text := fmt.Sprintf("Its instances have the leases %v, so effects may run twice. Give all the same Options.ReactionLease.", leases)
-		all = append(all, Finding{Level: Warn, Text: text, Command: f.command("status")})
 	}
 	return slices.Concat(all, f.lag(), f.troubles())
 }
@@ -239,12 +231,11 @@ func (f *fleet) troubles() (all []Finding) {
 
 // nobodyDecides judges a service of which no heartbeat says that it can decide.
 func (f *fleet) nobodyDecides() Finding {
-	const unseen = "Releases before 0.5.0 write no heartbeats. Later ones need the table " + heartbeat.Table + ", and both they and this user need privileges on it."
 	switch {
 	case f.Hidden:
 		return Finding{Level: Note, Text: "Its instances are not checked. Grant this user SELECT on " + heartbeat.Table + "."}
 	case len(f.Beats) == 0:
-		return Finding{Level: Note, Text: "No instance has reported. " + unseen}
+		return Finding{Level: Note, Text: "No instance has reported."}
 	}
 	// An instance that the fence admits is the one to repair. Moving the fence would stop it.
 	admitted := slices.DeleteFunc(f.alive(), func(b heartbeat.Beat) bool { return len(b.Admit) > 0 })
@@ -252,8 +243,6 @@ func (f *fleet) nobodyDecides() Finding {
 	down := Finding{Level: Bad, Text: "No instance can decide. " + f.describe(b), Command: f.command("status"), stage: processDown}
 	applies := func(w viewstate.Write) bool { return w.Age < heartbeat.Interval }
 	switch {
-	case f.mayServeUnseen():
-		return Finding{Level: Note, Text: f.describe(b) + " Others may serve without reporting. " + unseen}
 	case !b.Alive() && !b.Stopped && slices.ContainsFunc(f.Writes, applies):
 		text := "Its tables are being written, but its heartbeats have ended. Give its user the privileges that this prints:"
 		return Finding{Level: Warn, Text: text, Command: "waltz migrate grants " + f.dbFlag + " --user USER"}
@@ -261,25 +250,10 @@ func (f *fleet) nobodyDecides() Finding {
 		down.Text += " Remove that cause, and start it again."
 	case !b.Alive():
 		down.Text += " Start an instance. If its start is refused, as that of a wrong release is, its output says why. " +
-			"If the service has stopped for good, use waltz service retire. After a rollback to a release before 0.5.0, use waltz service forget."
+			"If the service has stopped for good, use waltz service retire."
 	case len(b.Admit) > 0 && !usesOtherLog(b, f.logID):
 		down.Text += " Start the release that the fence admits, and stop this one. Or, if no other release serves, admit this one. With --dry-run, the command says what that costs:"
 		down.Command = f.command("fence", b.Admit...)
 	}
 	return down
-}
-
-// mayServeUnseen reports whether instances without heartbeats are the last that are known to have
-// run, as during an upgrade from a release before 0.5.0, and after a rollback to one.
-func (f *fleet) mayServeUnseen() bool {
-	ready := slices.IndexFunc(f.Beats, func(b heartbeat.Beat) bool { return !b.Starting })
-	if ready < 0 { // whatever has served has left no heartbeat
-		return f.served
-	}
-	return slices.ContainsFunc(f.Writes, func(w viewstate.Write) bool {
-		reports := slices.ContainsFunc(f.Beats, func(b heartbeat.Beat) bool { return b.Instance == w.Instance })
-		mayBePruned := w.Age > max(heartbeat.KeptFor, f.Beats[0].Age)
-		recent := w.Age < max(f.Beats[ready].Age, heartbeat.Expiry)
-		return recent && !reports && !mayBePruned
-	})
 }

@@ -27,7 +27,6 @@ func (in *inspector) sink(ctx context.Context) error {
 	if source.Building {
 		in.add(Warn, "The file was saved, and its sink is being built. Readers see the result when it is ready.", source.Command("status"))
 	}
-	in.edition = sink.Edition()
 	in.Database = safeurl.Show(sink.DB())
 	err = in.place(ctx, viewdb.Place{Address: sink.DB()}, func(name string) bool { return name == sink.Name() })
 	if err != nil && !errors.Is(err, viewdb.ErrMissing) {
@@ -95,7 +94,7 @@ func (v *View) ofFile(source Source, sink sinkstate.Sink, versions []sinkstate.V
 		v.start = v.replace
 		v.repair = v.replace
 	} else {
-		v.coverage = sink.Covered()
+		v.coverage = sink.Coverage()
 	}
 	switch {
 	case source.Building: // the source has the finding

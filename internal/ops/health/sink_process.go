@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
@@ -17,6 +16,9 @@ import (
 
 // notRunning is a result of [Freshness.Stale].
 const notRunning = "it is not running"
+
+// tooOldText words an error of [heartbeat.Beat.TooOld] as a finding.
+func tooOldText(err error) string { return fmt.Sprintf("It has a process that is too old (%v).", err) }
 
 // judgeProcesses judges the heartbeats of a sink, or of a view with handlers.
 func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) (err error) {
@@ -36,16 +38,15 @@ func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) 
 		subject.Version = v.Version
 	}
 	beats, err := heartbeat.Read(ctx, sqltable.Standard(db.Pool), db.Dialect, subject)
-	if err != nil || v.kind == "view" && len(beats) == 0 { // the heartbeats of a view are optional
+	if err != nil || v.kind == "view" && len(beats) == 0 { // a view of 0.9.0 may write none
 		return err
 	}
 	v.addRunning(beats)
 	in.beats = append(in.beats, beats...)
-	if v.kind == "sink" && cmp.Or(v.process.Edition, in.edition) == edition.First {
-		v.risk("It has edition 1. Write edition: 2 in its file. Its log output says what that changes.")
-	}
-	if v.kind == "view" && v.process.Edition == edition.First {
-		v.addFirstEdition()
+	for _, b := range beats {
+		if err := b.TooOld(); err != nil {
+			v.add(Bad, tooOldText(err), "")
+		}
 	}
 	switch {
 	case v.captured && v.Role == Active && in.source.Sink == "": // with the file, the source has the findings
@@ -86,7 +87,7 @@ func (v *View) addEnded(beats []heartbeat.Beat, writes []viewstate.Write) {
 	case v.kind == "view" && slices.ContainsFunc(writes, writtenSince):
 		v.notice("", "No heartbeat shows that it runs. The program that has applied its last transactions writes none.")
 	case last.Instance == "" || slices.ContainsFunc(writes, writtenSince):
-		v.notice("", "No heartbeat shows that it runs. waltz sink run and Sink.Run write them from release 0.5.0 on, if they may use the table "+heartbeat.Table+".")
+		v.notice("", "No heartbeat shows that it runs. waltz sink run and Sink.Run write them, if they may use the table "+heartbeat.Table+".")
 	case last.Stopped && last.Error == "":
 		v.notice("", "Its process "+Obstacle(last, "")+". Unless an older release has taken over, it applies no new transactions.")
 	case v.unpromoted != nil:

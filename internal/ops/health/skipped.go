@@ -8,7 +8,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/skipped"
@@ -34,15 +33,10 @@ func (in *inspector) judgeSkipped(ctx context.Context, v *View, db viewdb.DB) er
 		return err
 	}
 
-	remedy := "If the tables need such events, add a rule, and rebuild them. Otherwise list the kinds in source.ignore."
-	isFirstEdition := in.edition == edition.First // nothing in such a file could end a warning
-	if isFirstEdition {
-		remedy += " That needs edition: 2."
-	}
-
+	const remedy = "If the tables need such events, add a rule, and rebuild them. Otherwise list the kinds in source.ignore."
 	var old []string
 	for _, first := range all {
-		if first.Time.UnixMilli() <= shown.Created || isFirstEdition {
+		if first.Time.UnixMilli() <= shown.Created {
 			old = append(old, fmt.Sprintf("%q", first.Kind))
 			continue
 		}

@@ -297,7 +297,7 @@ func (in *inspector) judgeRows(v *View) {
 func (in *inspector) judgeServer(ctx context.Context, v *View, db viewdb.DB) error {
 	readOnly, err := db.Catalog().ReadOnly(ctx)
 	silent := func(f fleet) bool {
-		return f.name == v.Name && len(f.Beats) > 0 && len(f.alive()) == 0 && !f.mayServeUnseen()
+		return f.name == v.Name && len(f.Beats) > 0 && len(f.alive()) == 0
 	}
 	stands := v.Still || v.stale == notRunning || slices.ContainsFunc(in.fleets, silent)
 	awaitsStandby := false

@@ -22,7 +22,7 @@ func (s *surveyor) addArchive(ctx context.Context) error {
 			return true, err
 		}
 		report, err = backup.AskServers(ctx, s.log, true)
-		return report == nil || !report.Undecided, err
+		return err != nil || !report.Undecided, err
 	})
 	if err != nil || address == "" {
 		return err

@@ -22,6 +22,8 @@ type Plan struct {
 	// OtherErasers are the services that a promotion may let destroy keys, too. Only their programs know whose.
 	OtherErasers []string `json:"other_erasers"`
 	Receivers    []string `json:"receivers"` // subscriptions, as SERVICE/NAME
+	// NewKeys are the reactions whose lost tasks get other idempotency keys than they had, as SERVICE/NAME.
+	NewKeys []string `json:"new_keys"`
 	// Timers are paused before the first step, each until a call for its service has waited for the effects.
 	Timers []string `json:"timers"` // as SERVICE/NAME
 
@@ -102,6 +104,10 @@ func (p *Plan) String() string {
 	}
 	for _, service := range p.OtherErasers {
 		follows = append(follows, "the promotion lets "+service+" destroy the keys of the people whom this log erases: resume in its own executable lists them")
+	}
+	if len(p.NewKeys) > 0 {
+		follows = append(follows, strings.Join(p.NewKeys, ", ")+": the log has gone back to before the switch to stable keys, which came with an upgrade of Waltz. "+
+			"So a request from before that switch gets a new idempotency key when it is sent again, and a provider may act twice. Discard such tasks first")
 	}
 	if len(p.Receivers) > 0 {
 		follows = append(follows, strings.Join(p.Receivers, ", ")+": "+reaction.ReceiverWarning)

@@ -55,6 +55,9 @@ The exit code is 1 while anything stays held, also without a confirmation.`
 // YesUsage describes the flag --yes.
 const YesUsage = "end the holds without asking; without it, the command asks at a terminal, and otherwise only lists"
 
+// NewKeysUsage describes the flag --accept-new-keys.
+const NewKeysUsage = "continue although resent requests from before the switch to stable keys get new idempotency keys"
+
 // KeepTimersUsage describes the flag --keep-timers-paused.
 const KeepTimersUsage = "leave the timers paused for a later resume, so that the effects of other services can finish first"
 
@@ -64,6 +67,8 @@ type Command struct {
 	Service string // "" for all of that database
 	Keys    *Keys
 	Yes     bool
+	// AcceptNewKeys continues in spite of [Plan.NewKeys].
+	AcceptNewKeys bool
 	// KeepTimersPaused ends the call when the open effects have finished. The paused timers then don't count as held.
 	KeepTimersPaused bool
 	// EffectsMax limits the wait for the open effects. The default is 2 minutes.
@@ -132,6 +137,10 @@ func (c *Command) Run(ctx context.Context) error {
 func (c *Command) carryOut(ctx context.Context, r *Result) error {
 	if !slices.ContainsFunc(r.Held, Hold.automatic) {
 		return nil
+	}
+	if len(r.NewKeys) > 0 && !c.AcceptNewKeys {
+		return fmt.Errorf("nothing was changed: resent requests from before the switch to stable keys get new idempotency keys in %s: "+
+			"discard the open tasks that providers have done, and run resume again with --accept-new-keys", strings.Join(r.NewKeys, ", "))
 	}
 	if !c.Yes && !c.confirmed(ctx) {
 		return errors.New("nothing was changed: if this is production, and you have checked the open tasks, run resume again with --yes")

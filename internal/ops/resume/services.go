@@ -164,6 +164,7 @@ func (s *surveyor) addReactions(ctx context.Context, set *tasks.Set, service str
 	if !resumes || !s.countsTasks {
 		return nil
 	}
+	s.NewKeys = append(s.NewKeys, xslices.Map(standing.Rekeyed, func(name string) string { return service + "/" + name })...)
 	s.Receivers = append(s.Receivers, xslices.Map(standing.Subscriptions, func(name string) string { return service + "/" + name })...)
 	return s.countTasks(ctx, set, service, standing)
 }

@@ -40,7 +40,7 @@ func (c *Command) survey(ctx context.Context, countsTasks bool) (*Plan, error) {
 	s := &surveyor{Command: c, countsTasks: countsTasks, show: func(string) {}}
 	s.Plan = &Plan{
 		Held: []Hold{}, Tasks: []OpenTasks{}, OtherServices: []string{}, Erased: []string{}, OtherErasers: []string{},
-		Receivers: []string{}, Timers: []string{}, NotChecked: []string{},
+		Receivers: []string{}, NewKeys: []string{}, Timers: []string{}, NotChecked: []string{},
 	}
 	if countsTasks {
 		var stop func()
@@ -95,7 +95,7 @@ func (s *surveyor) addLog(ctx context.Context) error {
 		return errors.New("the log is sealed, as for a move: use the new log, or if no program has used that, run waltz log unseal")
 	}
 
-	// Old servers keep no declarations, which only say more about other services.
+	// Declarations of a newer format would only say more about other services.
 	s.catalog, err = contract.Load(ctx, s.log)
 	if errors.Is(err, errors.ErrUnsupported) {
 		s.catalog = &contract.Catalog{}

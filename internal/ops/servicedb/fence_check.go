@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
@@ -107,12 +106,6 @@ func (all versionStates) obstacles(r *release.Release) []string {
 
 func (all versionStates) of(r *release.Release) *versionState {
 	return xslices.Find(all, func(v *versionState) bool { return slices.Contains(v.usage.Releases, r) })
-}
-
-// refuse reports whether a move concerns a release whose edition refuses it at an obstacle.
-func (all versionStates) refuse(from, to *fence.Terms) bool {
-	concerned := slices.Concat(all.admitted(from), all.admitted(to))
-	return slices.ContainsFunc(concerned, func(r *release.Release) bool { return r.Edition >= edition.Second })
 }
 
 // admission checks whether a release can serve after a move.

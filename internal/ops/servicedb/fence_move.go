@@ -43,7 +43,7 @@ func (e *RefusedError) Error() string {
 }
 
 // Move gives all partitions other terms, if a release can serve under them. Otherwise it returns a
-// [*RefusedError], or in edition 1 only warns. Call [Fence.Read] first. After an error, the move can be repeated.
+// [*RefusedError]. Call [Fence.Read] first. After an error, the move can be repeated.
 //
 // The serving release decides until the fence has moved, and may use a new part after the check. So Move checks
 // again, and returns the fence if need be. Only then does it unseal indexes, which would take a fill to undo.
@@ -57,8 +57,7 @@ func (f *Fence) Move(ctx context.Context, m Move) (*Outcome, error) {
 		return nil, err
 	}
 	from := f.departure(&to)
-	strict := !m.Force && (m.Back || versions.refuse(&from, &to))
-	check := admission{Fence: f, from: from, to: to, strict: strict}
+	check := admission{Fence: f, from: from, to: to, strict: !m.Force}
 	check.askOthers(ctx)
 	out := &Outcome{Terms: to}
 	if !from.Same(&to) {

@@ -51,8 +51,7 @@ func privilegesOn(table string, o GrantOptions) (privileges string, known bool) 
 	case viewstate.MarksTable, viewstate.KeysTable, viewstate.LettersTable, viewstate.FailuresTable, viewstate.EntriesTable, viewstate.CopiesTable, heartbeat.Table,
 		viewstate.ViewKindsTable, "waltz_personal_keys":
 		return write, true
-	case migrations.VersionTable, migrations.ServicesVersionTable, migrations.SinksVersionTable, migrations.HeartbeatsVersionTable,
-		migrations.KindsVersionTable, viewstate.StatementsTable, viewstate.KindsTable:
+	case migrations.VersionTable, migrations.FormerVersionTable, viewstate.StatementsTable, viewstate.KindsTable:
 		return read, true
 	case viewstate.MetadataTable, viewstate.SinksTable:
 		return change, true
@@ -203,8 +202,8 @@ func (g *Grants) add(ctx context.Context, db viewdb.DB, o GrantOptions) error {
 			g.addf("ALTER VIEW IF EXISTS %s.%s OWNER TO %s", schema, q.name(ctx, n.Name), user)
 		}
 	}
-	if !slices.Contains(tables[change], viewstate.MetadataTable) {
-		g.Notes = append(g.Notes, "The schema "+schema+" has no tables of services. For a service, first run waltz migrate up --services.")
+	if !slices.Contains(tables[read], migrations.VersionTable) {
+		g.Notes = append(g.Notes, "The schema "+schema+" lacks tables of Waltz. First run waltz migrate up.")
 	}
 	return q.err
 }

@@ -35,7 +35,7 @@ func (l *Letters) Cross(ctx context.Context, log *waltz.Client, rows []driver.Ro
 	for _, r := range rows {
 		row := &l.rows[r.Number]
 		for _, h := range viewfit.Needs(r, retention.Lost()) {
-			if err := row.place.(driver.Crosser).Cross(ctx, row.stored, h, by); err != nil {
+			if err := row.place.Cross(ctx, row.stored, h, by); err != nil {
 				return nil, fmt.Errorf("let view %s cross %s: %w", r.Name, h, err)
 			}
 			crossed = append(crossed, h)

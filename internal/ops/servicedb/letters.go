@@ -24,6 +24,13 @@ type Letters struct {
 	rows   []placedRow // the Number of a row is its index here
 }
 
+// LetterStore is what [Letters] and [driver.Letters] have in common.
+type LetterStore interface {
+	Rows(ctx context.Context, name string) ([]driver.Row, error)
+	List(ctx context.Context, r driver.Ref, q applier.LetterQuery) ([]applier.Letter, error)
+	Ask(ctx context.Context, r driver.Ref, first, last waltz.ID, by string) (int, error)
+}
+
 type placedRow struct {
 	driver.Row
 	place   driver.Letters
@@ -124,19 +131,19 @@ func (l *Letters) Service(r driver.Ref) *Version { return l.rows[r.Number].servi
 // Address returns the address of the database that has a row.
 func (l *Letters) Address(r driver.Ref) string { return l.rows[r.Number].address }
 
-// List implements [driver.Letters].
+// List is like that of [driver.Letters].
 func (l *Letters) List(ctx context.Context, r driver.Ref, q applier.LetterQuery) ([]applier.Letter, error) {
 	row := &l.rows[r.Number]
 	return row.place.List(ctx, row.stored, q)
 }
 
-// Ask implements [driver.Letters].
+// Ask is like that of [driver.Letters].
 func (l *Letters) Ask(ctx context.Context, r driver.Ref, first, last waltz.ID, by string) (int, error) {
 	row := &l.rows[r.Number]
 	return row.place.Ask(ctx, row.stored, first, last, by)
 }
 
-// Discard implements [driver.Letters].
+// Discard is like that of [driver.Letters].
 func (l *Letters) Discard(ctx context.Context, r driver.Ref, id waltz.ID, reason, by string) (bool, error) {
 	row := &l.rows[r.Number]
 	return row.place.Discard(ctx, row.stored, id, reason, by)
@@ -153,7 +160,7 @@ func (l *Letters) Close() error {
 
 // NoLetter returns an error that says why a letter can't be used: it does not exist, for
 // example, or it was discarded.
-func NoLetter(ctx context.Context, db driver.Letters, r driver.Row, id waltz.ID) error {
+func NoLetter(ctx context.Context, db LetterStore, r driver.Row, id waltz.ID) error {
 	l, found, err := ReadLetter(ctx, db, r.Ref, id, false)
 	switch {
 	case err != nil:
@@ -171,7 +178,7 @@ func NoLetter(ctx context.Context, db driver.Letters, r driver.Row, id waltz.ID)
 }
 
 // ReadLetter reads one letter, even if it was discarded.
-func ReadLetter(ctx context.Context, db driver.Letters, r driver.Ref, id waltz.ID, data bool) (l applier.Letter, found bool, err error) {
+func ReadLetter(ctx context.Context, db LetterStore, r driver.Ref, id waltz.ID, data bool) (l applier.Letter, found bool, err error) {
 	page, err := db.List(ctx, r, applier.LetterQuery{From: id, Limit: 1, Data: data, Discarded: true})
 	if err != nil {
 		return l, false, fmt.Errorf("read waltz_dead_letters: %w", err)
@@ -183,7 +190,7 @@ func ReadLetter(ctx context.Context, db driver.Letters, r driver.Ref, id waltz.I
 }
 
 // EachLetter calls visit for the letters of a partition, until visit returns false.
-func EachLetter(ctx context.Context, db driver.Letters, r driver.Ref, q applier.LetterQuery, visit func(applier.Letter) bool) error {
+func EachLetter(ctx context.Context, db LetterStore, r driver.Ref, q applier.LetterQuery, visit func(applier.Letter) bool) error {
 	q.Limit = lettersPage
 	for {
 		page, err := db.List(ctx, r, q)

@@ -24,7 +24,6 @@ type File interface {
 type Sink interface {
 	Name() string
 	Version() int
-	Edition() int
 	DB() string
 	Log() string
 	Written() (log, db string)
@@ -35,7 +34,7 @@ type Sink interface {
 	Capture() string
 	OwnsCapture() bool
 	Postgres() string
-	Covered() *viewstate.Coverage
+	Coverage() *viewstate.Coverage
 	HasOtherViews(context.Context) (bool, error)
 	OtherStart(context.Context, *waltz.Client) (flags string, err error)
 

@@ -19,10 +19,10 @@ func releaseCommand() Command {
 		Name:  "release",
 		Short: "Let the reactions of a service run after a restore or a loss",
 		Long: `Let the reactions of a service run after a restore. A restore loses the last transactions,
-but providers remember what they did. So in a restored log, a service of edition 2 serves
+but providers remember what they did. So in a restored log, a service serves
 requests, and runs no effect, timer or follow-up before this command.
 
-The same holds, in every edition, when an instance has seen a failover lose the log's last
+The same holds when an instance has seen a failover lose the log's last
 transactions. This command also ends the report of that loss in "waltz status".
 
 Start the service first. Compare "waltz reaction list --open" with what providers have

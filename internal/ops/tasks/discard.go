@@ -82,9 +82,7 @@ func (t *Set) discardPage(ctx context.Context, c *waltz.Client, l reaction.Lane,
 		})
 	}
 	err = g.Wait()
-	// An owner of Waltz 0.4.0 does not watch outcomes, and may have a retry of these tasks in memory.
-	_, untold := appendRecord(ctx, c, l.Partition, "", &reaction.Record{Step: reaction.SetAside, Service: l.Service, Reaction: l.Reaction, ByOperator: true})
-	return int(done.Load()), cmp.Or(err, untold)
+	return int(done.Load()), err
 }
 
 // discard ends a task that had no outcome at the transaction seen. An open task is dead-lettered first, because

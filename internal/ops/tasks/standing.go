@@ -21,6 +21,9 @@ type Standing struct {
 
 	Reactions, Subscriptions []string
 	Paused                   []string // by an operator
+	// Rekeyed have switched to stable keys only since the log has gone back, as far as that is known. So the lost events
+	// had other keys than they get when their requests are sent again.
+	Rekeyed []string
 
 	Timers []reaction.Lane // see [reaction.IsTimer]
 	// Waiting has the lanes that the command resume has paused, each with the record of its pause.
@@ -41,7 +44,7 @@ func (t *Set) StandingOf(ctx context.Context, c *waltz.Client, service string) (
 	if err != nil {
 		return s, err
 	}
-	movedFrom, _ := reaction.SplitMoves(ancestors)
+	movedFrom, restoredFrom := reaction.SplitMoves(ancestors)
 	logIDs := append(movedFrom, c.LogID())
 
 	hold, err := x.Hold(ctx, logIDs, x.Set()...)
@@ -53,6 +56,7 @@ func (t *Set) StandingOf(ctx context.Context, c *waltz.Client, service string) (
 		return s, err
 	}
 
+	var rekeyedByCut, rekeyedWhileHeld []string
 	s.Waiting = map[reaction.Lane]waltz.ID{}
 	releases := backlog.Releases(ctx, x, service)
 	for _, p := range x.Set() {
@@ -73,12 +77,24 @@ func (t *Set) StandingOf(ctx context.Context, c *waltz.Client, service string) (
 			}
 			hold.Note(service, l, &claim, logIDs...)
 			s.add(l, &claim, switches[l.Reaction])
+			if len(restoredFrom) > 0 && claim.SwitchedAfter(restoredFrom[len(restoredFrom)-1].Cuts[p]) {
+				rekeyedByCut = xslices.AppendNew(rekeyedByCut, l.Reaction)
+			}
+			if claim.SwitchedAfter(claim.Settled) {
+				rekeyedWhileHeld = xslices.AppendNew(rekeyedWhileHeld, l.Reaction)
+			}
 		}
 	}
 
 	s.Partitions = x.Set()
 	s.Restored = hold.Applies()
 	s.Losses = losses.Open()
+
+	// Only a restore records where the log has gone back. Otherwise, nothing is settled since a switch that came later.
+	s.Rekeyed = rekeyedWhileHeld
+	if s.Restored {
+		s.Rekeyed = rekeyedByCut
+	}
 	return s, nil
 }
 

@@ -50,7 +50,7 @@ func DiscardNext(ctx context.Context, log *waltz.Client, address string, r drive
 	if viewstate.IsAwaited(r.Code) {
 		letter.Code = applier.CodeOutdated
 	}
-	err = withLetters(ctx, address, func(db letters) error { return db.DiscardAhead(ctx, r.Name, r.Version, letter) })
+	err = withLetters(ctx, address, func(db driver.Letters) error { return db.DiscardAhead(ctx, r.Name, r.Version, letter) })
 	if errors.Is(err, driver.ErrLost) {
 		return fmt.Errorf("view %s has meanwhile passed transaction %d: nothing was discarded", r.Name, next.ID)
 	}
@@ -75,7 +75,7 @@ func CopyDiscards(ctx context.Context, from, to Place) (out Copied, _ error) {
 
 	var all []driver.Letter
 	var versions []int
-	err := withLetters(ctx, from.Address, func(db letters) (err error) {
+	err := withLetters(ctx, from.Address, func(db driver.Letters) (err error) {
 		if versions, err = versionsOf(ctx, db, from.View); err != nil {
 			return err
 		}
@@ -93,19 +93,19 @@ func CopyDiscards(ctx context.Context, from, to Place) (out Copied, _ error) {
 	}
 
 	out.TooLate = []string{}
-	err = withLetters(ctx, to.Address, func(db letters) error {
+	err = withLetters(ctx, to.Address, func(db driver.Letters) error {
 		begun, err := versionsOf(ctx, db, to.View)
 		if err != nil {
 			return fmt.Errorf("read the new database, in which the migrations must have run: %w", err)
 		}
 		out.Started = len(begun) > 0
-		versions = append(versions, begun...) // the last one counts, and with edition 2 a higher one inherits from it
+		versions = append(versions, begun...) // the last one counts, and a higher one inherits from it
 		return out.copy(ctx, db, viewstate.View{Name: to.View, Version: versions[len(versions)-1]}, all)
 	})
 	return out, err
 }
 
-func (out *Copied) copy(ctx context.Context, db letters, v viewstate.View, all []driver.Letter) error {
+func (out *Copied) copy(ctx context.Context, db driver.Letters, v viewstate.View, all []driver.Letter) error {
 	for i, l := range all {
 		// After a lost tail, only the latest version has the transaction that the ID means now.
 		if i+1 < len(all) && all[i+1].Partition == l.Partition && all[i+1].ID == l.ID {
@@ -125,14 +125,7 @@ func (out *Copied) copy(ctx context.Context, db letters, v viewstate.View, all [
 	return nil
 }
 
-// letters is what every database of this module has for dead letters.
-type letters interface {
-	driver.Letters
-	driver.Discarder
-	driver.Voider
-}
-
-func withLetters(ctx context.Context, address string, do func(letters) error) error {
+func withLetters(ctx context.Context, address string, do func(driver.Letters) error) error {
 	if err := viewdb.Find(address); err != nil {
 		return err
 	}
@@ -140,11 +133,11 @@ func withLetters(ctx context.Context, address string, do func(letters) error) er
 	if err != nil {
 		return err
 	}
-	return errors.Join(do(db.(letters)), db.Close())
+	return errors.Join(do(db), db.Close())
 }
 
 // versionsOf returns the versions of a view, in ascending order.
-func versionsOf(ctx context.Context, db letters, name string) ([]int, error) {
+func versionsOf(ctx context.Context, db driver.Letters, name string) ([]int, error) {
 	rows, err := db.Rows(ctx, name)
 	return slices.Compact(xslices.Map(rows, func(r driver.Row) int { return r.Version })), err
 }

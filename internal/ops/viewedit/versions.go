@@ -137,6 +137,26 @@ func refuseRunning(ctx context.Context, db viewdb.DB, s heartbeat.Subject, idle 
 	return nil
 }
 
+// Accept ends [viewstate.Unverified] without a verification, and records who has decided that. It returns false if the
+// view awaits no verification.
+func Accept(ctx context.Context, db viewdb.DB, v viewstate.View, by, reason string) (found bool, _ error) {
+	hasKinds, err := db.State().HasViewKinds(ctx)
+	if err != nil || !hasKinds {
+		return false, err
+	}
+
+	detail := fmt.Sprintf("by %s at %s, because %q", by, time.Now().UTC().Format(time.RFC3339), reason)
+	err = sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
+		return viewstate.On(tx, db.Dialect).EditKindFacts(ctx, v, func(facts viewstate.KindFacts, _ []viewstate.Mark) {
+			if found = facts.Has(0, viewstate.Unverified); found {
+				delete(facts, viewstate.KindFact{Fact: viewstate.Unverified})
+				facts[viewstate.KindFact{Fact: viewstate.Accepted}] = detail
+			}
+		})
+	})
+	return found, err
+}
+
 // ForgetKind makes a view forget that it has handled and skipped a kind, which has a name or a header as in
 // applier.Options.Ignore. Running instances with a handler store that again. It returns false if the view
 // remembers neither.

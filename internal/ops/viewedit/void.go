@@ -164,7 +164,7 @@ func (v *Voiding) Append(ctx context.Context, log *waltz.Client, by string) erro
 
 // Repaired ends the alarm of a view that had applied a void transaction. r has the version that is stored at the address.
 func Repaired(ctx context.Context, address string, r driver.Ref, id waltz.ID, reason, by string) error {
-	return withLetters(ctx, address, func(db letters) error {
+	return withLetters(ctx, address, func(db driver.Letters) error {
 		rows, err := db.Rows(ctx, r.Name)
 		if err != nil {
 			return err

@@ -23,7 +23,7 @@ var (
 var (
 	// ErrNoVersion means that the database has no active version of the sink or service yet.
 	ErrNoVersion = errors.New("no active version")
-	// ErrBroken means that a view with edition 2 is [Broken].
+	// ErrBroken means that a view is [Broken].
 	ErrBroken = errors.New("the view is broken")
 	// ErrUnfit means that a decision can't depend on the read.
 	ErrUnfit = errors.New("not fit for a decision")

@@ -22,7 +22,7 @@ type Source struct {
 	// File is asked for the types of each version that becomes active, because a rebuild can change them.
 	// It may be nil.
 	File File
-	// Coverages has an element for each of the sink's files with edition 2. If there is one, a read for a
+	// Coverages has an element for each of the sink's files. If there is one, a read for a
 	// decision is refused after a skipped kind with locks.
 	Coverages []viewstate.Coverage
 }

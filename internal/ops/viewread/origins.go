@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/ops/viewread/infer"
@@ -20,13 +19,12 @@ import (
 
 // setOrigins gives the columns of a relation the types that they have in the source.
 func (c *catalog) setOrigins(ctx context.Context, s snapshot, r *keyset.Relation) error {
-	shown := c.declared.Edition >= edition.Second
 	tables := c.declaredColumns
 	written := s.dialect
-	if c.captured && (shown || s.dialect != sqldialect.PostgreSQL) {
+	if c.captured {
 		written = sqldialect.PostgreSQL
 		manifest, err := c.readManifest(ctx, s)
-		if err != nil && shown { // edition 1 must work without the privilege
+		if err != nil {
 			return err
 		}
 		tables = func(schema, name string) []infer.Column {
@@ -47,7 +45,7 @@ func (c *catalog) setOrigins(ctx context.Context, s snapshot, r *keyset.Relation
 		}
 		origins[strings.ToLower(column.Name)] = column.Origin
 	}
-	return r.SetOrigins(ctx, s.tx, origins, shown)
+	return r.SetOrigins(ctx, s.tx, origins)
 }
 
 // parsedManifest is a manifest with its JSON.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
 	"github.com/waltz-log/waltz/internal/ops/viewread/readtx"
 	"github.com/waltz-log/waltz/internal/sql/schemaguard"
@@ -21,7 +20,7 @@ import (
 // this gathers them in a few transactions.
 const crowdPace = 10 * time.Millisecond
 
-// Read returns a page of a view. In edition 1, a broken view is no error, except for a decision.
+// Read returns a page of a view.
 func (r *Reader) Read(ctx context.Context, q Query) (*Page, error) {
 	if q.Limit < 0 || q.Limit > LimitMax {
 		return nil, refuse(ErrQuery, "the limit must be from 1 to %d", LimitMax)
@@ -77,7 +76,7 @@ func (r *Reader) Read(ctx context.Context, q Query) (*Page, error) {
 			return nil, err
 		case at == nil && q.Decision:
 			return r.forDecision(ctx, res)
-		case at == nil && res.page.State == Broken && res.head.declared.Edition >= edition.Second:
+		case at == nil && res.page.State == Broken:
 			return nil, refuse(ErrBroken, "%s is broken: %s", q.View, res.page.Reason)
 		case at == nil:
 			return res.page, nil

@@ -64,7 +64,7 @@ func (s *skips) checkLocked(ctx context.Context, h *head) error {
 		s.reread = time.Time{}
 	}
 	if s.search.Coverage.Fingerprint != h.fingerprint && !s.load(h) {
-		return refuse(ErrUnfit, "no decision can depend on %s: the gateway's file has other rules than the active version %d: give the gateway that version's file, with edition: 2",
+		return refuse(ErrUnfit, "no decision can depend on %s: the gateway's file has other rules than the active version %d: give the gateway that version's file",
 			s.source.title(), h.version)
 	}
 	for _, m := range h.marks {

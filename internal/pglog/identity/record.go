@@ -59,11 +59,8 @@ func agree[T comparable](a, b T) bool {
 // Policy says what reactions do in a copy. The zero value means that there are no reactions.
 type Policy int
 
-// The policies, from the least strict.
-const (
-	Warn Policy = iota + 1
-	Hold
-)
+// Hold means that reactions wait for a promotion. Earlier releases have also stored 1, with which they only warned.
+const Hold Policy = 2
 
 // Record describes production.
 type Record struct {

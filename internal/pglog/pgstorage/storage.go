@@ -51,7 +51,7 @@ func New(db *logdb.DB, logger *slog.Logger) *Storage {
 	s := &Storage{db: db, heads: newHeads(db), replicas: map[txn.Partition]*replica{}}
 	s.readers = make(chan struct{}, logdb.ConnectionsMax-1)
 	s.writer = newWriter(db, s.heads)
-	s.sweeper = newSweeper(db, cmp.Or(logger, slog.New(slog.DiscardHandler)))
+	s.sweeper = newSweeper(db, cmp.Or(logger, slog.Default()))
 	s.stop = parallel.Start(context.Background(), s.heads.run, s.writer.run, s.sweeper.run)
 	return s
 }

@@ -45,7 +45,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Credentials == nil {
 		o.Credentials = (*secure.Identity)(nil).Credentials()
 	}
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	o.Logger = o.Logger.With("storage", o.called())
 	return o, m.Err("storage client options")
 }

@@ -3,6 +3,7 @@ package storageclient
 import (
 	"context"
 
+	"github.com/waltz-log/waltz/internal/base/peer"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -10,8 +11,27 @@ import (
 	"github.com/waltz-log/waltz/proto/storagepb"
 )
 
+// checkRelease refuses a storage that is too old. It asks until one has passed.
+func (c *Client) checkRelease(ctx context.Context) error {
+	if c.recent.Load() {
+		return nil
+	}
+	s, err := c.Describe(ctx)
+	if err != nil {
+		return err
+	}
+	if err := peer.Check(s.Version.Release); err != nil {
+		return storagewire.Fail(storagewire.OtherProtocol, "%s: %v", c.o.which(), err)
+	}
+	c.recent.Store(true)
+	return nil
+}
+
 // Open makes the promise of a session durable and returns the replica's state.
 func (c *Client) Open(ctx context.Context, m session.Open) (session.Promise, error) {
+	if err := c.checkRelease(ctx); err != nil {
+		return session.Promise{}, err
+	}
 	r, err := c.api.Open(c.calling(ctx), &storagepb.OpenRequest{
 		Partition: int32(m.Partition), Session: int64(m.Session), After: int64(m.After), Create: c.o.CreateReplicas, Storages: c.o.directory.addresses(),
 	})

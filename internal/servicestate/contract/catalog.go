@@ -34,7 +34,7 @@ type Log interface {
 	ReplaceDeclarations(ctx context.Context, document []byte, version int64) (replaced bool, _ error)
 }
 
-// Load reads the catalog of a log. If this release can't use it, or the log's servers keep none, the error
+// Load reads the catalog of a log. If this release can't use it, the error
 // wraps [errors.ErrUnsupported].
 func Load(ctx context.Context, log Log) (*Catalog, error) {
 	return new(Cache).Load(ctx, log)

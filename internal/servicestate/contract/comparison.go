@@ -73,36 +73,12 @@ func (c *Comparison) Add(to Copy, sums map[*Sums]WindowID, layouts map[string]La
 	slices.SortStableFunc(c.Windows, func(a, b *Window) int { return cmp.Compare(b.Number, a.Number) })
 }
 
-// Restore returns to an earlier state, if a release before 0.7.0 has dropped it or a failover has lost a difference.
+// Restore returns to an earlier state, if a failover has lost a difference.
 func (c *Comparison) Restore(earlier *Comparison) {
 	if c.Behind(earlier) {
 		text, _ := json.Marshal(earlier) // its types can't fail
 		*c = Comparison{}
 		_ = json.Unmarshal(text, c)
-	}
-	c.restoreDropped(earlier)
-}
-
-// restoreDropped brings back the fields that release 0.7.0 does not know, and drops at each write. None of them
-// becomes empty in another way.
-func (c *Comparison) restoreDropped(earlier *Comparison) {
-	for _, t := range c.Tallies {
-		was := xslices.Find(earlier.Tallies, func(was *Tally) bool { return samePair(was.Copies, t.Copies) && was.Since.Equal(t.Since) })
-		isEmpty := !t.Met && t.Gap.IsZero() && t.Checked.IsZero() && t.CheckedDiscards == ""
-		if was == nil || !isEmpty {
-			continue
-		}
-
-		t.Met = was.Met
-		t.Gap = was.Gap
-		t.Checked = was.Checked
-		t.CheckedDiscards = was.CheckedDiscards
-	}
-
-	for _, d := range earlier.Discards {
-		if c.discardsOf(d.Copy) == nil {
-			c.SetDiscards(*d)
-		}
 	}
 }
 

@@ -131,7 +131,7 @@ func (s *Service) Peers(d *Database) []*Database {
 
 func overlap(a, b partset.Set) bool { return a == nil || slices.ContainsFunc(a, b.Has) }
 
-// Restore takes the databases from an earlier entry, if a release before 0.7.0 has dropped them since.
+// Restore takes the databases from an earlier entry, if a failover has lost them since.
 func (s *Service) Restore(earlier *Service) {
 	if len(s.Databases) > 0 {
 		return

@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 
@@ -24,7 +23,6 @@ type Names struct {
 	DB      *sql.DB // the database that the service's options name
 	Dialect sqldialect.Dialect
 	Service string
-	Logger  *slog.Logger // see [sqlviews.Publisher.Breakage]
 }
 
 // Source is a version whose tables get the names.
@@ -110,7 +108,7 @@ func (n Names) catalog(db *sql.DB) sqlcatalog.Catalog {
 
 // locked calls do while no other process changes names or migrates the database.
 func (n Names) locked(ctx context.Context, do func(context.Context) error) error {
-	m, err := migrations.New(n.DB, migrations.Dialect(n.Dialect.ID()), migrations.Options{Services: true})
+	m, err := migrations.New(n.DB, migrations.Dialect(n.Dialect.ID()), migrations.Options{})
 	if err != nil {
 		return err
 	}
@@ -143,7 +141,7 @@ func (n Names) rows(ctx context.Context) (own, others []viewstate.Name, _ error)
 // publisher returns the publisher for the first database, or for a file of SQLite.
 func (n Names) publisher(db *sql.DB) sqlviews.Publisher {
 	staging := sqlviews.Staging{New: "waltz_name_new_", Old: "waltz_name_old_", Marker: "waltz_name_new_marker", Numbered: true}
-	return sqlviews.Publisher{DB: db, Dialect: n.Dialect, Staging: staging, Breakage: n.Logger}
+	return sqlviews.Publisher{DB: db, Dialect: n.Dialect, Staging: staging}
 }
 
 // keepNone makes a switch replace all views. The rows don't say which query a view has.

@@ -26,8 +26,6 @@ type Publisher struct {
 	// OpenFirst opens the database that the service's options name, and OpenOwn that of the version.
 	OpenFirst, OpenOwn func() (*sql.DB, error)
 	Logger             *slog.Logger
-	// KeepReaders refuses a change that would break a reader's own view, in every database.
-	KeepReaders bool
 
 	mu   sync.Mutex
 	stop func() // ends the retries, and waits for that; nil if there are none
@@ -170,9 +168,6 @@ func (p *Publisher) with(use func(Names, Source) error) error {
 	}
 	defer own.Close()
 	names := Names{DB: first, Dialect: p.Dialect, Service: p.Service}
-	if !p.KeepReaders {
-		names.Logger = p.Logger
-	}
 	return use(names, Source{DB: own, Version: p.Version, Prefix: p.Prefix})
 }
 

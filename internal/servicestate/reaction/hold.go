@@ -58,7 +58,7 @@ func (h Hold) Applies() bool { return !h.Released && (h.Recorded || h.Inherited 
 
 // ReceiverWarning is what every way of going back in time says about subscriptions.
 const ReceiverWarning = "A subscription's receiver may have events that the log has lost. A request that was sent again reaches it twice, " +
-	"unless it deduplicates by service.StableKeyOf. To correct a copy such as an index, fill an empty one: give the subscription a new name, and FromBeginning."
+	"with the same key if the request has an idempotency key. To correct a copy such as an index, fill an empty one: give the subscription a new name, and FromBeginning."
 
 // ResumeCommand ends all holds, after it has listed them and asked. It lacks the addresses.
 const ResumeCommand = "waltz resume"

@@ -120,7 +120,10 @@ type Claim struct {
 
 	FollowUp bool    `json:"follow_up,omitempty"` // its outcomes may be in any partition; older releases don't say
 	Stable   *Stable `json:"stable,omitempty"`
-	Crashes  Crashes `json:"crashes,omitzero"`
+	// StableMessages says from where the messages of a subscription have stable keys. An owner of 0.9.0 gives keys from
+	// the position, and drops the field. So the next owner switches again, after all that the earlier one has delivered.
+	StableMessages *Stable `json:"stable_messages,omitempty"`
+	Crashes        Crashes `json:"crashes,omitzero"`
 	// Source names what makes the lane's records with a [Due], such as a column of timers. It is ""
 	// if the lane has none.
 	Source string `json:"source,omitempty"`

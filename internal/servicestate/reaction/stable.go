@@ -15,8 +15,8 @@ type Stable struct {
 	Log   string `json:"log"` // the ID of the oldest ancestor, or of the log if it has none
 }
 
-// StableMarker is the name of a reaction that does not exist. A claim key with it makes earlier
-// releases warn that they leave tasks open.
+// StableMarker is the name of a reaction that does not exist. Earlier releases of Waltz have
+// committed a claim for it, which readers skip.
 const StableMarker = "waltz.StableEffectKeys"
 
 // hiddenID is after every transaction.
@@ -76,8 +76,23 @@ func (c Claim) Completed(earlier Claim) Claim {
 func (c Claim) Placed(id txn.ID) Claim {
 	c.ID = id
 	c.Kinds = c.Kinds.placed(id)
-	if c.Stable != nil && c.Stable.Here {
-		c.Stable = &Stable{After: id, Log: c.Stable.Log}
-	}
+	c.Stable = c.Stable.placed(id)
+	c.StableMessages = c.StableMessages.placed(id)
 	return c
+}
+
+func (s *Stable) placed(id txn.ID) *Stable {
+	if s == nil || !s.Here {
+		return s
+	}
+	return &Stable{After: id, Log: s.Log}
+}
+
+// SwitchedAfter reports whether the lane had keys from positions, and has switched to stable ones after a transaction,
+// or has yet to switch.
+func (c *Claim) SwitchedAfter(id txn.ID) bool {
+	if c.Subscribed() {
+		return c.StableMessages == nil || c.StableMessages.After > id
+	}
+	return c.Stable == nil || c.Stable.After > max(id, c.Start)
 }

@@ -24,8 +24,8 @@ import (
 // Release is a program of a service.
 type Release struct {
 	fence.Terms
-	Edition  int    `json:"edition"`
-	Build    string `json:"build"` // tells programs with the same declarations apart
+	Edition  int    `json:"edition"` // see peer.Edition
+	Build    string `json:"build"`   // tells programs with the same declarations apart
 	Declares []byte `json:"declares"`
 	// GoTypes has, for each Go type, the hashes of the fields with that type.
 	GoTypes map[string][]byte `json:"go_types,omitempty"`

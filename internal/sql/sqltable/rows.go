@@ -45,13 +45,6 @@ func (t *Table) Put(ctx context.Context, c Conn, rows [][]schema.Value) error {
 	return t.insert(ctx, c, rows, t.overwrite())
 }
 
-// PutByKey is the same as [Table.Put]. Programs can reach it through the public API.
-//
-// Deprecated: Use Put.
-func (t *Table) PutByKey(ctx context.Context, c Conn, rows [][]schema.Value) error {
-	return t.Put(ctx, c, rows)
-}
-
 // Delete deletes the rows that have these keys, if they exist.
 func (t *Table) Delete(ctx context.Context, c Conn, keys [][]schema.Value) error {
 	switch t.Dialect {

@@ -140,7 +140,7 @@ func (p Publisher) stage(ctx context.Context, name string, v View, old Object) e
 	}
 	const invalidView = 1356 // also if the definer lacks a privilege
 	if _, err := plain.Probe(ctx, p.DB, "SELECT * FROM "+p.Dialect.Quote(name)); Denied(err) || hasNumber(err, invalidView) {
-		return p.breaks(v.Name, fmt.Sprint("this user needs SELECT on its tables, and not only through a role: ", err))
+		return breaks(v.Name, fmt.Sprint("this user needs SELECT on its tables, and not only through a role: ", err))
 	}
 	return nil
 }
@@ -178,7 +178,6 @@ func (p Publisher) NeedsRenewal(ctx context.Context, views []View) (bool, error)
 func (p Publisher) Renew(ctx context.Context, views []View) error {
 	found, err := p.Objects(ctx, Names(views))
 	due := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return !found[v.Name].NeedsRenewal(v) })
-	p.Breakage = nil                              // nobody has asked for a change
 	for i := 0; err == nil && i < len(due); i++ { // a trial, so that no working view breaks
 		err = p.stage(ctx, p.Staging.New+"trial", due[i], found[due[i].Name])
 	}
@@ -259,11 +258,11 @@ func (p Publisher) checkDependents(ctx context.Context, schema string, c *Change
 		const noColumn = 1054
 		var refusal error
 		if i := slices.IndexFunc(c.Gone, reads); i >= 0 {
-			refusal = p.breaks(row[0]+"."+v.Name, "it reads "+c.Gone[i])
+			refusal = breaks(row[0]+"."+v.Name, "it reads "+c.Gone[i])
 		} else {
 			v.SQL = withoutColumnSchemas(schema, v.SQL)
 			if _, err := plain.Probe(ctx, p.DB, plain.Bind(p.Dialect, schema, v.Reads(c.Stale), v)); hasNumber(err, noColumn) {
-				refusal = p.breaks(row[0]+"."+v.Name, err)
+				refusal = breaks(row[0]+"."+v.Name, err)
 			}
 		}
 		if refusal != nil {

@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 
@@ -33,9 +32,6 @@ type Publisher struct {
 	Nested  bool // a view may read the owner's other views
 	// Flat reports that a view reads no other one, although its columns may have their names. It may be nil.
 	Flat func(View) bool
-	// If Breakage is set, a change may break a reader's own view, and logs a warning there. Otherwise, and
-	// always on PostgreSQL, such a change is refused.
-	Breakage *slog.Logger
 }
 
 // Object is a table, a view, or anything else that takes such a name.
@@ -164,14 +160,8 @@ func (p Publisher) Publish(ctx context.Context, c *Change) error {
 	return c.Within(ctx, publish)
 }
 
-// breaks warns that a change breaks a reader's view, or returns the [ErrNeeded] that refuses the change.
-func (p Publisher) breaks(view string, cause any) error {
-	if p.Breakage == nil {
-		return Needed(fmt.Sprintf("the view %q", view), cause)
-	}
-	p.Breakage.Warn("this deploy breaks an SQL view that readers may use: repair or drop that view", "sql_view", view, "cause", cause)
-	return nil
-}
+// breaks returns the [ErrNeeded] that refuses a change, because it would break a reader's view.
+func breaks(view string, cause any) error { return Needed(fmt.Sprintf("the view %q", view), cause) }
 
 func dropViews(d sqldialect.Dialect, names ...string) string {
 	return "DROP VIEW IF EXISTS " + d.List(names...)

@@ -49,9 +49,7 @@ func (p Publisher) publishSQLite(ctx context.Context, tx sqltable.Conn, c *Chang
 		case slices.Contains(c.Own, name):
 			return WrongSQL(name, after[name])
 		default:
-			if err := p.breaks(name, after[name]); err != nil {
-				return err
-			}
+			return breaks(name, after[name])
 		}
 	}
 	return executeIn(ctx, tx, slices.Concat(c.Record, c.Then))

@@ -29,8 +29,7 @@ type Recording struct {
 func Begin(ctx context.Context, db *sql.DB, d sqldialect.Dialect, v viewstate.View) (*Recording, error) {
 	c := sqltable.Standard(db)
 	if err := c.Exec(ctx, "DELETE FROM "+heartbeat.Table+" WHERE 1 = 0"); err != nil {
-		const remedy = `run waltz migrate up --heartbeats --db "$OWNER_DB", and then the SQL of waltz migrate grants --db "$OWNER_DB" --user NAME`
-		return nil, fmt.Errorf("the verdict can't be recorded in %s: %w; %s", heartbeat.Table, err, remedy)
+		return nil, fmt.Errorf("the verdict can't be recorded in %s: %w; if a table or privilege is missing: %s", heartbeat.Table, err, viewstate.OwnerRemedy)
 	}
 
 	mark, err := firstMark(ctx, c, d, v)

@@ -4,14 +4,13 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 )
 
 // Declarations are what a reader needs of a sink's file or of a service to find the types of its reports.
 type Declarations struct {
-	Edition int
+	Edition int                            // see [peer.Edition]
 	Tables  map[string][]columnlist.Column // none for a captured sink: see [Store.CaptureManifest]
 	Views   []plain.View                   // as the user wrote them; each may read those before it
 }
@@ -20,9 +19,9 @@ type Declarations struct {
 // So they change in the same step as the views, whatever file a reader has.
 const declaredPrefix = "-- declarations "
 
-// Append adds the declarations to the statements of a publication, from edition 2 on.
+// Append adds the declarations to the statements of a publication, if there are any.
 func (d *Declarations) Append(show []string) []string {
-	if d.Edition < edition.Second {
+	if d.Edition == 0 {
 		return show
 	}
 	text, _ := json.Marshal(d) // these types can't fail

@@ -34,10 +34,10 @@ func Forget(d sqldialect.Dialect, v View) []string {
 	return []string{"DELETE FROM waltz_dead_letters" + ofView(d, v), "DELETE FROM waltz_high_water_marks" + ofView(d, v)}
 }
 
-// ForgetIfMigrated is like [Forget], for a script that may run before Waltz's tables exist. Its statements need one
-// connection. SQLite has no conditional statements, so there it is the same as Forget.
+// ForgetIfMigrated is like [Forget], and also removes a sink's version from the registry. It is for a script that may
+// run before Waltz's tables exist. Its statements need one connection. On SQLite, they can't be conditional.
 func ForgetIfMigrated(d sqldialect.Dialect, v View) (all []string) {
-	for _, table := range []string{LettersTable, MarksTable} {
+	for _, table := range []string{LettersTable, MarksTable, SinksTable} {
 		remove := "DELETE FROM " + table + ofView(d, v)
 
 		switch d {

@@ -21,7 +21,15 @@ const (
 	FailuresTable   = "waltz_reaction_errors"
 )
 
-// ServiceTables returns the tables that the migrations of services create.
+// OwnerRemedy says what to do if one of Waltz's tables, or a privilege on it, is missing.
+const OwnerRemedy = `as the owner of the database, run "waltz migrate up", and then the SQL that "waltz migrate grants --user NAME" prints`
+
+// Probe fails unless the user may read one of Waltz's tables.
+func (s Store) Probe(ctx context.Context, table string) error {
+	return s.conn.Query(ctx, "SELECT 1 FROM "+table+" WHERE 1 = 0", nil, sqltable.Scanner.Err)
+}
+
+// ServiceTables returns the tables that only services use.
 func ServiceTables() []string {
 	return []string{MetadataTable, StatementsTable, KindsTable, NamesTable, FailuresTable}
 }

@@ -27,7 +27,7 @@ type Summary struct {
 	Damaged  time.Time // when its rows were last found to differ from the log, or zero
 	// Columns has the columns of each table with their types, such as "key (id int64), paid bool".
 	Columns map[string]string
-	// Declared has the edition and the reports of the last release that has served.
+	// Declared has the reports of the last release that has served.
 	Declared Declarations
 	// Kinds has the kinds that the service has ever declared. Those that it still applies are true.
 	Kinds   map[txn.Header]bool
@@ -64,7 +64,6 @@ func Summarize(metadata string) (Summary, error) {
 		Database json.RawMessage
 		HasPeers bool `json:"has_peers"`
 		Reports  []plain.View
-		Releases []struct{ Edition int }
 		Kinds    map[txn.Header]struct {
 			Name, State string
 			Changes     map[string]struct{ State, Type, Lock string }
@@ -104,9 +103,6 @@ func Summarize(metadata string) (Summary, error) {
 	slices.Sort(indexes)
 	columns := map[string]string{}
 	declared := Declarations{Tables: map[string][]columnlist.Column{}, Views: stored.Reports}
-	for _, r := range stored.Releases {
-		declared.Edition = r.Edition
-	}
 	var made []string
 	for name, table := range stored.Tables {
 		if table.Made {

@@ -18,7 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
-// ViewKindsTable is the optional table in which a view with handlers remembers its kinds. Services and
+// ViewKindsTable is the table in which a view with handlers remembers its kinds. Services and
 // sinks don't use it.
 const ViewKindsTable = "waltz_view_kinds"
 
@@ -42,8 +42,11 @@ const (
 	Excused Fact = "excused"
 	// Applied means that a handler has applied a transaction of the kind. The detail is the kind's name.
 	Applied Fact = "applied"
-	// FirstEdition means that the release that has started last has edition 1. Its header is 0, and means nothing.
-	FirstEdition Fact = "edition 1"
+	// Unverified means that an earlier release of Waltz has filled the tables, and may have dropped fields and skipped
+	// kinds with locks. A verification ends it. Its header is 0, and means nothing.
+	Unverified Fact = "edition 1"
+	// Accepted means that an operator has ended [Unverified] without a verification. The detail says who, when and why.
+	Accepted Fact = "accepted"
 )
 
 // fieldPrefix begins the facts of [AppliedField].
@@ -112,6 +115,12 @@ func (k KindFacts) Describe(h txn.Header) string {
 		return strconv.Quote(name)
 	}
 	return fmt.Sprintf("%q (header %d)", name, h)
+}
+
+// SkippedAt returns the position in the detail of [Skipped].
+func (k KindFacts) SkippedAt(h txn.Header) (p txn.Partition, id txn.ID) {
+	_, _ = fmt.Sscanf(k[KindFact{h, Skipped}], "%d:%d", &p, &id) // it fails if there is no such fact
+	return p, id
 }
 
 // ExcusedMarks returns the marks up to which the view lacks a kind on purpose, or nil.
@@ -219,6 +228,16 @@ func (s Store) EditKindFacts(ctx context.Context, v View, edit func(KindFacts, [
 		return nil
 	}
 	return s.exec(ctx, MarksTable, `UPDATE waltz_high_water_marks SET epoch = epoch + 1 WHERE name = ? AND version = ?`, v.Name, v.Version)
+}
+
+// MarkVerified ends the facts [Unverified] and [Accepted].
+func (s Store) MarkVerified(ctx context.Context, v View) error {
+	has, err := s.HasViewKinds(ctx)
+	if err != nil || !has {
+		return err
+	}
+	const remove = `DELETE FROM waltz_view_kinds WHERE name = ? AND version = ? AND fact IN (?, ?)`
+	return s.exec(ctx, ViewKindsTable, remove, v.Name, v.Version, string(Unverified), string(Accepted))
 }
 
 // DeleteKindFacts deletes all that a view remembers.

@@ -168,7 +168,7 @@ func TestAViewJudgesOtherKindsWithoutTheirData(t *testing.T) {
 			log := &meteredLog{Log: applier.FromClient(s.client), client: s.client, oldServer: oldServer}
 			o := second("support.*", "refunded")
 			o.Name = "books"
-			o.LettersEvery = 10 * time.Millisecond
+			o.Internal.LettersEvery = 10 * time.Millisecond
 			v, err := sqlite.OpenLog(t.Context(), log, s.db, o, on(paid).sqlite)
 			require.NoError(t, err)
 			in := (&instance{view: v, t: t, output: &output{}}).run()

@@ -225,7 +225,7 @@ func second(ignore ...string) applier.Options { return applier.Options{Edition: 
 func (s *site) open(o applier.Options, handlers ...handler) (_ *instance, err error) {
 	in := &instance{t: s.t, output: &output{}}
 	o.Name = cmp.Or(o.Name, "books")
-	o.LettersEvery = 10 * time.Millisecond
+	o.Internal.LettersEvery = 10 * time.Millisecond
 	o.Logger = slog.New(slog.NewTextHandler(in.output, &slog.HandlerOptions{Level: slog.LevelWarn}))
 
 	ctx := s.t.Context()

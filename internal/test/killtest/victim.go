@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/lab/process"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -66,16 +67,16 @@ func (d Database[Tx, S]) Main() {
 // Apply does a victim's work in this process: it applies the whole log.
 func (d Database[Tx, S]) Apply(ctx context.Context, v Victim) error {
 	o := applier.Options{
-		PipelineExec: true,
-		Name:         "hits", BatchTransactionsMax: cmp.Or(v.BatchMax, 7), RetryMin: time.Millisecond, RetryMax: 50 * time.Millisecond,
-		Hooks: applier.Hooks{Stage: v.hook()},
+		Name: "hits", BatchTransactionsMax: cmp.Or(v.BatchMax, 7),
+		Hooks:    applier.Hooks{Stage: v.hook()},
+		Internal: viewtuning.Options{RetryMin: time.Millisecond, RetryMax: 50 * time.Millisecond},
 	}
 	if v.Lease > 0 {
 		o.Mode, o.LeaseDuration = applier.ModeLease, v.Lease
 	}
 	partitions, handler := Partitions, applier.On(HitKind, d.ApplyHit)
 	if v.Letters {
-		o.Policy, o.LettersEvery = applier.PolicyQuarantineKey, time.Millisecond
+		o.Policy, o.Internal.LettersEvery = applier.PolicyQuarantineKey, time.Millisecond
 		partitions, handler = 1, d.admit()
 	}
 	view, err := d.OpenLog(ctx, HitLog(partitions, Transactions), v.Address, o, handler)

@@ -5,4 +5,3 @@ mkdir /etc/systemd/system/waltz-sink.service.d
 printf '[Service]\nUser=edited\n' >/etc/systemd/system/waltz-sink.service.d/override.conf
 package new
 want "$(setting waltz-server User) $(setting waltz-sink User) $(setting waltz User)" "copied edited waltz"
-want "$(grep -ril edition /etc/waltz || true)" ""

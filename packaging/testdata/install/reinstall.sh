@@ -5,4 +5,3 @@ dpkg --purge waltz
 package new
 want "$(setting waltz User)" waltz
 can waltz -r /etc/waltz/sinks
-want "$(grep -ril edition /etc/waltz || true)" ""

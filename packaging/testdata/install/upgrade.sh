@@ -22,7 +22,6 @@ dpkg --force-depends --unpack new.deb
 unchanged
 package new
 unchanged
-want "$(grep -ril edition /etc/waltz || true)" ""
 verify
 start waltz-backup
 

@@ -149,7 +149,7 @@ func (c Config) withDefaults() (Config, error) {
 	options.AtLeast(&m, "HandOverMax", &c.HandOverMax, 500*time.Millisecond, pauseMin)
 	options.AtLeast(&m, "ConfirmEvery", &c.ConfirmEvery, time.Second, pauseMin)
 	c.HealEvery = cmp.Or(c.HealEvery, time.Minute)
-	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.Logger = c.Logger.With("partition", int(c.Partition))
 	return c, m.Err("options")
 }

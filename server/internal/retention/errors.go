@@ -14,7 +14,6 @@ type Reason string
 
 // The reasons.
 const (
-	Upgrade            Reason = "upgrade"             // a server or a storage node can't trim
 	ArchiveBehind      Reason = "archive_behind"      // the archive does not list the next pack yet
 	ArchiveUnreachable Reason = "archive_unreachable" // its store fails
 	ArchiveDamaged     Reason = "archive_damaged"     // a pack or an entry is known to be damaged
@@ -25,7 +24,7 @@ const (
 
 // Reasons returns all reasons.
 func Reasons() []Reason {
-	return []Reason{Upgrade, ArchiveBehind, ArchiveUnreachable, ArchiveDamaged, ArchiveDiffers, Cluster, Held}
+	return []Reason{ArchiveBehind, ArchiveUnreachable, ArchiveDamaged, ArchiveDiffers, Cluster, Held}
 }
 
 // waitError is an error with its Reason.

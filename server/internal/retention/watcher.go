@@ -65,8 +65,7 @@ func (w *Watcher) checkAccess(set *setting) error {
 	if s := archive.WriterStateOf(set.store); s.Undecided || s.Conflict != "" {
 		return &waitError{ArchiveBehind, errors.New("this log is not the archive's writer")}
 	}
-	_, err := w.readers.trouble(set)
-	return err
+	return w.readers.trouble(set)
 }
 
 // Run watches until ctx ends.
@@ -277,8 +276,7 @@ func (w *Watcher) readArchives(ctx context.Context, set *setting, r *archive.Rep
 			r.Unreachable = append(r.Unreachable, err.Error())
 		}
 	}
-	var err error
-	if r.Unasked, err = w.readers.trouble(set); err != nil {
+	if err := w.readers.trouble(set); err != nil {
 		r.Unreachable = append(r.Unreachable, err.Error())
 	}
 	w.mu.Lock()

@@ -9,8 +9,7 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/resolve"
 )
 
-// resolveBound resolves a query with the names that the catalog has for it. In edition 1, those only keep an
-// added column from making the query invalid.
+// resolveBound resolves a query with the names that the catalog has for it.
 func (f *File) resolveBound(q query, env resolve.Environment) *resolve.Result {
 	written := q.parsed.Resolve(env)
 	if env.Catalog == nil || env.Catalog.Names[q.digest] == nil {
@@ -18,7 +17,7 @@ func (f *File) resolveBound(q query, env resolve.Environment) *resolve.Result {
 	}
 	env.Names = env.Catalog.Names[q.digest]
 	bound := q.parsed.Resolve(env)
-	if written.Same(bound) || !f.file.SecondEdition() && (q.valid(written) || !q.valid(bound) || len(bound.Renamed) > len(written.Renamed)) {
+	if written.Same(bound) {
 		return written
 	}
 	return bound
@@ -42,7 +41,7 @@ func (files Files) Names(c *capture.Catalog) capture.Names {
 		for i, result := range f.resolve(c, f.Mistakes()) {
 			q := f.queries[i]
 			tables, known := c.Names[q.digest]
-			if (!known || !f.file.SecondEdition()) && !result.Bound && q.valid(result) {
+			if !known && !result.Bound && q.valid(result) {
 				tables = result.Bind()
 			} else if !known {
 				continue

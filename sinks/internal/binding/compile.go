@@ -94,7 +94,7 @@ type Sink struct {
 	Functions map[capture.TableName]string
 	// Renamed describes the names in the file that the source no longer has.
 	Renamed []string
-	// Warnings has what only the second edition refuses.
+	// Warnings has the problems of the SELECTs.
 	Warnings *mistake.List
 
 	file      *File
@@ -169,7 +169,6 @@ func (f *File) checkNames(b *Binding, l *mistake.List) {
 // rewrite makes the views and the checks read the mirrors.
 func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Dialect, l *mistake.List) {
 	s.Selects.Database = b.Database
-	s.Selects.Strict = s.file.file.SecondEdition()
 	mirrors := map[capture.TableName]resolve.Mirror{}
 	for i := range b.Mirrors {
 		m := &b.Mirrors[i]
@@ -185,7 +184,7 @@ func (s *Sink) rewrite(b *Binding, results []*resolve.Result, d sqldialect.Diale
 	}
 	views := slices.Clone(s.Rules.Derived)
 	checks := slices.Clone(s.Rules.Verify)
-	translated := translate.Queries(d, &b.Database, s.Selects.Strict, results)
+	translated := translate.Queries(d, &b.Database, results)
 	for i, result := range results {
 		if invalid := s.file.queries[i].invalid; invalid != nil {
 			if i < len(views) {

@@ -42,7 +42,7 @@ func (f *File) Digests() []string {
 }
 
 // Isolates reports whether the other views continue when one becomes invalid.
-func (f *File) Isolates() bool { return f.file.SecondEdition() && f.file.Errors.Views.Value != "fail" }
+func (f *File) Isolates() bool { return f.file.Errors.Views.Value != "fail" }
 
 // With returns a copy of the file in which some views are invalid.
 func (f *File) With(invalid []Invalid) *File {

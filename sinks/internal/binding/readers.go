@@ -11,9 +11,7 @@ import (
 
 // protectReaders finds the views that read a table with row security, or a column whose values may not fit the target.
 func (s *Sink) protectReaders(b *Binding, results []*resolve.Result) {
-	second := s.file.file.SecondEdition()
-	s.Rules.ClosesViews = second
-	if second && slices.ContainsFunc(s.Mirrors, Compiled.narrow) {
+	if slices.ContainsFunc(s.Mirrors, Compiled.narrow) {
 		s.Rules.Guarded = map[string][]string{}
 	}
 	s.Rules.TableIDs = map[string]int64{}
@@ -31,7 +29,7 @@ func (s *Sink) protectReaders(b *Binding, results []*resolve.Result) {
 				continue
 			}
 			for k, number := range m.Columns {
-				if second && s.Mirrors[i].Columns[k].Narrow && slices.Contains(used, number) {
+				if s.Mirrors[i].Columns[k].Narrow && slices.Contains(used, number) {
 					s.Rules.Guarded[v.Name] = append(s.Rules.Guarded[v.Name], unstorable.Column(m.Table.ID, number))
 				}
 			}

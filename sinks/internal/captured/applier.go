@@ -1,6 +1,7 @@
 package captured
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -25,9 +26,8 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (tables.Applier, 
 	o.Partitions = []waltz.Partition{capture.Partition}
 	o.Policy = applier.PolicyStop
 	o.NoKeys = true
-	if o.Logger != nil {
-		o.Logger = quiet.Logger(slog.New(withoutStops{o.Logger.Handler()}))
-	}
+	o.Internal.Hosted = true
+	o.Logger = quiet.Logger(slog.New(withoutStops{cmp.Or(o.Logger, slog.Default()).Handler()}))
 	o.Hooks.Applied = func(p waltz.Partition, transactions int, mark waltz.ID, took time.Duration) {
 		parallel.Wake(f.batches)
 		if hook := f.Applier.Hooks.Applied; hook != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
@@ -150,7 +151,7 @@ func (r *rig) runner() *Runner {
 	source := r.source.log
 	runner := NewRunner(r.store, Options{
 		Log: source, Capture: name, DB: r.address, Logger: log, Monitor: new(Monitor),
-		Applier: applier.Options{Logger: log, StopGrace: time.Nanosecond},
+		Applier: applier.Options{Logger: log, Internal: viewtuning.Options{StopGrace: time.Nanosecond}},
 		Host: Host{
 			Bind: r.file.bind(r.store.dialect, new(upkeep.Keeper)),
 			Maintainer: func(l tables.Layout) *maintain.Maintainer {

@@ -25,8 +25,6 @@ import (
 type Store struct {
 	// Views is a digest of the views in the file of this process. The running sink reports its own.
 	Views string
-	// Roomy says that a new column of a mirror gets room for a wider type.
-	Roomy bool
 
 	registry *registry.Registry
 	sink     string

@@ -17,7 +17,7 @@ func (s *Store) target() sourcetypes.Target {
 
 // carry adds the mirrors' column types, which the stored manifest has, to a manifest from the log.
 func (s *Store) carry(stored, m *capture.Manifest) *capture.Manifest {
-	return s.target().Carry(stored, m, s.Roomy)
+	return s.target().Carry(stored, m)
 }
 
 // carryNewest is carry for the successor of the versions in a state.

@@ -82,7 +82,7 @@ func (s *Store) prepareList(ctx context.Context, v *version, needed bool) (seedi
 		return nil, err
 	}
 	if !needed {
-		return nil, errors.New("the mirrors lack values that the target can't store: keep edition: 2, or correct them and run waltz sink rebuild")
+		return nil, errors.New("the mirrors lack values that the target can't store: correct them, and run waltz sink rebuild")
 	}
 	return append(list.Inherit(from, own), s.raiseFormat(v.Version)), err
 }
@@ -171,7 +171,7 @@ func (b *batch) unlist(m *decoder, key []rules.Value) {
 	}
 }
 
-// beginColumn prepares the first entry of a column. Readers may still have the views of edition 1, which would show the null.
+// beginColumn prepares the first entry of a column. Readers may still have the views of an earlier release, which would show the null.
 func (b *batch) beginColumn(ctx context.Context, table int64, column int) error {
 	if b.edits[table][column] != nil {
 		return nil
@@ -182,7 +182,7 @@ func (b *batch) beginColumn(ctx context.Context, table int64, column int) error 
 		return err
 	}
 	if !guarded {
-		return dataError{errors.New("the target can't store a value, and the views of edition 2 are not published yet")}
+		return dataError{errors.New("the target can't store a value, and the views that guard against it are not published yet")}
 	}
 	return sqltable.ExecAll(ctx, b.tx.Conn(), b.store.raiseFormat(b.version.Version))
 }

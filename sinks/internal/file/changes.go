@@ -18,7 +18,7 @@ type Changes struct {
 	Before text   `key:"before" default:"before; for maxwell, old" doc:"field with the old row, of which only the key is read"`
 	After  text   `key:"after" default:"after; for maxwell, data" doc:"field with the new row"`
 
-	Missing text `key:"missing" values:"erase,keep" default:"none, so write it; in edition 1, erase" doc:"what an update does with a column whose field it lacks: set it to null, or keep its value"`
+	Missing text `key:"missing" values:"erase,keep" default:"none, so write it" doc:"what an update does with a column whose field it lacks: set it to null, or keep its value"`
 }
 
 // changesKeys is Changes without its methods.

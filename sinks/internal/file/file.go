@@ -3,7 +3,6 @@
 package file
 
 import (
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
@@ -19,7 +18,7 @@ type (
 type File struct {
 	At mistake.Place
 
-	Edition number    `key:"edition" default:"1" doc:"set of defaults and checks; write 2"`
+	Edition number    `key:"edition" default:"2" doc:"version of the file's format, which can only be 2"`
 	Sink    text      `key:"sink" need:"yes" doc:"name of the sink; it appears in the database, in metrics and in log output"`
 	Version number    `key:"version" default:"1" doc:"generation of the tables; raise it to build new ones beside the old, and promote them; rebuild --replace needs none"`
 	Source  Source    `key:"source" need:"yes" doc:"the log, and what is in it"`
@@ -33,9 +32,6 @@ type File struct {
 	Verify  []Verify  `key:"verify" doc:"what must always be true; waltz sink verify checks it"`
 	Tests   []Test    `key:"tests" doc:"events, and the rows that they must give"`
 }
-
-// SecondEdition reports whether the rules of edition 2 apply.
-func (f *File) SecondEdition() bool { return f.Edition.Value >= edition.Second }
 
 // Source says where transactions come from.
 type Source struct {
@@ -85,7 +81,7 @@ type Errors struct {
 	Data    text   `key:"data" values:"stop,dead_letter,quarantine_key,skip" default:"stop" doc:"stop before it, keep it as a dead letter, keep it together with later events of the same keys, or skip it"`
 	Loss    flag   `key:"i_know_this_loses_data" doc:"needed for skip"`
 	DeadMax number `key:"dead_max" default:"100" doc:"largest number of dead letters in an hour; one more stops the sink"`
-	Views   text   `key:"views" values:"fail,mark_broken" default:"mark_broken; in edition 1, fail, unless the source is captured" doc:"if the SELECT of a materialized view fails: the event can't be applied, or only that view is marked as broken"`
+	Views   text   `key:"views" values:"fail,mark_broken" default:"mark_broken" doc:"if the SELECT of a materialized view fails: the event can't be applied, or only that view is marked as broken"`
 }
 
 // View is a table. Its own rule can stand beside the name of the table.

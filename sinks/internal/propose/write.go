@@ -42,7 +42,6 @@ func (w *writer) comment(indent, format string, args ...any) {
 func (w *writer) head(db string, t table) {
 	w.comment("", "%s", t.why)
 	w.line("# Check it with \"waltz sink test FILE\", and start it with \"waltz sink run FILE\".")
-	w.line("edition: 2")
 	w.line("sink: %s", scalar(strings.ReplaceAll(t.name, "_", "-")))
 	w.line("target: %s", scalar(db))
 }

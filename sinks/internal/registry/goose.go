@@ -1,33 +1,19 @@
 package registry
 
 import (
-	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
-	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // Migration returns the tables of a sink as a migration for goose. Each file can be run in a
 // database that has other sinks.
-func Migration(l tables.Layout) (string, error) {
-	m, err := migrator(l.Dialect, new(sql.DB), migrations.Options{Sinks: true}) // it only prints
-	if err != nil {
-		return "", err
-	}
-	files, err := m.SQL(1, 0, migrations.Plain)
-	if err != nil {
-		return "", err
-	}
-	var registry []string
-	for _, f := range files {
-		registry = append(registry, strings.TrimSuffix(f.SQL, ";\n"))
-	}
-	up, down := slices.Concat(registry, l.Create(), l.CreateSteps()), l.Drop()
+func Migration(l tables.Layout) string {
+	up, down := slices.Concat(l.Create(), l.CreateSteps()), l.Drop()
 	for _, name := range fill.TableNames(l.Store(), l.ViewPlan()) {
 		down = append(down, "DROP TABLE IF EXISTS "+l.Dialect.Quote(name))
 	}
@@ -40,8 +26,7 @@ func Migration(l tables.Layout) (string, error) {
 
 	// Without its marks, the version begins again. Their table does not exist until a sink has started.
 	down = append(down, viewstate.ForgetIfMigrated(l.Dialect, viewstate.View{Name: l.Sink.Name, Version: l.Sink.Version})...)
-	down = append(down, unregister(l.Sink.Name, l.Sink.Version))
-	return section("Up", up) + "\n" + section("Down", down), nil
+	return section("Up", up) + "\n" + section("Down", down)
 }
 
 // StepsMigration returns a migration for materialized views that were added to a version or changed. It has no way

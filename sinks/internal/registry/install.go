@@ -31,7 +31,7 @@ func (in Installer) Install(ctx context.Context, start func(context.Context) ([]
 	if err := in.RefusalIn(ctx, in.Registry.Catalog()); err != nil {
 		return err
 	}
-	if err := in.Registry.Migrate(ctx, in.Layout); err != nil {
+	if err := in.Registry.Migrate(ctx); err != nil {
 		return err
 	}
 	all, v, err := in.installed(ctx)
@@ -61,10 +61,7 @@ func (in Installer) installed(ctx context.Context) ([]Version, *Version, error) 
 func VersionOf(l tables.Layout) Version {
 	v := Version{Sink: l.Sink.Name, Version: l.Sink.Version, Fingerprint: l.Sink.Fingerprint(), show: l.Sink.Declared.Append(l.Show()), copied: l.Automatic}
 	v.Tables = l.Sink.TableNames()
-	v.private = l.Sink.PrivateMirrors()
-	if l.Sink.ClosesViews {
-		v.private = l.Sink.Private
-	}
+	v.private = l.Sink.Private
 	v.Kept = l.Sink.Kept
 	if l.ViewPlan() != nil || v.Kept.Steps != 0 { // the steps of earlier versions need a sweep
 		v.Stamp = noPlan

@@ -2,16 +2,22 @@ package registry
 
 import (
 	"context"
+	"errors"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/viewfit"
+	"github.com/waltz-log/waltz/migrations"
 )
 
 // Marks returns the marks of all versions of a sink, by version and partition.
 func (r *Registry) Marks(ctx context.Context, sink string) ([]viewstate.Mark, error) {
-	if err := r.marks.Check(ctx); err != nil {
+	err := r.migrator.Check(ctx)
+	if e, is := errors.AsType[*migrations.SchemaError](err); is && e.Database >= migrations.Inspectable && e.Database < e.Known {
+		err = nil // a sink of the last release may still run here
+	}
+	if err != nil {
 		return nil, err
 	}
 	return r.state().MarksOfVersions(ctx, sink)

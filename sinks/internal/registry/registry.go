@@ -18,7 +18,6 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
-	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -35,54 +34,25 @@ type Registry struct {
 	DB      *sql.DB
 	Dialect sqldialect.Dialect
 	Log     *slog.Logger
-	marks   *migrations.Migrator // of the tables that every applier needs
-	own     *migrations.Migrator // of waltz_sinks
+
+	migrator *migrations.Migrator
 }
 
 // Open returns the registry of a database. It does not connect.
 func Open(db *sql.DB, d sqldialect.Dialect, log *slog.Logger) (*Registry, error) {
-	marks, err1 := migrator(d, db, migrations.Options{})
-	own, err2 := migrator(d, db, migrations.Options{Sinks: true})
-	return &Registry{DB: db, Dialect: d, Log: log, marks: marks, own: own}, errors.Join(err1, err2)
+	m, err := migrations.New(db, migrations.Dialect(d.ID()), migrations.Options{Logger: log})
+	return &Registry{DB: db, Dialect: d, Log: log, migrator: m}, err
 }
 
-func migrator(d sqldialect.Dialect, db *sql.DB, o migrations.Options) (*migrations.Migrator, error) {
-	return migrations.New(db, migrations.Dialect(d.ID()), o)
-}
-
-// Migrate creates or updates the tables of Waltz. The first migration of the registry only creates
-// waltz_sinks. So a database that has this table works without it, and its user needs no further privilege.
-func (r *Registry) Migrate(ctx context.Context, l tables.Layout) error {
-	if _, err := r.marks.Up(ctx); err != nil {
-		return err
-	}
-	if l.External {
-		return r.known(ctx)
-	}
-	_, err := r.own.Up(ctx)
-	if Refused(err) {
-		if exists, failed := r.exists(ctx); exists || failed != nil {
-			return failed
-		}
-	}
-	return err
-}
-
-// CreateHeartbeats creates the table of heartbeats, unless it exists.
-func (r *Registry) CreateHeartbeats(ctx context.Context) error {
-	if exists, err := r.Catalog().Exists(ctx, heartbeat.Table); err != nil || exists {
-		return err
-	}
-	m, err := migrator(r.Dialect, r.DB, migrations.Options{Heartbeats: true})
-	if err == nil {
-		_, err = m.Up(ctx)
-	}
+// Migrate creates or updates the tables of Waltz.
+func (r *Registry) Migrate(ctx context.Context) error {
+	_, err := r.migrator.Up(ctx)
 	return err
 }
 
 // known returns an error if a later release has migrated the registry.
 func (r *Registry) known(ctx context.Context) error {
-	err := r.own.Check(ctx)
+	err := r.migrator.Check(ctx)
 	if e, is := errors.AsType[*migrations.SchemaError](err); is && e.Database < e.Known || Refused(err) {
 		return nil
 	}
@@ -91,7 +61,7 @@ func (r *Registry) known(ctx context.Context) error {
 
 // Locked calls do while no other process changes a sink of this database.
 func (r *Registry) Locked(ctx context.Context, do func(context.Context) error) error {
-	return r.marks.While(ctx, func(ctx context.Context) error {
+	return r.migrator.While(ctx, func(ctx context.Context) error {
 		if err := r.known(ctx); err != nil {
 			return err
 		}
@@ -121,7 +91,7 @@ type Version struct {
 // Views returns the SQL views that the version had last.
 func (v *Version) Views() []plain.View { return viewsOf(v.show) }
 
-// Declares reports whether the version had a view last. Before edition 2, only the view's name is known.
+// Declares reports whether the version had a view last. Of an earlier release's version, only the view's name may be known.
 func (v *Version) Declares(view plain.View) bool {
 	if declared := viewstate.StoredDeclarations(v.show); declared != nil {
 		return slices.Contains(declared.Views, view)
@@ -137,7 +107,7 @@ func (v *Version) Store(d sqldialect.Dialect) upkeep.Store {
 // Fits returns a [*MeaningError] unless the tables of the version come from the rules of a layout.
 func (v *Version) Fits(l tables.Layout) error {
 	if v.Fingerprint != l.Sink.Fingerprint() {
-		return &MeaningError{v.Sink, v.Version, l.Sink.Corrected}
+		return &MeaningError{v.Sink, v.Version, l.Sink.Corrected, l.Sink.FormerTexts()}
 	}
 	return nil
 }
@@ -148,12 +118,17 @@ type MeaningError struct {
 	Version int
 	// Corrected says for what the same rules had other results in earlier releases.
 	Corrected []string
+	// FormerTexts says how to keep the columns that earlier releases have stored as text.
+	FormerTexts []string
 }
 
 func (e *MeaningError) Error() string {
 	text := fmt.Sprintf("SINK050 the rules of sink %s have changed, but its version is still %d, whose tables come from the old rules. To replace them: waltz sink rebuild --replace. To keep both, write version: %d in the file, run it beside the old version, and promote it when it is ready", e.Sink, Written(e.Version), Written(e.Version)+1)
 	if len(e.Corrected) > 0 {
 		text += "\nIf you have not changed the file, an earlier release built these tables, and their rows may be wrong: now " + strings.Join(e.Corrected, ", and ")
+	}
+	for _, advice := range e.FormerTexts {
+		text += "\n" + advice
 	}
 	return text
 }
@@ -313,7 +288,7 @@ func (r *Registry) Presences(ctx context.Context, sink string) (all []Presence, 
 
 // Prepare creates the registry, and executes statements while no other process changes a sink.
 func (r *Registry) Prepare(ctx context.Context, statements []string) error {
-	if err := r.Migrate(ctx, tables.Layout{}); err != nil {
+	if err := r.Migrate(ctx); err != nil {
 		return err
 	}
 	return r.Locked(ctx, func(ctx context.Context) error { return sqlviews.Execute(ctx, r.DB, statements) })

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"fmt"
 	"slices"
 
 	"cel.dev/cel-go/common/types"
@@ -71,12 +72,9 @@ func (b *builder) infer(column int, p *expr.Program, at mistake.Place) {
 			if c.Type.Kind == 0 {
 				b.sink.DecimalChoices = append(b.sink.DecimalChoices, name)
 			}
-			if !b.secondEdition {
-				b.list.Warn(at, codeDecimal, "column %s is a text, as it was in earlier releases: write decimal(…) around the value for a number, or string(…) to keep it", c.Name)
-			}
 		}
 	}
-	if b.secondEdition && slices.Contains(b.sink.DecimalChoices, name) { // later rules may add digits, too
+	if slices.Contains(b.sink.DecimalChoices, name) { // later rules may add digits, too
 		existed = false
 	}
 	if p.IsUUID() && value.Kind == schema.Text && c.Role == RoleKey {
@@ -151,6 +149,21 @@ func (b *builder) checkRole(c *Column, p *expr.Program, at mistake.Place) {
 	case c.Role == RoleAdd && c.Type.Kind == schema.Float64:
 		b.list.Warn(at, codeFloat, "the sum of floating-point numbers depends on their order: use an integer or a decimal")
 	}
+}
+
+// FormerTexts says, for each of the DecimalChoices, how tables of an earlier release can continue.
+func (s *Sink) FormerTexts() (all []string) {
+	for _, v := range s.Views {
+		for _, c := range v.Columns {
+			if !slices.Contains(s.DecimalChoices, v.Table+"."+c.Name) {
+				continue
+			}
+			former := schema.Type{Kind: schema.Text, Null: c.Type.Null}
+			all = append(all, fmt.Sprintf("the column %s.%s is a decimal, but an earlier release may have stored it as text: "+
+				"to keep such a table without a rebuild, add columns: { %[2]s: %q } to it", v.Table, c.Name, former.String()))
+		}
+	}
+	return all
 }
 
 // warnOfLoss warns of values that the column can't hold, or treats otherwise than SQL.

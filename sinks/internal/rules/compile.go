@@ -37,7 +37,7 @@ const columnsMax = 1000
 // is wrong is added to l, and then the result can't be used.
 func Compile(f *file.File, dir string, l *mistake.List) *Sink {
 	s := &Sink{Name: f.Sink.Value, Version: max(1, int(f.Version.Value)), kinds: expr.Kinds{}}
-	c := &compiler{sink: s, list: l, secondEdition: f.SecondEdition()}
+	c := &compiler{sink: s, list: l}
 	c.name(f.Sink, "a sink", sinkName)
 	if f.Version.Given && (f.Version.Value < 1 || f.Version.Value > 9999) {
 		l.Add(f.Version.At, yamlfile.CodeType, "version must be between 1 and 9999")
@@ -91,14 +91,13 @@ func (c *compiler) selects(f *file.File) {
 		s.Derived = append(s.Derived, derived)
 	}
 	s.quarantines = f.Errors.Data.Value == "quarantine_key"
-	s.MarkBroken = f.Errors.Views.Value == "mark_broken" || f.Errors.Views.Value == "" && f.SecondEdition()
-	s.Totals = f.SecondEdition()
+	s.MarkBroken = f.Errors.Views.Value != "fail"
 	s.Tick = c.tick(f.Clock)
 	for _, v := range f.Verify {
 		s.Verify = append(s.Verify, Check{v.Name.Value, v.SQL.Value})
 	}
 	if l.Err() == nil {
-		s.declare(int(f.Edition.Value))
+		s.declare()
 	}
 }
 
@@ -116,9 +115,8 @@ func (c *compiler) tick(written yamlfile.Text) time.Duration {
 }
 
 type compiler struct {
-	sink          *Sink
-	list          *mistake.List
-	secondEdition bool
+	sink *Sink
+	list *mistake.List
 }
 
 // Names of tables and columns must be the same in all databases, without quotes, and leave room

@@ -82,9 +82,9 @@ func (c *compiler) envelope(source *file.Source) {
 	} else {
 		e.Op, e.Before, e.After = path(f.Op, "op"), path(f.Before, "before"), path(f.After, "after")
 	}
-	if c.secondEdition && f.Missing.At.Line == 0 {
+	if f.Missing.At.Line == 0 {
 		c.list.Add(f.At, yamlfile.CodeMissing, "changes must say what an update does with a column whose field it lacks, as in changes: { format: %s, missing: erase }. "+
-			"Write erase if the source omits only nulls, and keep if it omits unchanged values. Tables of edition 1 were built with erase", cmp.Or(f.Format.Value, "plain"))
+			"Write erase if the source omits only nulls, and keep if it omits unchanged values. Existing tables without this key were built with erase", cmp.Or(f.Format.Value, "plain"))
 	}
 	c.sink.keeps = f.Missing.Value == "keep"
 	c.sink.envelope = e

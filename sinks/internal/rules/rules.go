@@ -129,8 +129,6 @@ type Sink struct {
 	Kept viewstate.Kept
 	// MarkBroken says that a materialized view whose SELECT fails does not fail the batch.
 	MarkBroken bool
-	// Totals is [ivm.Catalog.Totals]. It needs edition 2, because it gives a view new tables.
-	Totals bool
 
 	// Guarded has the columns whose unstorable values break each view. If it is nil, such a value stops the sink.
 	Guarded map[string][]string
@@ -138,8 +136,6 @@ type Sink struct {
 	TableIDs map[string]int64
 	// Private names the mirrors of tables with row security, and the views that read them.
 	Private []string
-	// ClosesViews says that default privileges don't open those views either.
-	ClosesViews bool
 	// Tick is how often the clock of the materialized views advances.
 	Tick time.Duration
 
@@ -148,7 +144,7 @@ type Sink struct {
 	NaN bool
 	// Corrected says for what earlier releases gave these rules other results, which were wrong.
 	Corrected []string
-	// DecimalChoices has the columns, as table.column, that are text in edition 1 and decimal in edition 2.
+	// DecimalChoices has the columns, as table.column, that are decimals, and that earlier releases have stored as text.
 	DecimalChoices []string
 	// Ignored has the kinds of source.ignore.
 	Ignored []int32

@@ -203,8 +203,6 @@ func (c *compiler) ignore(kinds []yamlfile.Text) {
 		switch {
 		case err != nil:
 			c.list.Add(kind.At, yamlfile.CodeType, "%s", err)
-		case !c.secondEdition:
-			c.list.Add(kind.At, yamlfile.CodeMissing, "ignore needs edition: 2")
 		case ruled == nil || slices.Contains(ruled, header):
 			c.list.Add(kind.At, codeRule, "a rule applies the kind %q: remove the kind from ignore, or limit the rules with kind or source.headers", kind.Value)
 		}

@@ -19,7 +19,6 @@ type Views struct {
 	Database capture.Database
 	Mirrors  []Mirror
 	Selects  []Select // each may read those before it
-	Strict   bool     // on SQLite and MySQL, too, the source must accept them
 }
 
 // Mirror is the copy of some columns of a table.

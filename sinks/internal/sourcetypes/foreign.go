@@ -68,14 +68,12 @@ func (f *foreign) checkAll(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if refused != nil && f.Strict {
-			f.report(s, spot{word: refused.word}, "the source refuses the SELECT: %s%s", refused.message, refused.remedy(": write it in PostgreSQL's SQL"))
-		}
 		if refused != nil {
-			continue // it is written for the target, and has no result on the source
+			f.report(s, spot{word: refused.word}, "the source refuses the SELECT: %s%s", refused.message, refused.remedy(": write it in PostgreSQL's SQL"))
+			continue
 		}
 		for _, use := range v.calls {
-			if f.Strict && !use.BuiltIn {
+			if !use.BuiltIn {
 				f.report(s, use.at, "for %s, the source uses a function that is not built in: cast the arguments to built-in types"+orPostgres, use.at)
 			}
 		}

@@ -34,8 +34,7 @@ var portableKinds = map[string]schema.Kind{
 // JSON is kept as text, which the JSON functions of all these databases take. MySQL's own type would round numbers.
 func (t Target) portable(source *capture.Type, key bool, keys int) (Column, error) {
 	out := Column{remedy: fmt.Sprintf(
-		"%s can't store it: change the value in the source and run waltz sink rebuild, leave the column out of the views, or use PostgreSQL as the target; "+
-			"with edition: 2, it breaks only the views that read it", t.Dialect)}
+		"%s can't store it: change the value in the source and run waltz sink rebuild, leave the column out of the views, or use PostgreSQL as the target", t.Dialect)}
 	out.Type.Kind = schema.Text
 	scalar := source.Schema == builtIn && !source.Array
 	if kind, known := portableKinds[source.Name]; known && scalar {

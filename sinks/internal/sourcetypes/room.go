@@ -16,8 +16,8 @@ import (
 // have another owner. Instead, the column is made with room, and keeps its type while the source's type grows.
 
 // Carry returns a manifest as the sink stores it, with [capture.Column.Mirrored]. was is the one that it has
-// stored before, and may be empty. Unless roomy is set, a column gets room only when it has outgrown its type.
-func (t Target) Carry(was, m *capture.Manifest, roomy bool) *capture.Manifest {
+// stored before, and may be empty.
+func (t Target) Carry(was, m *capture.Manifest) *capture.Manifest {
 	now := *m
 	now.Catalog = cloneColumns(m.Catalog)
 	for table, c := range columnsOf(&now.Catalog) {
@@ -29,7 +29,7 @@ func (t Target) Carry(was, m *capture.Manifest, roomy bool) *capture.Manifest {
 			if kept := mirrored(old); kept.SQL != c.Type.SQL {
 				c.Mirrored = kept
 			}
-		case roomy || grown || old != nil && old.Mirrored != nil:
+		default:
 			c.Mirrored = t.withRoom(c.Type, table)
 		}
 	}

@@ -100,7 +100,6 @@ func (l Layout) Store() upkeep.Store {
 // are a GROUP BY like any other.
 func (l Layout) Catalog() *ivm.Catalog {
 	c := &ivm.Catalog{Dialect: l.Dialect, Prefix: l.Store().StepPrefix(), Foreign: l.Untried, Eager: l.Sink.MarkBroken, Objects: l.Sink.Objects}
-	c.Totals = l.Sink.Totals
 	for _, v := range l.Sink.Views {
 		t := ivm.Table{Name: l.Table(v), Label: v.Table, Key: l.primaryKey(v), Named: v.Keys, Indexes: v.Indexes}
 		for i := range v.Columns {

@@ -24,14 +24,6 @@ func (t *translator) call(n *ast.Node, name string, args ...value) value {
 	for i := range args {
 		args[i] = t.convert(r, args, i)
 	}
-	if !t.strict && t.template(r) != same && r.traits.has(own|retypes) {
-		if r.traits.has(own) {
-			t.keep(n, subjectOf(name, args))
-			return value{}
-		}
-		r.mysql = same
-		r.sqlite = same
-	}
 	t.compare(n, r.traits, args...)
 	return t.apply(n, r, args)
 }
@@ -70,9 +62,8 @@ func (t *translator) convert(r rule, args []value, i int) value {
 	v, to := args[i], r.param(i)
 	// MySQL compares a time with a date or a string. SQLite has a day just before its midnight.
 	lenient := t.mysql() && r.result == boolean || i == 1 && oneOf(r.name, ">=", "<") || i == 0 && oneOf(r.name, "<=", ">")
-	keepsType := t.mysql() && !t.strict && r.traits.has(chooses|orders)
 	if v.constant && (v.kind == literal || v.kind.counted()) {
-		v = t.spell(v, to, merged(args).zoned, lenient || keepsType || t.mysql() && r.name == "::date")
+		v = t.spell(v, to, merged(args).zoned, lenient || t.mysql() && r.name == "::date")
 	}
 	c, found := conversion(v, to)
 	if !found || v.kind == to || v.kind == date && lenient {
@@ -96,7 +87,7 @@ func (t *translator) apply(n *ast.Node, r rule, args []value) value {
 		t.need(args...)
 		v.deferred = nil
 	}
-	inexact := t.strict && v.kind == numeric && (r.traits.has(divides) || r.traits.has(noisy) && v.scale > 0)
+	inexact := v.kind == numeric && (r.traits.has(divides) || r.traits.has(noisy) && v.scale > 0)
 	if inexact {
 		v.deferred = []int{v.key}
 	} else if r.traits.has(rounds) {
@@ -114,7 +105,7 @@ func (t *translator) apply(n *ast.Node, r rule, args []value) value {
 		if g != nil {
 			t.place(e, q, g, args)
 		}
-		if t.strict && t.mysql() && r.traits.has(divides) { // a quotient has 4 digits more than its dividend
+		if t.mysql() && r.traits.has(divides) { // a quotient has 4 digits more than its dividend
 			wrap(e, args[0].node, "((%s) + 0.0000000000000000)")
 		}
 		t.render(e, n, r, args, v)
@@ -181,14 +172,9 @@ var onStrings = strings.Fields("left right like not_like lpad rpad md5 substr su
 // unlisted reports a call that has no row.
 func (t *translator) unlisted(n *ast.Node, name string, args []value) value {
 	rules := table[name]
-	explained := slices.Contains(shared, name) || rules != nil && hasKind(args, unknown, other, interval, citext, char, single, unrounded)
-	switch {
-	case rules != nil && rules[0].traits.has(orders) && slices.ContainsFunc(args, unordered):
+	if rules != nil && rules[0].traits.has(orders) && slices.ContainsFunc(args, unordered) {
 		t.compare(n, orders, args...)
 		return value{}
-	case slices.Contains(onStrings, name) && len(args) > 0 && oneOf(args[0].kind, date, timestamp, integer, bigint, numeric),
-		!explained, hasKind(args, seconds, months, duration):
-		t.native = true
 	}
 	if hasKind(args, unknown) && t.explained {
 		return value{}

@@ -38,13 +38,10 @@ func (t *translator) compare(n *ast.Node, how traits, values ...value) {
 	switch v := xslices.Find(values, func(v value) bool { return v.kind != null && !v.constant }); {
 	case how.has(orders) && unordered(v):
 		t.refuse(n, "the order of the type "+v.String(), cmp.Or(remedies[string(v.kind)], "list the values with IN, or number them with CASE"))
-		p := &t.Problems[len(t.Problems)-1]
-		p.Text = strings.TrimSuffix(p.Text, refusedLater)
-		p.Refused = true
 	case oneOf(v.kind, other, interval, citext, unrounded):
 		t.refuse(n, "comparing or grouping values of the type "+v.String(), cmp.Or(remedies[string(v.kind)], remedies[v.String()]))
 	case !hasKind(values, text, char), all.numerals:
-	case how == folds && t.strict && t.foldsLess(all) && !specialCasing.MatchString(caseLocale(c)):
+	case how == folds && t.foldsLess(all) && !specialCasing.MatchString(caseLocale(c)):
 		t.warn(n, `SQLite changes the case of only A to Z, so the view fails on other letters: write x COLLATE "C" to keep those as they are, or compare with ILIKE`)
 	case how.has(folds) && (specialCasing.MatchString(caseLocale(c)) || c.Provider == "icu" || t.mysql() && foldsASCII(c) || how == folds && t.foldsLess(all)):
 		remedy := `write x COLLATE "C" to change only A to Z`

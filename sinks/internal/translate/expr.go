@@ -109,7 +109,6 @@ func (t *translator) reference(n *ast.Node) value {
 	column := xslices.Find(t.result.Values[n.GetColumnRef()], func(v *resolve.Value) bool { return v != nil })
 	v := t.column(column)
 	v.key = t.key(fmt.Sprintf("%p", column))
-	t.native = t.native || v.native
 	t.filtered = t.filtered || v.filtered
 	if v.kind == unknown && !t.explained {
 		t.refuse(n, "a value of an unknown type", "read single columns of tables, or of views without problems")
@@ -220,8 +219,7 @@ func (t *translator) cast(n *ast.Node, cast *ast.TypeCast) value {
 		v.kind = enum
 		v.declared = t.enumNamed(name)
 		return v
-	case name == "bpchar" && t.mysql(): // MySQL's cast to text
-		t.native = true
+	case name == "bpchar" && t.mysql(): // MySQL's cast to text, which is refused below
 	case cast.TypeName.Typmods == nil:
 		v := t.call(n, "::"+cmp.Or(string(kinds[name]), name), arg)
 		v.zoned = arg.zoned

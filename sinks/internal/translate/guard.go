@@ -21,7 +21,6 @@ const (
 // guardOf returns the guard of a call, or nil.
 func (t *translator) guardOf(r rule, args []value) *guard {
 	switch {
-	case !t.strict:
 	case oneOf(r.name, "/", "%", "mod") && !args[1].nonzero:
 		if !args[1].ragged {
 			t.need(args[1])

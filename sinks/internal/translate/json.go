@@ -28,10 +28,6 @@ func (t *translator) field(n *ast.Node) (value, bool) {
 	if path == "" || !oneOf(t.expr(doc).String(), "json", "jsonb") {
 		return value{}, false
 	}
-	if !t.strict && !t.mysql() { // SQLite's operator also returns numbers
-		t.keep(n, "->>")
-		return value{}, true
-	}
 	template := "CASE json_type($1, $2) WHEN 'text' THEN json_extract($1, $2) WHEN 'null' THEN NULL ELSE $1 -> $2 END"
 	template = t.unless("json_type($1, $2) IN ('object', 'array')", "the JSON field is an object or an array", template) // SQLite drops their spaces
 	if t.mysql() {                                                                                                       // left gives the result the column's collation

@@ -44,8 +44,6 @@ const (
 	aggregate
 	window
 	calculates // the result is an interval with [fields]
-	own        // the first edition keeps the target's meaning, with a warning
-	retypes    // the first edition keeps the call, because only its type is not the source's
 
 	ifNotNull    // no argument can be null
 	ifFloat      // SQLite has a float for an argument

@@ -18,14 +18,10 @@ func (t *translator) sort(terms []*ast.Node, outputs []*resolve.Value, matters b
 		numbered := oneOf(v.kind, enum, interval) && !onlyColumns
 		switch byLanguage := oneOf(v.kind, text, char) && t.sortsByLanguage(v); {
 		case numbered:
-		case byLanguage && (matters && i > 0 || !matters && t.strict): // it only decides ties, or the order of the result
+		case byLanguage && (i > 0 || !matters): // it only decides ties, or the order of the result
 			t.warn(n, `%s sorts strings by their bytes, and the source does not: write x COLLATE "C" for the same order in both`, t.dialect)
 		case matters, unordered(v):
 			t.compare(n, orders, v)
-		}
-		explicit := by.SortbyNulls != ast.SortByNulls_SORTBY_NULLS_DEFAULT
-		if v.null && !t.strict && !explicit && matters {
-			t.keep(n, "the order of nulls")
 		}
 		t.Edits = append(t.Edits, func(e resolve.Editor) {
 			key := t.sortKey(e, by, output)
@@ -36,7 +32,7 @@ func (t *translator) sort(terms []*ast.Node, outputs []*resolve.Value, matters b
 				key = t.rank(v, key)
 				replace(e, by.Node, key)
 			}
-			t.placeNulls(e, by, key, v.null && (t.strict || explicit))
+			t.placeNulls(e, by, key, v.null)
 		})
 	}
 }

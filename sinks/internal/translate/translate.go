@@ -6,8 +6,6 @@
 //
 // What agrees keeps its text, because a materialized view with another text is filled again. For that reason,
 // SQLite's decimals are rounded only if another expression depends on their last digits: that edit is deferred.
-//
-// The first edition documents some meanings as the target's own. It keeps those, and translates only what is wrong.
 package translate
 
 import (
@@ -35,7 +33,6 @@ type Query struct {
 	Problems []Problem
 	Edits    []func(resolve.Editor) // for [resolve.Result.Rewrite]
 
-	native    bool // it is written in the target's dialect, and keeps the meaning that it has there
 	explained bool // a problem says why values are unknown
 
 	// MySQL may test a reader's condition before that of the view. A guard would then fail on rows that the view excludes.
@@ -47,7 +44,6 @@ type Query struct {
 type translator struct {
 	dialect  sqldialect.Dialect
 	database *capture.Database
-	strict   bool // the file has edition 2
 	exprs    map[*ast.Node]value
 	columns  map[*resolve.Value]value
 	keys     map[string]int // numbers the expressions; equal ones have one number
@@ -62,9 +58,9 @@ type translator struct {
 
 // Queries translates some SELECTs, of which each may read those before it. It changes nothing for PostgreSQL, and
 // skips a result that is nil or has problems.
-func Queries(d sqldialect.Dialect, database *capture.Database, strict bool, results []*resolve.Result) []*Query {
+func Queries(d sqldialect.Dialect, database *capture.Database, results []*resolve.Result) []*Query {
 	t := &translator{
-		dialect: d, database: database, strict: strict,
+		dialect: d, database: database,
 		exprs: map[*ast.Node]value{}, columns: map[*resolve.Value]value{}, keys: map[string]int{}, needed: map[int]bool{},
 	}
 	return xslices.Map(results, func(r *resolve.Result) *Query {
@@ -81,7 +77,6 @@ func (t *translator) view(tree *ast.SelectStmt) {
 	for _, v := range t.query(tree) {
 		if v.kind.counted() || v.kind == unrounded {
 			t.refuse(v.node, "a result of the type "+v.String(), remedies[string(v.kind)])
-			t.native = t.native || v.kind.counted()
 		}
 	}
 	if t.filtered {
@@ -92,24 +87,7 @@ func (t *translator) view(tree *ast.SelectStmt) {
 			t.columns[column] = v
 		}
 	}
-	if t.result.Ungrouped && !t.strict {
-		t.refuse(&ast.Node{Node: &ast.Node_SelectStmt{SelectStmt: tree}}, "a column that is not grouped", "add it to GROUP BY")
-		t.native = true
-	}
-	if !t.native || t.strict {
-		return
-	}
-	t.Edits = nil
-	for i := range t.Problems {
-		t.Problems[i].Refused = false
-	}
-	t.Problems[0].Text += ". Nothing in this SELECT is translated"
-	for _, column := range t.result.Values[tree] {
-		t.columns[column] = value{native: true}
-	}
 }
-
-const refusedLater = ". Edition 2 refuses it"
 
 // refuse adds a problem, and returns a value of which nothing is known.
 func (t *translator) refuse(n *ast.Node, subject, remedy string) value {
@@ -117,18 +95,9 @@ func (t *translator) refuse(n *ast.Node, subject, remedy string) value {
 		remedy = "write it with what docs/sinks/types.md lists"
 	}
 	text := fmt.Sprintf("%s may have another result in %s: %s, or use PostgreSQL as the target", subject, t.dialect, remedy)
-	if !t.strict {
-		text += refusedLater
-	}
-	t.Problems = xslices.AppendNew(t.Problems, Problem{At: sqltree.Offset(n), Text: text, Refused: t.strict})
+	t.Problems = xslices.AppendNew(t.Problems, Problem{At: sqltree.Offset(n), Text: text, Refused: true})
 	t.explained = true
 	return value{}
-}
-
-// keep warns of an expression that only edition 2 translates.
-func (t *translator) keep(n *ast.Node, subject string) {
-	t.warn(n, "%s has its meaning in %s, which may not be the source's: edition 2 translates it", subject, t.dialect)
-	t.explained = true
 }
 
 func (t *translator) warn(n *ast.Node, format string, args ...any) {

@@ -58,7 +58,6 @@ type value struct {
 	node     *ast.Node     // nil if it has no text of its own
 	key      int           // see [translator.keys]
 	declared *capture.Type // of the column that it comes from; may be nil
-	native   bool          // it comes from a view in the target's dialect
 	filtered bool          // it comes from a view with [Query.filtered]
 	null     bool          // it may be null
 	zoned    bool          // a timestamp with a time zone
@@ -122,7 +121,6 @@ func merged(all []value) value {
 	out := value{float: true, numerals: true}
 	for _, v := range all {
 		out.declared = cmp.Or(out.declared, v.declared)
-		out.native = out.native || v.native
 		out.null = out.null || v.null
 		out.zoned = out.zoned || v.zoned
 		out.scale = max(out.scale, v.scale)

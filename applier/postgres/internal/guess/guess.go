@@ -2,7 +2,9 @@
 //
 // A batch may commit only after an attempt in which every guess was right. Its handlers have then seen
 // what they would have seen by waiting. After a wrong guess, the next attempt guesses the tags that the
-// last one has got. Most handlers ignore their tags, so for them the second attempt is always right.
+// last one has got. Most handlers ignore their tags, so for them the second attempt is always right. But if
+// a statement's tag keeps varying, each batch would run twice. So such a statement waits for its tags in more and
+// more batches.
 package guess
 
 import (
@@ -18,6 +20,8 @@ const (
 	textBytesMax = 1 << 20
 	// tagsMax limits the tags that an attempt keeps for the next one. Each takes about 32 bytes.
 	tagsMax = 1 << 17
+	// doubtMax limits the batches in which a text waits after a wrong guess.
+	doubtMax = 1024
 )
 
 // Memory has what earlier batches have found out. Its zero value is ready, and it is safe for concurrent use.
@@ -30,7 +34,22 @@ type Memory struct {
 // habit is what is known of one text.
 type habit struct {
 	last  pgconn.CommandTag // the zero value if there was none
-	waits bool              // guessing has not paid
+	waits bool              // its tags depend on the guesses
+	doubt int               // grows with each batch that it has made run twice, and shrinks with each other one
+	pause int               // the number of further batches in which it waits
+}
+
+// learn counts a batch by its first attempt.
+func (h *habit) learn(wrong bool) {
+	switch {
+	case wrong:
+		h.pause = h.doubt
+		h.doubt = min(4*h.doubt+1, doubtMax)
+	case h.pause > 0:
+		h.pause--
+	default:
+		h.doubt /= 2
+	}
 }
 
 func (m *Memory) load(query string) habit {
@@ -67,6 +86,7 @@ type Batch struct {
 
 type text struct {
 	habit
+	paused bool // in this batch
 	calls  int
 	before []pgconn.CommandTag // the true tags of the last attempt, in order
 	tags   []pgconn.CommandTag // those of this attempt
@@ -97,6 +117,7 @@ func (b *Batch) Next(query string) Call {
 			return Call{}
 		}
 		t = &text{habit: b.memory.load(query)}
+		t.paused = t.pause > 0
 		b.texts[query] = t
 		b.bytes += len(query)
 	}
@@ -105,7 +126,7 @@ func (b *Batch) Next(query string) Call {
 	if t.calls < len(t.before) {
 		c.Guess = t.before[t.calls]
 	}
-	c.Guessed = c.Guess != pgconn.CommandTag{} && !t.waits && b.attempts < attemptsMax
+	c.Guessed = c.Guess != pgconn.CommandTag{} && !t.waits && !t.paused && b.attempts < attemptsMax
 
 	t.calls++
 	b.calls++
@@ -147,8 +168,11 @@ func (b *Batch) EndAttempt() {
 	b.attempts++
 	for query, t := range b.texts {
 		t.waits = t.waits || t.wrong && b.attempts >= attemptsMax
+		if b.attempts == 1 {
+			t.learn(t.wrong)
+		}
 		b.memory.store(query, t.habit)
-		*t = text{habit: t.habit, before: t.tags}
+		*t = text{habit: t.habit, paused: t.paused, before: t.tags}
 	}
 
 	b.calls = 0

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/spf13/pflag"
 
+	"github.com/waltz-log/waltz/internal/base/peer"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
@@ -66,6 +68,12 @@ func (s *Settings) loadFile(name string) []error {
 // loadPair sets one flag from a file.
 func (s *Settings) loadPair(p yamlfile.Pair[value], file string, l *mistake.List) {
 	f, v := s.flags.Lookup(p.Key), p.Value
+	if p.Key == "edition" { // the optional version of the file's format
+		if len(v.texts) != 1 || v.texts[0].Value != strconv.Itoa(peer.Edition) {
+			l.Add(p.At, "", "%s", peer.EditionAdvice)
+		}
+		return
+	}
 	if f == nil || !slices.Contains(s.keys(), f.Name) {
 		l.Add(p.At, "", "unknown key %q%s", p.Key, mistake.Suggestion(p.Key, s.keys()))
 		return

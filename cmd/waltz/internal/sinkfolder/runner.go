@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
@@ -159,7 +157,6 @@ func (r *runner) progress() func(begin, now, total int64) {
 func (r *runner) switchTo(ctx context.Context, s *sinks.Sink) {
 	r.run.stop()
 	r.mu.Lock()
-	first := r.good == nil
 	r.good = s
 	r.buildErr = nil
 	r.runErr = nil
@@ -175,10 +172,6 @@ func (r *runner) switchTo(ctx context.Context, s *sinks.Sink) {
 			return false
 		})
 	})
-	logged := r.o.Sink.Logger != nil && r.o.Sink.Logger.Enabled(ctx, slog.LevelInfo) // by the sink itself
-	if changes := s.EditionChanges(); changes != nil && first && !logged {
-		r.speaker.say("%s has edition 1. With edition: 2, %s", r.path, strings.Join(changes, "; "))
-	}
 	r.speaker.say("%s: sink %s is running", r.path, s.Name())
 }
 

@@ -53,7 +53,7 @@ func (s *session) withDatabaseLog(ctx context.Context, do func(address string, s
 
 // link sets the options with which a fleet's instances reach each other.
 func (s *session) link(b *fleet, link Link) {
-	o := pglog.Options{Edition: 2, Logger: s.Logger}
+	o := pglog.Options{Logger: s.Logger}
 	o.Server.Dial = b.dialer.Dial
 
 	switch link {

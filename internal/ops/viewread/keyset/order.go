@@ -54,7 +54,6 @@ func (r *Relation) keys(order []Sort, fixed []int) (keys []Key, indexed bool, _ 
 	if len(order) == 0 {
 		return r.Order, true, nil
 	}
-	var wrong error // edition 1 keeps the orders that it has always had
 	var asked []int
 	for i, s := range order {
 		field, err := r.column(s.Column)
@@ -65,10 +64,7 @@ func (r *Relation) keys(order []Sort, fixed []int) (keys []Key, indexed bool, _ 
 			return nil, false, fmt.Errorf("%w: the order has the column %s twice", ErrQuery, s.Column)
 		}
 		if f := &r.Fields[field]; f.origin.sortsWrongly(r.Dialect) {
-			wrong = fmt.Errorf("%w: %s has the column %s as text, which has another order: sort by another column, or use PostgreSQL as the target", ErrQuery, r.Dialect, s.Column)
-			if f.showsOrigin {
-				return nil, false, wrong
-			}
+			return nil, false, fmt.Errorf("%w: %s has the column %s as text, which has another order: sort by another column, or use PostgreSQL as the target", ErrQuery, r.Dialect, s.Column)
 		}
 		keys = append(keys, Key{Field: field, Descending: s.Descending})
 		if !slices.Contains(fixed, field) {
@@ -88,7 +84,7 @@ func (r *Relation) keys(order []Sort, fixed []int) (keys []Key, indexed bool, _ 
 		}
 		return keys, true, nil
 	}
-	return keys, false, wrong
+	return keys, false, nil
 }
 
 // term is an element of the ORDER BY of a page.

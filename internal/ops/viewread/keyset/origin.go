@@ -42,9 +42,9 @@ func OriginOf(name string) Origin {
 	return o
 }
 
-// SetOrigins gives the columns their types in the source, by their names in lower case. Filters and orders then
-// follow those types. With shown, the JSON does, too. A type that a column can't hold counts as unknown.
-func (r *Relation) SetOrigins(ctx context.Context, tx sqltable.Handle, origins map[string]Origin, shown bool) (err error) {
+// SetOrigins gives the columns their types in the source, by their names in lower case. Filters, orders and the JSON then
+// follow those types. A type that a column can't hold counts as unknown.
+func (r *Relation) SetOrigins(ctx context.Context, tx sqltable.Handle, origins map[string]Origin) (err error) {
 	for i := range r.Columns() {
 		f := &r.Fields[i]
 		o, listed := origins[strings.ToLower(f.Name)]
@@ -54,15 +54,14 @@ func (r *Relation) SetOrigins(ctx context.Context, tx sqltable.Handle, origins m
 				return err
 			}
 		} else if !f.holds(r.Dialect, o) {
-			f.untyped = shown && listed && (f.Type == Any || f.Type == Text || f.Type == Float)
+			f.untyped = listed && (f.Type == Any || f.Type == Text || f.Type == Float)
 			continue
 		}
 		f.origin = o
-		f.showsOrigin = shown
-		if shown && o.Array {
+		f.hasOrigin = true
+		f.Type = o.Type
+		if o.Array {
 			f.Type = JSON
-		} else if shown {
-			f.Type = o.Type
 		}
 	}
 	return nil

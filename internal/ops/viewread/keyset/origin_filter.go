@@ -66,7 +66,7 @@ var typedText = regexp.MustCompile(`^[{[(]|\d[.:]\d|::|^[[:xdigit:]]{8}(-[[:xdig
 
 // mayMiss reports whether a filter must not give an empty page, because a row may have its value in another spelling.
 func (f *Field) mayMiss(d sqldialect.Dialect, text string) bool {
-	return f.showsOrigin && f.origin.opaque() && !f.origin.native(d) || f.untyped && typedText.MatchString(text)
+	return f.hasOrigin && f.origin.opaque() && !f.origin.native(d) || f.untyped && typedText.MatchString(text)
 }
 
 // addressSpellings returns the ways in which PostgreSQL writes an address.

@@ -301,7 +301,7 @@ func (p *pager) add(row []value) {
 	object := []byte{'{'}
 	for i := range p.columns {
 		object = append(object, p.names[i]...)
-		if f := &p.outputs[i]; f.showsOrigin {
+		if f := &p.outputs[i]; f.hasOrigin {
 			object = f.origin.appendJSON(object, row[i])
 		} else {
 			object = row[i].appendJSON(object, f.Type)

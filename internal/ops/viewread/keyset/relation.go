@@ -30,9 +30,9 @@ type Field struct {
 	declared string // the driver's name of its type
 	scale    int64  // of a decimal on MySQL
 
-	origin      Origin
-	showsOrigin bool // its JSON has the type of origin
-	untyped     bool // it should show its origin, but that is unknown
+	origin    Origin
+	hasOrigin bool // its JSON has the type of origin
+	untyped   bool // it should show its origin, but that is unknown
 }
 
 // Key is an element of a relation's own ORDER BY.

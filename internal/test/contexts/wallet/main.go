@@ -3,7 +3,6 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -77,9 +76,8 @@ func (d database[Tx, S]) run(ctx context.Context, c config) error {
 	}
 	defer func() { _ = client.Close() }()
 
-	options := applier.Options{Name: "wallet", Edition: 2, Ignore: c.ignore, Migrate: applier.MigrateCheck, PipelineExec: true, Logger: slog.Default()}
+	options := applier.Options{Name: "wallet", Ignore: c.ignore, Migrate: applier.MigrateCheck}
 	options.BatchBytesMax = c.batchBytes
-	options.Heartbeat = &applier.Heartbeat{Dialect: d.dialect, OpenDB: func() (*sql.DB, error) { return d.openDB(c.db) }}
 	if c.scratch != "" {
 		result, err := d.verify(ctx, client, c.db, options, verify.Options{Scratch: c.scratch, Migrate: schema.Up}, d.handlers(c.release)...)
 		if err != nil {

@@ -72,7 +72,6 @@ func compileAs(s *report.Site, schema string, uncorrected bool) (*compiled, erro
 	p := s.Program
 	d := s.Dialect
 	catalog := &ivm.Catalog{Dialect: d, Prefix: viewstate.ReportsPrefix(s.Service), Schema: schema, Eager: true, Typed: true, Service: true}
-	catalog.Totals = s.Totals
 	catalog.Uncorrected = uncorrected
 	var views []plain.View
 	for _, t := range p.Tables {

@@ -26,6 +26,6 @@
 // that has started last gets the SQL views. A program that runs alone removes all other steps, and only
 // after the SQL views are its own. So no view reads a step that nobody keeps.
 //
-// In edition 2, an instance stands by unless it is active. It fills its reports, but its lease has the start 0.
+// An instance stands by unless it is active. It fills its reports, but its lease has the start 0.
 // So all programs, also those of earlier releases, keep its steps and don't give it the SQL views.
 package materialize

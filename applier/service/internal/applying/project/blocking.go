@@ -11,7 +11,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"
@@ -78,15 +77,7 @@ func (d *Decoder) checkUnsigned(t *model.Transaction) {
 	if len(d.Program.Subjects) == 0 || !retried && !d.mayLockRows(c) || d.hasIgnoredPrefix(c) {
 		return
 	}
-	if d.BlockUnknownKinds {
-		d.blockUnknown(t)
-		return
-	}
-	if d.Logger.First(warnings.Topic{What: "unsigned kind", About: strconv.Itoa(int(c.Header))}) && !isCapture(d.kindName(c.Header)) {
-		d.Logger.Risk("an unknown kind takes locks, and is skipped: declare it, name it in Ignore, or set Options.BlockUnknownKinds")
-		d.Logger.Warn("a kind that the service does not know takes locks, and is skipped: if those are the locks of its rows, decisions on them are wrong; declare the kind, name it in Ignore, or set Options.BlockUnknownKinds",
-			"kind", d.kindName(c.Header), "header", c.Header, "partition", c.Partition, "transaction_id", c.ID)
-	}
+	d.blockUnknown(t)
 }
 
 func bookkeeping() waltz.LockID { return waltz.LockName(txn.BookkeepingLock).ID(0) }
@@ -117,7 +108,7 @@ func (d *Decoder) hasIgnoredPrefix(c *waltz.Committed) bool {
 	}
 
 	name := d.kindName(c.Header)
-	if name == "" && d.BlockUnknownKinds { // the transaction would become a dead letter
+	if name == "" { // the transaction would become a dead letter
 		age := max(0, time.Since(c.Time)) // the log's clock may be ahead
 		ctx, cancel := context.WithTimeout(context.Background(), nameWait-age)
 		defer cancel()
@@ -143,7 +134,7 @@ func (d *Decoder) kindName(h waltz.Header) string {
 	return name
 }
 
-// Blocks reports whether BlockUnknownKinds makes a dead letter of a transaction. It needs no data.
+// Blocks reports whether a transaction becomes a dead letter because its kind is unknown. It needs no data.
 func (d *Decoder) Blocks(c *waltz.Committed) bool {
 	if d.Program.ByHeader[c.Header] != nil || d.Program.Ignored[c.Header] || len(d.Program.Subjects) == 0 {
 		return false
@@ -179,19 +170,13 @@ func Superseded(c *waltz.Committed, fence int) *model.Stop {
 		"if that release was rolled back, it decides nothing: run it until the tables have caught up, and then start this release again", fence)
 }
 
-// Guard returns the step that stops the instance before a transaction that it must not apply. open
-// returns the number of a partition's dead letters.
-func (d *Decoder) Guard(open func(waltz.Partition) int) Step {
+// Guard returns the step that stops the instance before a transaction that it must not apply.
+func (d *Decoder) Guard() Step {
 	return func(_ context.Context, _ model.View, batch []*model.Transaction) error {
 		for _, t := range batch {
 			c := &t.Committed
 			if t.Superseded {
 				return d.Stop(Superseded(c, t.Fence))
-			}
-			if !d.ManyUnknown && t.Failed != nil && errors.Is(t.Failed, errUnknownKind) && open(c.Partition) >= unknownLettersMax {
-				reason := model.Outdated(c, "%v, and the partition has %d dead letters already: declare the kind with Apply, or name it in Ignore", errUnknownKind, unknownLettersMax)
-				reason.Header = c.Header
-				return d.Stop(reason)
 			}
 		}
 		return nil

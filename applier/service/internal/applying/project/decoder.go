@@ -28,10 +28,6 @@ type DecoderOptions struct {
 	Observe func(c *waltz.Committed) (*fence.Terms, error)
 	// KindName returns the name that the log has for a header, or "".
 	KindName func(waltz.Header) string
-	// BlockUnknownKinds makes dead letters of unknown kinds that may change the service's rows.
-	BlockUnknownKinds bool
-	// ManyUnknown keeps the instance running although there are many such dead letters.
-	ManyUnknown bool
 	// Discards become dead letters behind which nothing waits. The checks of Open fill the map.
 	Discards map[viewstate.Letter]viewstate.Discard
 }
@@ -204,13 +200,8 @@ func (d *Decoder) checkUnknownKind(t *model.Transaction) error {
 		return reason
 	}
 	for name := range d.Program.Subjects {
-		if !c.Took(model.Marker(name)) {
-			continue
-		}
-		if d.BlockUnknownKinds {
+		if c.Took(model.Marker(name)) {
 			d.blockUnknown(t)
-		} else {
-			d.Logger.Once("unknown kind", string(name), "another service changes an entity with a kind that this one leaves out, so decisions on it may be wrong: declare the kind, or skip it on purpose, with Ignore", "entity", name, "header", c.Header)
 		}
 	}
 	if !d.Signature.OtherService(c) {

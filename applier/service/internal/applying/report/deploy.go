@@ -36,4 +36,4 @@ func (s *Site) Activate(ctx context.Context) {
 }
 
 // StandsBy reports whether the instance must leave the SQL views and the reports of other programs as they are.
-func (s *Site) StandsBy() bool { return s.OnlyActive && s.activations.Load() == 0 }
+func (s *Site) StandsBy() bool { return !s.Migrating && s.activations.Load() == 0 }

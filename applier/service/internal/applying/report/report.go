@@ -77,12 +77,9 @@ type Site struct {
 	// to date.
 	Rename       func(ctx context.Context, change func() error) error
 	ReaderPrefix string // of the fixed names
-	KeepReaders  bool   // a change that would break a reader's own view is refused in every database
-	Totals       bool   // WITH ROLLUP has a row without input if the server gives one
 	Migrating    bool   // the user is an administrator, and not the one that runs the service
 	Logger       *warnings.Log
 	LookEvery    time.Duration // how often the state of the reports is read
-	OnlyActive   bool          // only an active instance publishes and removes reports
 	Building     bool          // the version had not served at the start
 	Loading      func() bool   // reports whether the fill must wait, because new tables are far behind the log
 

@@ -99,7 +99,6 @@ func (s *Site) Renew(ctx context.Context, db *sql.DB, views []sqlviews.View) err
 	ctx, cancel := context.WithTimeout(ctx, renewMax)
 	defer cancel()
 	p := s.publisher(db)
-	p.Breakage = nil // nobody has asked for a change
 
 	repair, others, err := s.planRepair(ctx, db, views)
 	if err != nil {
@@ -150,9 +149,5 @@ func (s *Site) planRepair(ctx context.Context, db *sql.DB, views []sqlviews.View
 
 func (s *Site) publisher(db *sql.DB) sqlviews.Publisher {
 	staging := sqlviews.Staging{New: "waltz_report_new_", Old: "waltz_report_old_", Marker: "waltz_report_new_marker", Numbered: true}
-	p := sqlviews.Publisher{DB: db, Dialect: s.Dialect, Staging: staging}
-	if !s.KeepReaders {
-		p.Breakage = s.Logger.Logger
-	}
-	return p
+	return sqlviews.Publisher{DB: db, Dialect: s.Dialect, Staging: staging}
 }

@@ -2,9 +2,7 @@ package inflight
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
-	"time"
 
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -76,9 +74,6 @@ func (t *Ticket) noteUsed() {
 // log, also those of this instance. So it must not wait for them: it reads only what is committed.
 // It reports false if the log grants no reservations.
 func (t *Ticket) reserveOwn(ctx context.Context) (bool, error) {
-	if !t.p.canReserve() {
-		return false, nil
-	}
 	t.StepAside()
 	t.End() // it must hold nothing while it waits
 	select {
@@ -112,28 +107,16 @@ func (t *Ticket) releaseOwn() {
 // instance hangs, each of them holds up other instances for a second.
 const ownReservationsMax = 2
 
-// askAgainAfter is how long an instance asks for no reservation after the log has refused one.
-const askAgainAfter = 10 * time.Second
-
 // Bystander is the contender of decisions without a ticket. They wait for reservations, and make none.
 const Bystander waltz.Contender = 2
 
 // newContender returns an odd number, so never 0 or Bystander.
 func newContender() waltz.Contender { return waltz.Contender(rand.Uint64() | 1) }
 
-func (p *Partition) canReserve() bool {
-	refused := p.refused.Load()
-	return refused == nil || time.Since(*refused) >= askAgainAfter
-}
-
 // reserve waits for a reservation, and until decisions see all transactions before it. It returns
 // nil if it gets none. Decisions then continue without.
 func (p *Partition) reserve(ctx context.Context, by waltz.Contender, locks []waltz.Lock) *waltz.Reservation {
 	r, err := p.log.Reserve(ctx, p.number, by, locks...)
-	if errors.Is(err, errors.ErrUnsupported) {
-		now := time.Now()
-		p.refused.Store(&now)
-	}
 	if err != nil {
 		return nil
 	}

@@ -20,10 +20,9 @@ type Partition struct {
 	number  waltz.Partition
 	waitFor func(context.Context, waltz.Partition, waltz.ID) error // until decisions see a transaction
 
-	locksMax        int                       // of a reservation
-	contender       waltz.Contender           // of this instance
-	ownReservations chan struct{}             // has a token for each reservation of a single decision
-	refused         atomic.Pointer[time.Time] // when the log was last found to grant no reservations
+	locksMax        int             // of a reservation
+	contender       waltz.Contender // of this instance
+	ownReservations chan struct{}   // has a token for each reservation of a single decision
 
 	tickets atomic.Uint64 // number of tickets
 	started atomic.Uint64 // number of flights; changes only under mu

@@ -61,9 +61,6 @@ const (
 // Rows that it has only read are skipped, or a row that every decision reads would become contended.
 func (p *Partition) noteConflictLocked(changes []Change, now time.Time) {
 	r := &p.rounds
-	if !p.canReserve() {
-		return
-	}
 	if now.Sub(r.since) > suspectLife+2*p.latency || len(r.suspects) >= suspectsMax {
 		clear(r.suspects)
 		r.since = now
@@ -171,7 +168,7 @@ func (p *Partition) beginRound(next *round, asked waltz.ID, reserved *waltz.Rese
 	if reserved != nil && reserved.Contended {
 		r.calm = 0
 	}
-	if r.calm >= calmMax || !p.canReserve() {
+	if r.calm >= calmMax {
 		clear(r.contended)
 	}
 	maps.DeleteFunc(r.contended, func(_ lineID, row *contendedRow) bool { return r.number-row.used > unusedMax })

@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/envelope"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -39,7 +38,6 @@ type Log interface {
 
 // Options describe a service to its [Checker].
 type Options struct {
-	Rules     rules.Rules
 	Program   *model.Program
 	OwnTables map[string]bool // that its own statements create
 	Dialect   sqldialect.Dialect

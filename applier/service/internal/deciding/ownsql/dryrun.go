@@ -9,7 +9,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/envelope"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -81,7 +80,7 @@ func (c *Checker) checkResult(ctx context.Context, k *model.Kind, err error) err
 }
 
 // checkFinished fails a request whose dry run has ended with err because the database was slow or
-// unavailable. The caller can send it again. Edition 1 only warns.
+// unavailable. The caller can send it again.
 func (c *Checker) checkFinished(ctx context.Context, k *model.Kind, err error) error {
 	if err == nil || ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -89,12 +88,7 @@ func (c *Checker) checkFinished(ctx context.Context, k *model.Kind, err error) e
 	if !c.Tables.Transient(err) && !errors.Is(err, context.DeadlineExceeded) {
 		return nil
 	}
-	if c.Rules.RequireDryRuns {
-		return fmt.Errorf("the dry run of the kind %q was interrupted, or took more than %s: %w", k.Name, dryRunMax, err)
-	}
-	c.Logger.Once("interrupted dry run", k.Name, "a transaction is appended unchecked, because its dry run was interrupted",
-		"kind", k.Name, "error", err, "fails_in_edition", edition.Second)
-	return nil
+	return fmt.Errorf("the dry run of the kind %q was interrupted, or took more than %s: %w", k.Name, dryRunMax, err)
 }
 
 // dryRun calls work in an SQL transaction that is rolled back. t is the decision's transaction as

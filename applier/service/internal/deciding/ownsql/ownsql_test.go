@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/spelling"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/modeltest"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/waltz"
 )

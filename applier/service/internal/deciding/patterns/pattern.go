@@ -9,8 +9,7 @@
 //   - The keys in the database and in the feed. They are in every rebuild.
 //   - The deploy metadata. It is needed because the key of a caller is a hash, and because keys expire.
 //   - Transactions of the kind waltz.route, with the key "waltz.route:SERVICE PATTERN:" and the data {}.
-//     They carry the patterns of hashed keys through a rebuild. They shift the IDs of later transactions,
-//     so an unchanged program of edition 1 appends none.
+//     They carry the patterns of hashed keys through a rebuild.
 package patterns
 
 import (

@@ -16,7 +16,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
 	"github.com/waltz-log/waltz/internal/base/retry"
-	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -241,15 +240,6 @@ func (k *Keeper) sealAll(ctx context.Context) error {
 func (k *Keeper) giveNotice(ctx context.Context) error {
 	if len(k.removed) > 0 {
 		return nil
-	}
-	if k.fresh {
-		err := k.edit(ctx, func(_ context.Context, _ model.View, r *registry.Record) error {
-			r.ExpectNotice(fence.Header)
-			return nil
-		})
-		if err != nil {
-			return err
-		}
 	}
 	return k.Fence.GiveNotice(ctx)
 }

@@ -8,8 +8,8 @@
 //
 // [Metadata.Preview] runs the checks of a start without any write, also where no table exists yet.
 //
-// With FromNowOn or Ignore, the serving release's own transactions can be the first use of a part. In edition 2,
-// such a start is deferred until the checks of the takeover have passed: see [Metadata.Complete].
+// With FromNowOn or Ignore, the serving release's own transactions can be the first use of a part.
+// Such a start is deferred until the checks of the takeover have passed: see [Metadata.Complete].
 //
 // Nullable columns and indexes are added in place. Other instances may write the table without a new
 // column until its first value, which [Metadata.Announce] or a batch records. The start and

@@ -10,7 +10,7 @@ import (
 
 // closeGaps records from where on the tables have all transactions of the kinds with FromNowOn.
 func (d *deployment) closeGaps(ctx context.Context) error {
-	if !d.stored || !slices.ContainsFunc(d.Program.Kinds, func(k *model.Kind) bool { return k.FromNowOn }) {
+	if !slices.ContainsFunc(d.Program.Kinds, func(k *model.Kind) bool { return k.FromNowOn }) {
 		return nil
 	}
 

@@ -20,11 +20,10 @@ const loadingMin = 50_000
 // Loading reports whether indexes and reports wait for [Metadata.FinishLoading].
 func (m *Metadata) Loading() bool { return m.loading.Load() }
 
-// planLoading decides that. Own SQL may need the indexes, and so do the reports of edition 1, for which no instance
-// waits. The user who runs the service after a migration may be unable to create anything.
+// planLoading decides that. Own SQL may need the indexes.
+// The user who runs the service after a migration may be unable to create anything.
 func (d *deployment) planLoading(ctx context.Context) error {
-	needsIndexes := d.Program.HasOwnSQL() || len(d.Program.Reports) > 0 && !d.Rules.AwaitReports
-	if needsIndexes || d.Migrating || len(d.Program.Tables) == 0 || d.Dialect == sqldialect.SQLite {
+	if d.Program.HasOwnSQL() || d.Migrating || len(d.Program.Tables) == 0 || d.Dialect == sqldialect.SQLite {
 		return nil
 	}
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/partset"
@@ -21,7 +20,6 @@ import (
 type Options struct {
 	Service    string
 	Build      string // names the executable
-	Rules      rules.Rules
 	Version    int
 	Fence      int
 	Partitions int         // of its log
@@ -55,12 +53,10 @@ type Metadata struct {
 	searches map[question]*search // a preview begins them, and the start continues them
 
 	// Start sets these.
-	stored      bool // the database has the metadata
-	building    bool // the version has not served yet
-	keepsErrors bool // it has the table for the errors of reactions
-	loading     atomic.Bool
-	added       addedColumns
-	deferred    atomic.Pointer[deployment]
+	building bool // the version has not served yet
+	loading  atomic.Bool
+	added    addedColumns
+	deferred atomic.Pointer[deployment]
 
 	mu     sync.Mutex
 	text   string           // as it was last read
@@ -74,9 +70,6 @@ func New(o Options) *Metadata {
 
 // OwnTables returns the tables that the program's own statements create, in lower case.
 func (m *Metadata) OwnTables() map[string]bool { return m.declared.Own }
-
-// KeepsErrors reports whether the database has the table for the errors of reactions.
-func (m *Metadata) KeepsErrors() bool { return m.keepsErrors }
 
 // read returns "" if the service has no metadata.
 func (m *Metadata) read(ctx context.Context, from sqltable.Conn) (string, error) {
@@ -94,9 +87,6 @@ func (m *Metadata) load(ctx context.Context, from sqltable.Conn) (*registry.Reco
 
 // Admit records that a batch goes into the tables, or returns why it must not.
 func (m *Metadata) Admit(ctx context.Context, tx model.View, summary []*registry.Seen) (a model.Admission, _ error) {
-	if !m.stored {
-		return a, nil
-	}
 	conn := tx.Conn()
 	batch, err := viewstate.On(conn, m.Dialect).Batch(ctx, m.Service, summary[0].Partition)
 	if err != nil {

@@ -29,10 +29,6 @@ func (m *Metadata) Note(ctx context.Context, tables *store.Store, change func(*r
 // TryNote is like [Metadata.Note], for a caller that tries again later. If batches keep the locks for too long, it
 // returns [registry.ErrBusy], and does not warn.
 func (m *Metadata) TryNote(ctx context.Context, tables *store.Store, change func(*registry.Observed)) error {
-	if !m.stored {
-		change(new(registry.Observed))
-		return nil
-	}
 	var was registry.Observed
 	err := m.poll(connlimit.Urgent(ctx), tables, func(r *registry.Record) error {
 		was = r.Observed.Clone()
@@ -88,5 +84,5 @@ func (m *Metadata) noteNow(tables *store.Store, change func(*registry.Record)) (
 			return nil
 		})
 	}
-	return m.stored && tables.HasAside() && tables.Aside(ctx, true, note) == nil
+	return tables.HasAside() && tables.Aside(ctx, true, note) == nil
 }

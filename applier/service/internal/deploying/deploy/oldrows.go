@@ -38,7 +38,7 @@ func (d *deployment) checkOldRows(ctx context.Context, p plan) error {
 		}
 		if !claimed {
 			const text = "the table %s has rows that are not in the log, so a rebuild would lack them: give the service an empty database or schema, and import the rows as transactions"
-			d.preview.Found.Rule(findings.Table, table.Name, fmt.Errorf(text, table.Name))
+			d.preview.Found.Refuse(findings.Table, table.Name, fmt.Errorf(text, table.Name))
 		}
 	}
 	return context.Cause(ctx)

@@ -40,7 +40,7 @@ const omissionsMax = 10_000
 // Check returns a *model.Stop if the tables have a part of a transaction that the program lacks.
 func (o *Omissions) Check(ctx context.Context, t *model.Transaction) error {
 	c := &t.Committed
-	if !o.Metadata.stored || c.Stamp == 0 || t.Failed != nil {
+	if c.Stamp == 0 || t.Failed != nil {
 		return nil //nolint:nilerr // whoever applies a transaction that has failed makes a dead letter
 	}
 	if t.Kind == nil && !o.Metadata.Program.Ignored[c.Header] {

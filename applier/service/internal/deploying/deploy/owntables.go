@@ -40,18 +40,6 @@ func ownTables(d sqldialect.Dialect, statements []string) map[string]bool {
 	return all
 }
 
-// newTables is like createdBy, for names that are about to be stored. It omits the tables that an earlier
-// release does not find, because after a rollback that release would refuse the same program.
-func newTables(d sqldialect.Dialect, statements []string) map[string]bool {
-	all := createdBy(d, statements)
-	earlier := createdEarlier(statements)
-	maps.DeleteFunc(all, func(name string, _ bool) bool {
-		_, found := earlier[name]
-		return !found
-	})
-	return all
-}
-
 // createdEarlier returns what earlier releases take for the created tables.
 func createdEarlier(statements []string) map[string]bool {
 	all := map[string]bool{}

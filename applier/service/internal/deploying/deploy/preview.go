@@ -12,7 +12,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -35,7 +34,6 @@ type Preview struct {
 func (m *Metadata) previewOn(v *survey.Version, p *Preview) *deployment {
 	d := &deployment{Metadata: New(m.Options), Site: p.Site, preview: p}
 	d.DB = v.DB
-	d.stored = true
 	d.declared.NextVersion = p.NextVersion
 	d.declared.OtherDatabase = p.OtherDatabase
 	d.markOf = func(_ context.Context, n waltz.Partition) (waltz.ID, error) { return v.Marks[n], nil }
@@ -53,7 +51,7 @@ func (m *Metadata) Preview(ctx context.Context, v Preview) (changes bool, _ erro
 	d.past.searches = m.searches
 	defer d.added.close()
 	missing, err := d.previewSchema(ctx)
-	if err != nil || !d.stored {
+	if err != nil {
 		return missing, v.Found.Collect(err)
 	}
 	if err := d.inspectTables(ctx); err != nil {
@@ -68,7 +66,7 @@ func (m *Metadata) Preview(ctx context.Context, v Preview) (changes bool, _ erro
 	}
 	fromNowOn := slices.ContainsFunc(m.Program.Kinds, func(k *model.Kind) bool { return k.FromNowOn })
 	fills := slices.ContainsFunc(m.Program.Indexes(), func(ix *model.Index) bool { return !p.record.Complete(ix.Recorded()) })
-	mayLockOut := m.Rules.DeferLockout && fromNowOn && fills
+	mayLockOut := fromNowOn && fills
 	if refusals == nil && (v.Thorough || mayLockOut) {
 		refusals = d.checkColumns(ctx, p.record)
 		m.FirstUses = d.firstUses()
@@ -77,8 +75,8 @@ func (m *Metadata) Preview(ctx context.Context, v Preview) (changes bool, _ erro
 		return false, err
 	}
 	for _, w := range d.warningsOf(p) {
-		if w.Edition > 0 {
-			v.Found.Rule(w.Part, w.Name, errors.New(w.Text))
+		if w.Level == findings.Refusal {
+			v.Found.Refuse(w.Part, w.Name, errors.New(w.Text))
 		} else if v.Thorough {
 			v.Found.Add(w.Level, w.Part, w.Name, w.Text)
 		}
@@ -87,7 +85,7 @@ func (m *Metadata) Preview(ctx context.Context, v Preview) (changes bool, _ erro
 	return missing || d.changesTables(p), nil
 }
 
-// previewSchema reports whether tables of services are missing. It clears stored if the preview can't go on.
+// previewSchema reports whether tables of services are missing.
 func (d *deployment) previewSchema(ctx context.Context) (missing bool, _ error) {
 	for _, table := range d.usedTables() {
 		exists, err := d.exists(ctx, table)
@@ -95,26 +93,16 @@ func (d *deployment) previewSchema(ctx context.Context) (missing bool, _ error) 
 			return false, err
 		}
 		missing = missing || !exists
-		if !exists || table == viewstate.FailuresTable {
+		if !exists {
 			continue
 		}
 		readable, err := d.catalog().Readable(ctx, table)
 		if err != nil {
 			return false, err
 		}
-		if readable {
-			continue
+		if !readable {
+			return missing, findings.About(findings.Service, d.Service, fmt.Errorf("open the table %s: permission denied; %w", table, ErrNeedsOwner))
 		}
-		d.stored = false
-		denied := fmt.Errorf("open the table %s: permission denied, so deploys are not checked; %w", table, ErrNeedsOwner)
-		if table != viewstate.MetadataTable || len(d.Program.Tables) > 0 {
-			return missing, findings.About(findings.Service, d.Service, denied)
-		}
-		d.preview.Found.Rule(findings.Service, d.Service, denied)
-	}
-	// MySQL hides a table from a user without a privilege on it. Only the start can tell that from a missing table.
-	if own := d.preview.Versions.Own; missing && own.Applied() && own.Record.Format == 0 && !d.preview.Thorough {
-		d.stored = false
 	}
 	return missing, nil
 }
@@ -145,7 +133,7 @@ func (d *deployment) migrated(ctx context.Context, tables ...string) (bool, erro
 // CompareWith records why the program could not build its tables from the transactions that another version has,
 // or could not decide beside that version. It writes nothing.
 //
-// Edition 2 judges a higher Version by the metadata. Otherwise, a refusal needs a transaction at which the instance
+// A higher Version is judged by the metadata. Otherwise, a refusal needs a transaction at which the instance
 // would stop.
 func (m *Metadata) CompareWith(ctx context.Context, other *survey.Version, v Preview) error {
 	d := m.previewOn(other, &v)
@@ -162,20 +150,17 @@ func (m *Metadata) CompareWith(ctx context.Context, other *survey.Version, v Pre
 	if failed != nil {
 		return failed
 	}
-	higher := d.Version > other.Number
-	if !higher || !d.Rules.RefuseRisks {
+	if d.Version <= other.Number {
 		for _, h := range kinds {
 			if err := d.refuseAtStop(ctx, h, record.Kinds[h].Name); err != nil {
 				return err
 			}
 		}
-	}
-	if !higher {
 		return nil
 	}
 	all, err := findings.Split(objections)
 	for _, one := range all {
-		v.Found.Rule(one.Part, one.Name, errors.New(one.Text))
+		v.Found.Refuse(one.Part, one.Name, errors.New(one.Text))
 	}
 	return err
 }

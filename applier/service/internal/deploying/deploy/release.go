@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/peer"
 	"github.com/zeebo/xxh3"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
@@ -25,7 +26,7 @@ func (m *Metadata) Release(terms fence.Terms) *release.Release {
 	}
 	identity = fmt.Appendln(identity, m.ReactionNames) // they may depend on settings
 	build := fmt.Sprintf("%08x", uint32(xxh3.Hash(identity)))
-	r := &release.Release{Terms: terms, Edition: m.Rules.Edition, Build: build}
+	r := &release.Release{Terms: terms, Edition: peer.Edition, Build: build}
 	r.Declare(m.Parts())
 	return r
 }
@@ -74,7 +75,7 @@ func (m *Metadata) Releases(ctx context.Context, tables *store.Store) (all relea
 
 // Remember stores that a release serves, or is about to. A restart of the last release writes nothing.
 func (m *Metadata) Remember(ctx context.Context, tables *store.Store, r *release.Release) error {
-	if !m.stored || !tables.HasAside() {
+	if !tables.HasAside() {
 		return nil
 	}
 	stored, err := m.Releases(ctx, tables)
@@ -95,7 +96,7 @@ func (m *Metadata) Remember(ctx context.Context, tables *store.Store, r *release
 
 // Lacks reports whether the metadata should say that a release serves under a fence with some records, and does not.
 func (m *Metadata) Lacks(ctx context.Context, tables *store.Store, serving *release.Release, records int) (lacks bool, _ error) {
-	if !m.stored || !tables.HasAside() {
+	if !tables.HasAside() {
 		return false, nil
 	}
 	err := m.poll(ctx, tables, func(r *registry.Record) error {

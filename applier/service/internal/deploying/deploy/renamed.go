@@ -68,7 +68,7 @@ func (d *deployment) checkRenamedElsewhere(ctx context.Context) error {
 		for _, other := range slices.Sorted(maps.Keys(records)) {
 			if table := d.sharedTable(records[other], statements[other]); table != "" && other != d.Service {
 				const text = "the table %s belongs to the service %q, which has the same kinds: under a new name, repeated requests would commit again: keep that Name; or, for another service, use another database"
-				d.preview.Found.Rule(findings.Service, d.Service, fmt.Errorf(text, table, other))
+				d.preview.Found.Refuse(findings.Service, d.Service, fmt.Errorf(text, table, other))
 				return nil
 			}
 		}

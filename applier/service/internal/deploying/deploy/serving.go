@@ -20,7 +20,7 @@ const emptyWait = time.Second
 
 // planServing notes that new tables must catch up with the log before their version serves.
 func (d *deployment) planServing(ctx context.Context, p *plan) {
-	if d.preview == nil && d.stored && p.was == "" && !p.applied {
+	if d.preview == nil && p.was == "" && !p.applied {
 		p.record.Building = d.backlog(ctx) > 0
 		if !p.record.Building && d.Version == 1 {
 			p.record.OriginalReactions = slices.Clone(d.ReactionNames)
@@ -147,9 +147,6 @@ func (m *Metadata) MarkAdmitted(ctx context.Context, tx model.View, records int)
 }
 
 func (m *Metadata) update(ctx context.Context, tx model.View, change func(*registry.Passage)) error {
-	if !m.stored {
-		return nil
-	}
 	if err := viewstate.On(tx.Conn(), tx.Dialect).LockMarks(ctx, viewstate.Service(m.Service)); err != nil {
 		return err
 	}

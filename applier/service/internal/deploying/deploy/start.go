@@ -75,7 +75,7 @@ type plan struct {
 func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 	d := &deployment{Metadata: m, Site: s, markOf: s.Tables.HighWaterMark}
 	d.past = d.newPast()
-	if m.Rules.DeferLockout && m.Displaces {
+	if m.Displaces {
 		d.phase = registry.Deferring
 	}
 	if err := d.openSchema(ctx); err != nil {
@@ -102,7 +102,7 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 		return false, err
 	}
 	for _, w := range d.warningsOf(p) {
-		if w.Edition == 0 { // the preview has reported the others
+		if w.Level != findings.Refusal { // the preview has reported the others
 			m.Logger.Warn(w.Text)
 		}
 	}
@@ -110,7 +110,7 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 		return false, err
 	}
 	d.restoreIndexes(ctx)
-	if m.Rules.DeferLockout && (m.Displaces || len(d.firstUses()) > 0) {
+	if m.Displaces || len(d.firstUses()) > 0 {
 		m.deferred.Store(d)
 		return p.applied, nil
 	}
@@ -157,10 +157,8 @@ func (d *deployment) plan(ctx context.Context, from sqltable.Conn) (p plan, err 
 	if p.progress, err = d.readProgress(ctx); err != nil {
 		return p, err
 	}
-	if d.stored {
-		if p.was, err = d.readIfMigrated(ctx, from); err != nil {
-			return p, err
-		}
+	if p.was, err = d.readIfMigrated(ctx, from); err != nil {
+		return p, err
 	}
 	if p.record, err = registry.Parse(p.was); err != nil {
 		return p, err
@@ -179,7 +177,7 @@ func (d *deployment) plan(ctx context.Context, from sqltable.Conn) (p plan, err 
 	p.record.KindsChecked = d.Checked.KindsChecked
 	start := registry.Start{
 		Phase: d.phase, Applied: p.applied, Before: d.before(p.progress),
-		New: newTables(d.Dialect, d.Statements[p.done:]), Migrated: len(d.Statements) == 0,
+		New: createdBy(d.Dialect, d.Statements[p.done:]), Migrated: len(d.Statements) == 0,
 	}
 	var failed error
 	p.warnings, err = p.record.Admit(d.declared, d.past.answering(ctx, start, &failed))
@@ -199,7 +197,7 @@ func (d *deployment) check(ctx context.Context, p *plan) (err error) {
 
 // commit stores the metadata of a plan. It makes the plan again while no batch can be applied.
 func (d *deployment) commit(ctx context.Context, p plan) (_ plan, err error) {
-	if !d.stored || p.record.String() == p.was {
+	if p.record.String() == p.was {
 		return p, nil
 	}
 	err = d.locked(ctx, func(tx sqltable.Conn) error {
@@ -226,7 +224,7 @@ func (d *deployment) change(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err = d.execute(ctx, p.progress); err == nil || !d.stored || p.was == "" {
+	if err = d.execute(ctx, p.progress); err == nil || p.was == "" {
 		return err
 	}
 	return errors.Join(err, d.edit(ctx, func(r *registry.Record) error { return r.TakeBack(p.was) }))

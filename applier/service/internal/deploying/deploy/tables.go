@@ -55,7 +55,7 @@ func (d *deployment) checkTable(ctx context.Context, t *model.Table, made bool) 
 // owners returns the tables of other services. It warns of one that looks like this service under another name.
 func (d *deployment) owners(ctx context.Context, p *plan) (map[string]string, error) {
 	owners := map[string]string{}
-	if migrated, err := d.migrated(ctx, viewstate.MetadataTable); err != nil || !migrated || !d.stored {
+	if migrated, err := d.migrated(ctx, viewstate.MetadataTable); err != nil || !migrated {
 		return owners, err
 	}
 	all, err := d.state().AllMetadata(ctx)

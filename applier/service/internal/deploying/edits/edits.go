@@ -58,7 +58,7 @@ func (e *Evidence) Report(found *findings.List) {
 				"let the decision put times and random values into the transaction, and raise Options.Fence", k.Name))
 		case refusesField(found, k): // that refusal names the cause, and no Fence would help
 		case len(c.facts) > 0:
-			found.Rule(findings.Function, k.Name, e.refusal(k, c))
+			found.Refuse(findings.Function, k.Name, e.refusal(k, c))
 		case e.Replay != nil && k.Write != nil && e.Replay.Of(k).Transactions == 0:
 			found.Add(findings.Unchecked, findings.Function, k.Name, fmt.Sprintf("the function of the kind %q: the tables have no such transaction", k.Name))
 		case e.Replay != nil && e.replacesFunction(k):
@@ -95,7 +95,7 @@ func (e *Evidence) reportAppliedVoid(found *findings.List) {
 	table := e.Replay.Tables[i].Name
 	err := fmt.Errorf("version %d has applied %s, and the table %s differs from a replay: use Fence: %d, Version: %d",
 		e.Version, e.Replay.AppliedVoids, table, edit.Fence, edit.Version)
-	found.Rule(findings.Table, table, findings.WithEdit(err, edit))
+	found.Refuse(findings.Table, table, findings.WithEdit(err, edit))
 }
 
 // refusesField reports whether a field of a kind does not fit the log.
@@ -120,7 +120,7 @@ func (e *Evidence) reportCorrected(found *findings.List) {
 		case i >= 0:
 			err := fmt.Errorf("the new tables would differ from version %d, where a release that was rolled back has applied transaction %s of the kind %q with another function\n"+
 				"  to keep the past: Fence: %d; %s\n  to correct the past: Fence: %[4]d, Version: %[6]d", e.Version, all[i].At, k.Name, e.nextFence(), keepWithdrawn(all[i].Fence), e.OwnVersion)
-			found.Rule(findings.Function, k.Name, e.withNextFence(err))
+			found.Refuse(findings.Function, k.Name, e.withNextFence(err))
 		case len(all) > 0:
 			found.Add(findings.Change, findings.Function, k.Name, fmt.Sprintf("the past changes: transactions of the kind %q, such as %s, give other rows than in version %d", k.Name, all[0].At, e.Version))
 		}
@@ -314,7 +314,7 @@ func (e *Evidence) reportTable(found *findings.List, t *replay.Table) {
 	case unexplained && t.WrongRows() > 0:
 		err := fmt.Errorf("no function of the program writes %s of the table %s, so a function has changed, or rows were inserted by hand: %s",
 			plural.Count(t.WrongRows(), "row"), t.Name, rebuild)
-		found.Rule(findings.Table, t.Name, findings.WithEdit(err, findings.Edit{Version: e.NextVersion}))
+		found.Refuse(findings.Table, t.Name, findings.WithEdit(err, findings.Edit{Version: e.NextVersion}))
 	}
 	if n := t.Excused[replay.Withdrawn]; n > 0 {
 		found.Add(findings.Warning, findings.Table, t.Name, fmt.Sprintf("the table %s keeps %s of a release with a higher Fence, and a rebuild would differ: "+

@@ -4,9 +4,6 @@ package findings
 
 import (
 	"errors"
-
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
-	"github.com/waltz-log/waltz/internal/base/edition"
 )
 
 // Level says what a finding means for the release.
@@ -51,22 +48,19 @@ const (
 
 // Finding is one result of a check.
 type Finding struct {
-	Level Level
-	Part  Part
-	Name  string // of the table, index and so on
-	Text  string // is clear without Part and Name. For a refusal or a warning, it ends with the remedy
-	// Edition is the edition that would refuse what is now a warning, or 0.
-	Edition int
-	Action  Action // of a change
-	Edit    Edit   // of a refusal
+	Level  Level
+	Part   Part
+	Name   string // of the table, index and so on
+	Text   string // is clear without Part and Name. For a refusal or a warning, it ends with the remedy
+	Action Action // of a change
+	Edit   Edit   // of a refusal
 
 	err error // of a refusal
 }
 
 // List collects the findings of one release. It is not safe for concurrent use.
 type List struct {
-	Rules rules.Rules // of the program
-	All   []Finding
+	All []Finding
 }
 
 // Add records a finding that is no refusal.
@@ -79,18 +73,9 @@ func (l *List) Will(action Action, part Part, name, text string) {
 	l.All = append(l.All, Finding{Level: Change, Action: action, Part: part, Name: name, Text: text})
 }
 
-// Refuse records why the release must not start, in any edition.
+// Refuse records why the release must not start.
 func (l *List) Refuse(part Part, name string, reason error) {
 	l.All = append(l.All, Finding{Level: Refusal, Part: part, Name: name, Text: reason.Error(), Edit: editOf(reason), err: reason})
-}
-
-// Rule records that the release breaks a rule of edition 2: a refusal there, and a warning in edition 1.
-func (l *List) Rule(part Part, name string, reason error) {
-	if l.Rules.RefuseRisks {
-		l.Refuse(part, name, reason)
-		return
-	}
-	l.All = append(l.All, Finding{Level: Warning, Part: part, Name: name, Text: reason.Error(), Edition: edition.Second})
 }
 
 // Err joins the refusals. It is nil if the release may start.

@@ -18,9 +18,9 @@ import (
 )
 
 // Describe returns what a release publishes, without samples.
-func Describe(service string, p *model.Program, r *release.Release, partitions int, blocksUnknown bool, keys *contract.Keys) *contract.Build {
+func Describe(service string, p *model.Program, r *release.Release, partitions int, keys *contract.Keys) *contract.Build {
 	b := &contract.Build{
-		Service: service, ID: r.Build, Terms: r.Terms, BlocksUnknown: blocksUnknown, ListsCommits: p.ListsCommits,
+		Service: service, ID: r.Build, Terms: r.Terms, BlocksUnknown: true, ListsCommits: p.ListsCommits,
 		Kinds: xslices.Map(p.Kinds, describeKind), Ignored: slices.Sorted(maps.Keys(p.Ignored)),
 	}
 	slices.SortFunc(b.Kinds, func(a, b *contract.Kind) int { return cmp.Compare(a.Name, b.Name) })

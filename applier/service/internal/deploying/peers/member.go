@@ -115,7 +115,7 @@ func NeedsCheck(c *contract.Catalog, b *contract.Build) bool {
 	return c != nil && c.Listed(b) == nil && len(c.Others(b.Service)) > 0
 }
 
-// Unusable reports whether an error of the catalog will stay, as with old servers or a missing permission.
+// Unusable reports whether an error of the catalog will stay, as with a newer format or a missing permission.
 func Unusable(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, waltz.ErrInvalid)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rules"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/reactioncheck"
@@ -28,7 +27,6 @@ type Candidate struct {
 	Name      string
 	Version   int
 	Terms     fence.Terms
-	Rules     rules.Rules
 	Program   *model.Program
 	Signature model.Signature
 	Reactions []Reaction
@@ -48,15 +46,13 @@ type Candidate struct {
 	Now            func() time.Time
 
 	// These come from the service's options.
-	Statements       []string
-	SiteName         string
-	ReaderPrefix     string
-	OwnDatabase      bool
-	StableEffectKeys bool
-	HoldReactions    bool
-	ReplayBytesMax   int
-	MayMigrate       func() bool // reports whether a start migrates the applier's tables
-	Migrating        bool        // the start only changes the tables
+	Statements     []string
+	SiteName       string
+	ReaderPrefix   string
+	OwnDatabase    bool
+	ReplayBytesMax int
+	MayMigrate     func() bool // reports whether a start migrates the applier's tables
+	Migrating      bool        // the start only changes the tables
 }
 
 // Reaction is a reaction of a candidate.
@@ -92,7 +88,7 @@ func (c *Candidate) Functions() samples.Release {
 
 // Contract returns what the candidate publishes for other services.
 func (c *Candidate) Contract() *contract.Build {
-	b := peers.Describe(c.Name, c.Program, c.Metadata.Release(c.Terms), c.Log.Partitions(), c.Decoding.BlockUnknownKinds, c.Extension.Keys)
+	b := peers.Describe(c.Name, c.Program, c.Metadata.Release(c.Terms), c.Log.Partitions(), c.Extension.Keys)
 	b.Partitions = c.Set
 	for _, r := range c.Reactions {
 		isTimer := reaction.IsTimer(r.Source, r.Delay > 0 && !r.Effect)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 )
 
@@ -35,8 +34,6 @@ type check struct {
 	// running examines an open instance. It refuses the release with a *model.Stop. After any other error, it is
 	// called again. Before a takeover it must not wait for the applier, which may not run yet.
 	running func(ctx context.Context, c *openInstance) error
-	// needsLog means that running may have to wait for the log's metadata or archive.
-	needsLog bool
 }
 
 // checksFor returns the checks of an occasion. Their order matters, because a check may read earlier findings.
@@ -85,19 +82,17 @@ func checksFor(now occasion) []check {
 		{name: "size of the rebuild", when: inPlan, stored: describeRebuild},
 		{name: "limits", when: inPlan, stored: nameLimits},
 
-		{name: "retention", when: beforeTakeover, running: checkRetention, needsLog: true},
-		{name: "unfinished checks", when: beforeServing | beforeTakeover, running: finishChecks, needsLog: true},
+		{name: "retention", when: beforeTakeover, running: checkRetention},
+		{name: "unfinished checks", when: beforeServing | beforeTakeover, running: finishChecks},
 		{name: "readable reports", when: beforeServing | beforeTakeover, running: checkReadable},
-		{name: "discards since Open", when: beforeServing | beforeTakeover, running: recheckDiscards, needsLog: true},
+		{name: "discards since Open", when: beforeServing | beforeTakeover, running: recheckDiscards},
 		{name: "snapshots", when: beforeTakeover, running: checkSnapshots},
 		{name: "privileges", when: beforeServing | beforeTakeover, running: checkWritable},
-		{name: "reactions since Open", when: beforeServing | beforeTakeover, running: recheckReactions, needsLog: true},
+		{name: "reactions since Open", when: beforeServing | beforeTakeover, running: recheckReactions},
 		{name: "erasures since Open", when: beforeServing | beforeTakeover, running: recheckKeys},
 	}
 	return slices.DeleteFunc(all, func(c check) bool { return c.when&now == 0 })
 }
-
-const uncheckedRelease = "a check of the release could not be finished, and edition 1 continues without it"
 
 // run runs checks of stored data, and returns those that could not be finished.
 func (f *inspection) run(ctx context.Context, checks []check) (unfinished []check, _ error) {
@@ -108,9 +103,6 @@ func (f *inspection) run(ctx context.Context, checks []check) (unfinished []chec
 			unfinished = append(unfinished, one)
 		case f.found.Err() != nil && ctx.Err() == nil: // the verdict is known, and may be the cause
 			f.found.Add(findings.Unchecked, findings.Service, f.Name, "a check has failed, so run the plan again after the edits: "+err.Error())
-		case !f.Rules.CompleteChecks && !f.patient && ctx.Err() == nil: // the start itself fails for what it needs
-			unfinished = append(unfinished, one)
-			f.Logger.Warn(uncheckedRelease, "error", err, "check", one.name)
 		default:
 			return nil, err
 		}
@@ -120,21 +112,4 @@ func (f *inspection) run(ctx context.Context, checks []check) (unfinished []chec
 		}
 	}
 	return unfinished, nil
-}
-
-// run runs one check of an open instance. Edition 1 continues without the result if the log is unreachable.
-func (c *openInstance) run(ctx context.Context, one check) error {
-	if !one.needsLog || c.Rules.CompleteChecks {
-		return one.running(ctx, c)
-	}
-
-	limited, cancel := context.WithTimeout(ctx, logWait)
-	defer cancel()
-	err := one.running(limited, c)
-	if _, stops := errors.AsType[*model.Stop](err); err == nil || stops || ctx.Err() != nil {
-		return err
-	}
-
-	c.Logger.Warn(uncheckedRelease, "error", err, "check", one.name)
-	return nil
 }

@@ -179,7 +179,7 @@ func checkStanding(ctx context.Context, f *inspection) error {
 	if f.planning || len(removed) > 0 {
 		f.found.Refuse(findings.Fence, f.Name, refusal)
 	} else {
-		f.found.Rule(findings.Fence, f.Name, refusal)
+		f.found.Refuse(findings.Fence, f.Name, refusal)
 	}
 	return nil
 }

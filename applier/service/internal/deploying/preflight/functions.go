@@ -98,9 +98,6 @@ func (f *inspection) compareFunctions(ctx context.Context, v *survey.Version) er
 		}
 		return f.checkUnapplied(ctx, e.Samples)
 	})
-	if err != nil && !f.planning && !f.Rules.RefuseRisks { // a warning is no reason to fail or to wait
-		return context.Cause(ctx)
-	}
 	if err != nil {
 		return err
 	}

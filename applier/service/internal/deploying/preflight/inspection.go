@@ -46,7 +46,7 @@ type inspection struct {
 
 // inspect reads the databases. The caller closes the result, and uses it only until ctx ends.
 func inspect(ctx context.Context, c *Candidate, now occasion) (_ *inspection, err error) {
-	f := &inspection{Candidate: c, planning: now == inPlan, patient: now != atOpen, found: &findings.List{Rules: c.Rules}}
+	f := &inspection{Candidate: c, planning: now == inPlan, patient: now != atOpen, found: new(findings.List)}
 	if f.pools, err = c.OpenVersions(ctx); err != nil {
 		return nil, err
 	}

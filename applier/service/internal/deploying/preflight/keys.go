@@ -56,8 +56,8 @@ func (f *inspection) collectErasures() {
 	}).Next
 }
 
-// recheckKeys also sees the events that the serving release has committed since Open. No edition skips it,
-// because a destroyed key is lost forever.
+// recheckKeys also sees the events that the serving release has committed since Open.
+// A destroyed key is lost forever.
 func recheckKeys(ctx context.Context, c *openInstance) error {
 	if c.Extension.Review == nil {
 		return nil

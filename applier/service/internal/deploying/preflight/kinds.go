@@ -13,9 +13,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// checkSkippedKinds looks for skipped transactions that a rebuild in edition 2 would dead-letter.
+// checkSkippedKinds looks for skipped transactions that a rebuild would dead-letter.
 //
-// Only the first start in edition 2 searches and refuses. So later starts are quick, and no transaction of
+// Earlier releases of Waltz may have skipped them, so only the first start after those searches and refuses. So later starts are quick, and no transaction of
 // another program can keep the serving release from starting again.
 func checkSkippedKinds(ctx context.Context, f *inspection) error {
 	search := f.joined.skipped
@@ -23,8 +23,7 @@ func checkSkippedKinds(ctx context.Context, f *inspection) error {
 		search = f.newSkippedSearch(ctx)
 	}
 
-	strict := f.Rules.RefuseRisks
-	if f.planning || strict && !search.version.Record.KindsChecked {
+	if f.planning || !search.version.Record.KindsChecked {
 		err := search.run(ctx)
 		for _, c := range search.blocking {
 			search.report(&c)
@@ -33,7 +32,7 @@ func checkSkippedKinds(ctx context.Context, f *inspection) error {
 			return fmt.Errorf("search the log for skipped kinds: %w", err)
 		}
 	}
-	f.Metadata.Checked.KindsChecked = strict
+	f.Metadata.Checked.KindsChecked = true
 	return nil
 }
 
@@ -144,12 +143,12 @@ func (s *skippedSearch) report(c *waltz.Committed) {
 		name = fmt.Sprint(c.Header)
 		ignore = fmt.Sprintf("IgnoreHeader(%d)", c.Header)
 	}
-	text := fmt.Sprintf("the tables have skipped the kind %q, first at %d:%d, and its locks may be those of the service's rows, so a rebuild in edition 2 would not become ready: "+
+	text := fmt.Sprintf("the tables have skipped the kind %q, first at %d:%d, and its locks may be those of the service's rows, so a rebuild would not become ready: "+
 		"if the kind does not concern the service, such as an earlier import, add service.%s; otherwise declare the kind with Apply, and set Options.Version to %d",
 		name, c.Partition, c.ID, ignore, s.nextVersion())
 	if s.version.Record.KindsChecked {
 		s.found.Add(findings.Warning, findings.Kind, name, text)
 	} else {
-		s.found.Rule(findings.Kind, name, errors.New(text))
+		s.found.Refuse(findings.Kind, name, errors.New(text))
 	}
 }

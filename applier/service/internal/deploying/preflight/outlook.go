@@ -53,7 +53,7 @@ func (f *inspection) outlook(ctx context.Context) (old OldInstances, back Rollba
 	if !way.known {
 		back.Until = f.newParts()
 		back.Reason = "the serving release has not recorded what it declares, so it may lack more"
-		if way.command != nil && f.Rules.RememberReleases {
+		if way.command != nil {
 			back.Reason += ", and the command will ask for --force"
 		}
 	} else if f.isNewVersion() {
@@ -118,7 +118,7 @@ func checkLockout(ctx context.Context, f *inspection) error {
 	}
 	text := "other programs' transactions, even those of the serving release, can be the first use of " + strings.Join(parts, ", ")
 	if fills && history.Standing(&f.Terms) == fence.Raising {
-		f.found.Rule(findings.Service, f.Name, fmt.Errorf("%s, and nobody would serve until the new index is filled: add the index in a release of its own", text))
+		f.found.Refuse(findings.Service, f.Name, fmt.Errorf("%s, and nobody would serve until the new index is filled: add the index in a release of its own", text))
 	} else if f.planning {
 		f.found.Add(findings.Warning, findings.Service, f.Name, text+": start enough new instances for the whole load; or raise Version, which leaves the old tables alone")
 	}

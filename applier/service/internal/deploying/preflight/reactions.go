@@ -24,7 +24,7 @@ func checkSchedules(_ context.Context, f *inspection) error {
 			continue
 		}
 		if err := r.Calendar.Check(); err != nil {
-			f.found.Rule(findings.Reaction, r.Name, fmt.Errorf("the reaction %s has the schedule %.100q: %w", r.Name, r.Calendar.Expression, err))
+			f.found.Refuse(findings.Reaction, r.Name, fmt.Errorf("the reaction %s has the schedule %.100q: %w", r.Name, r.Calendar.Expression, err))
 		}
 	}
 	return nil
@@ -32,9 +32,6 @@ func checkSchedules(_ context.Context, f *inspection) error {
 
 // checkRecordedReactions compares the reactions with those that the log has recorded.
 func checkRecordedReactions(ctx context.Context, f *inspection) error {
-	if len(f.Reactions) == 0 && !f.Rules.RefuseRisks && !f.planning {
-		return nil
-	}
 	err := f.soon(ctx, func(ctx context.Context) error { return compareReactions(ctx, f) })
 	if errors.Is(f.found.Err(), records.ErrForeign) { // tables with lost transactions point to IDs that the log has used again
 		return checkSite(ctx, f)
@@ -73,9 +70,6 @@ func compareReactions(ctx context.Context, f *inspection) error {
 			return err
 		}
 	}
-	if !f.Rules.RefuseRisks && f.patient && !f.planning { // a takeover does not wait for warnings
-		return nil
-	}
 	if err := release.CheckNames(ctx, first); err != nil || !f.planning {
 		return err
 	}
@@ -99,7 +93,7 @@ func reactionIndex(ctx context.Context, f *inspection) (*survey.Version, *record
 
 func reactionsOfRelease(f *inspection, tables *survey.Version, history *fence.History) *reactioncheck.Release {
 	release := &reactioncheck.Release{
-		Ignored: f.Program.Ignored, StableKeys: f.StableEffectKeys, Found: f.found, Rebuilds: tables != f.own,
+		Ignored: f.Program.Ignored, Found: f.found, Rebuilds: tables != f.own,
 		TakesOver: history.Standing(&f.Terms) == fence.Raising, Original: tables.Record.OriginalReactions,
 	}
 	release.Dropped = tables.Record.Releases.Ignores
@@ -109,7 +103,7 @@ func reactionsOfRelease(f *inspection, tables *survey.Version, history *fence.Hi
 		}
 		return f.Decoding.KindName(h)
 	}
-	release.Served = f.Rules.RememberReleases && f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
+	release.Served = f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
 	release.NewKind = tables.Record.Format > 0 && slices.ContainsFunc(f.Program.Kinds, func(k *model.Kind) bool {
 		return tables.Record.Kinds[k.Header] == nil && f.own.Record.Kinds[k.Header] == nil
 	})
@@ -121,22 +115,20 @@ func reactionsOfRelease(f *inspection, tables *survey.Version, history *fence.Hi
 	return release
 }
 
-// recheckReactions compares the reactions with the log again before a takeover, and in edition 2 before new
+// recheckReactions compares the reactions with the log again before a takeover, and before new
 // reactions begin. Open may not have finished, and another release may have recorded reactions since.
 func recheckReactions(ctx context.Context, c *openInstance) error {
 	switch {
 	case c.Reactor == nil:
 		return nil
-	case c.Rules.BeginWhenServing && c.TakesOver:
+	case c.TakesOver:
 		if err := c.Reactor.PrepareStableKeys(ctx); err != nil {
 			return err
 		}
-	case c.Rules.BeginWhenServing:
+	default:
 		if hasNew, err := c.Reactor.HasNew(ctx); err != nil || !hasNew {
 			return err
 		}
-	case !c.TakesOver:
-		return nil
 	}
 
 	return c.repeat(ctx, check{stored: checkRecordedReactions})

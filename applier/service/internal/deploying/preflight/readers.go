@@ -42,7 +42,7 @@ func checkReaders(ctx context.Context, f *inspection) error {
 		f.found.Add(findings.Unchecked, findings.Service, f.Name, "the views of SQL readers: "+err.Error())
 	}
 	for _, name := range slices.Sorted(maps.Keys(broken)) {
-		f.found.Rule(findings.Table, name, fmt.Errorf("version %d changes the fixed name %s: %w", f.own.Number, name, broken[name]))
+		f.found.Refuse(findings.Table, name, fmt.Errorf("version %d changes the fixed name %s: %w", f.own.Number, name, broken[name]))
 	}
 	f.found.Will(findings.Alter, findings.Service, f.Name, fmt.Sprintf("the fixed names with the prefix %s show version %d from its takeover on", prefix, f.own.Number))
 	return context.Cause(ctx)

@@ -28,7 +28,6 @@ type reportCheck struct {
 func checkReports(ctx context.Context, f *inspection) (err error) {
 	c := &reportCheck{inspection: f}
 	c.site = &report.Site{Service: f.Name, Program: f.Program, Dialect: f.Dialect, ReaderPrefix: f.ReaderPrefix}
-	c.site.Totals = f.Rules.RollupTotals
 	c.was, err = c.site.Published(ctx, cmp.Or(f.serving, f.own).DB)
 	if err != nil || len(c.was)+len(f.Program.Reports) == 0 {
 		return err
@@ -178,7 +177,7 @@ func (c *reportCheck) checkReaders(ctx context.Context) (err error) {
 	case c.own.Record.Releases.Contains(c.Metadata.Release(c.Terms)): // a rollback must be able to start
 		c.found.Add(findings.Warning, findings.Report, "", readerBreaks(err).Error())
 	default:
-		c.found.Rule(findings.Report, "", readerBreaks(err))
+		c.found.Refuse(findings.Report, "", readerBreaks(err))
 	}
 	return nil
 }

@@ -17,18 +17,18 @@ import (
 func checkNullTypes(_ context.Context, f *inspection) error {
 	for _, t := range f.Program.Tables {
 		for _, text := range t.Rows.Warnings {
-			f.found.Rule(findings.Table, t.Name, fmt.Errorf("table %s: %s", t.Name, text))
+			f.found.Refuse(findings.Table, t.Name, fmt.Errorf("table %s: %s", t.Name, text))
 		}
 	}
 	return nil
 }
 
 // checkServerZone reports own SQL whose dates depend on a setting of the PostgreSQL server. A rebuild on
-// another server would give other rows. In edition 1, checkSessionZone warns at the start.
+// another server would give other rows.
 func checkServerZone(ctx context.Context, f *inspection) error {
 	hasSQL := f.Program.HasOwnSQL()
 	db := cmp.Or(f.own.DB, f.pools[1])
-	if f.Dialect != sqldialect.PostgreSQL || !hasSQL || db == nil || !f.Rules.RefuseRisks && !f.planning {
+	if f.Dialect != sqldialect.PostgreSQL || !hasSQL || db == nil {
 		return nil
 	}
 	const query = `SELECT setting, source IN ('client', 'session') OR ` + SessionIsUTC + ` FROM pg_settings WHERE name = 'TimeZone'`
@@ -38,7 +38,7 @@ func checkServerZone(ctx context.Context, f *inspection) error {
 		return fmt.Errorf("read the time zone of PostgreSQL: %w", err)
 	}
 	if !chosen {
-		f.found.Rule(findings.Service, f.Name, fmt.Errorf("the service's own SQL takes dates in the PostgreSQL server's time zone %s, so another server would give other rows: "+
+		f.found.Refuse(findings.Service, f.Name, fmt.Errorf("the service's own SQL takes dates in the PostgreSQL server's time zone %s, so another server would give other rows: "+
 			"add timezone=UTC to the address, or timezone=%[1]s if the tables rely on that zone", zone))
 	}
 	return nil
@@ -46,7 +46,7 @@ func checkServerZone(ctx context.Context, f *inspection) error {
 
 // checkObserved passes the patterns of routes on to a new version. For a plan, it lists what only requests show.
 func checkObserved(ctx context.Context, f *inspection) error {
-	if f.planning && f.Rules.RefuseSecrets {
+	if f.planning {
 		f.found.Add(findings.Unchecked, findings.Route, "", "a plan sees no routes: the start refuses a request with an untagged secret, before the takeover")
 	}
 	if f.serving == nil {
@@ -57,9 +57,9 @@ func checkObserved(ctx context.Context, f *inspection) error {
 	if !f.planning {
 		return nil
 	}
-	if !observed.KindsChecked { // edition 1 has started last
+	if !observed.KindsChecked { // an earlier release of Waltz has started last, and has only warned
 		for _, message := range slices.Sorted(maps.Keys(observed.Violations)) {
-			text := fmt.Sprintf("unless it was corrected since %s, this fails in edition 2: %s", observed.Violations[message], message)
+			text := fmt.Sprintf("unless it was corrected since %s, this fails now: %s", observed.Violations[message], message)
 			f.found.Add(findings.Warning, findings.Function, "", text)
 		}
 	}

@@ -41,7 +41,7 @@ func (c *Start) BeforeServing(ctx context.Context, in Instance) error {
 
 	open := &openInstance{c, in}
 	for _, one := range checksFor(now) {
-		if err := open.run(ctx, one); err != nil {
+		if err := one.running(ctx, open); err != nil {
 			return err
 		}
 	}
@@ -93,7 +93,7 @@ func checkSnapshots(ctx context.Context, c *openInstance) error {
 // transaction, which no earlier release can apply either.
 func checkWritable(ctx context.Context, c *openInstance) error {
 	d := c.Tables.Dialect
-	if !c.Rules.CheckPrivileges || d == sqldialect.SQLite || !c.Tables.HasAside() {
+	if d == sqldialect.SQLite || !c.Tables.HasAside() {
 		return nil
 	}
 

@@ -55,41 +55,28 @@ func checkSite(ctx context.Context, f *inspection) error {
 	return nil
 }
 
-// checkMigrations reports whether the applier's tables are those of this release of Waltz.
-func (f *inspection) checkMigrations(ctx context.Context) (current bool, _ error) {
+// checkMigrations reports whether this release of Waltz can read the applier's tables.
+func (f *inspection) checkMigrations(ctx context.Context) (readable bool, _ error) {
 	if f.own.DB == nil {
 		return false, nil
 	}
-	services, err := f.own.Catalog().Readable(ctx, migrations.ServicesVersionTable)
+	migrator, err := migrations.New(f.own.DB, migrations.Dialect(f.Dialect.ID()), migrations.Options{})
 	if err != nil {
 		return false, err
 	}
-	sets := []migrations.Options{{}}
-	if services {
-		sets = append(sets, migrations.Options{Services: true})
+
+	err = migrator.Check(ctx)
+	differs, is := errors.AsType[*migrations.SchemaError](err)
+	switch {
+	case !is:
+		return err == nil, err
+	case differs.Database > differs.Known, !f.MayMigrate():
+		f.found.Refuse(findings.Service, f.Name, err)
+	case f.own.Opened():
+		f.found.Will(findings.Alter, findings.Service, f.Name, "Waltz's own tables are migrated")
 	}
-	current = true
-	for _, set := range sets {
-		migrator, err := migrations.New(f.own.DB, migrations.Dialect(f.Dialect.ID()), set)
-		if err != nil {
-			return false, err
-		}
-		err = migrator.Check(ctx)
-		differs, is := errors.AsType[*migrations.SchemaError](err)
-		switch {
-		case err == nil:
-			continue
-		case !is:
-			return false, err
-		case differs.Database > differs.Known, !set.Services && !f.MayMigrate():
-			f.found.Refuse(findings.Service, f.Name, err)
-		case f.own.Opened():
-			f.found.Will(findings.Alter, findings.Service, f.Name, "Waltz's own tables are migrated")
-		}
-		current = false
-		f.needsOwner = true
-	}
-	return current, nil
+	f.needsOwner = true
+	return differs.Database >= migrations.Inspectable && differs.Database < differs.Known, nil
 }
 
 // checkRowSecurity refuses a user from whom PostgreSQL may hide rows. All other checks would take them for missing.

@@ -5,12 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
-	"github.com/waltz-log/waltz/internal/base/xslices"
-	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -66,7 +63,6 @@ func (c *Start) runAll(ctx context.Context, f *inspection) (err error) {
 	}
 
 	c.warn(f.found)
-	c.adviseEdition(f.found)
 	return nil
 }
 
@@ -96,46 +92,6 @@ func (c *Start) warn(found *findings.List) {
 			c.Logger.Risk(one.Text)
 		}
 	}
-}
-
-// adviseEdition logs, in one line, what edition 2 would change for a program of edition 1.
-func (c *Start) adviseEdition(found *findings.List) {
-	if c.Rules.Latest() || c.Migrating {
-		return
-	}
-
-	changes := []string{"a decision fails if it appends after a read without a lock"}
-	if len(c.Program.Tables) > 0 {
-		changes = append(changes, "an edited function is refused")
-	}
-	if !c.Decoding.BlockUnknownKinds {
-		changes = append(changes, "unknown kinds block the rows that they lock")
-	}
-	if !c.StableEffectKeys && slices.ContainsFunc(c.Reactions, func(r Reaction) bool { return r.Effect }) {
-		changes = append(changes, "effects keep their idempotency keys after a restore")
-	}
-	if len(c.Reactions) > 0 {
-		changes = append(changes, "new reactions begin at the takeover", "reactions wait after a restore")
-	}
-	if len(c.Program.Reports) > 0 {
-		changes = append(changes, "reports over HTTP have the types of the tables' columns")
-	}
-	if slices.ContainsFunc(c.Program.Reports, func(r *model.Report) bool { return plain.WithRollup(r.Query.SQL()) }) {
-		changes = append(changes, "on MySQL 9, WITH ROLLUP has its grand total over no rows")
-	}
-
-	details := []any{"would_change", strings.Join(changes, "; ")}
-	var refused []string
-	for _, one := range found.All {
-		if one.Edition > 0 {
-			refused = xslices.AppendNew(refused, string(one.Part)+" "+one.Name)
-		}
-	}
-	if len(refused) > 0 {
-		details = append(details, "would_refuse", strings.Join(refused, ", "))
-	}
-
-	c.Logger.Info("the service has edition 1: for the safe defaults, set Edition: 2 in its options, and run its plan", details...)
 }
 
 // CheckDeployed returns an error unless a candidate is the release that has last become active. So its start

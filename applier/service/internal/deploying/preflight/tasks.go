@@ -34,14 +34,9 @@ func checkRestore(ctx context.Context, f *inspection) error {
 			hold.NoteNew(r.Source)
 		}
 	}
-	switch {
-	case err != nil || !hold.Applies():
-	case f.Rules.HoldRestored:
+	if err == nil && hold.Applies() {
 		f.found.Add(findings.Warning, findings.Service, f.Name, "the log was restored, so the reactions are held. Unless this is a trial, start the service, "+
 			"compare the open tasks with what providers have done, and run: "+records.ResumeCommand)
-	case !f.HoldReactions:
-		f.found.Add(findings.Warning, findings.Service, f.Name, "the log was restored, and its open tasks will run at once, although providers may have done them: "+
-			"set Options.Edition to 2, so that they wait for waltz resume")
 	}
 	return err
 }

@@ -50,14 +50,13 @@ type Declared struct {
 
 // Release is what the checks need to know about a release.
 type Release struct {
-	Reactions  []Declared
-	Ignored    map[waltz.Header]bool
-	StableKeys bool
-	TakesOver  bool     // it will raise the fence
-	Rebuilds   bool     // the index is that of an earlier version
-	NewKind    bool     // it has a kind that the tables of [Source.Index] have never known
-	Original   []string // the reactions that every release of the service has had
-	Served     bool     // it has served in edition 2
+	Reactions []Declared
+	Ignored   map[waltz.Header]bool
+	TakesOver bool     // it will raise the fence
+	Rebuilds  bool     // the index is that of an earlier version
+	NewKind   bool     // it has a kind that the tables of [Source.Index] have never known
+	Original  []string // the reactions that every release of the service has had
+	Served    bool     // it has served before
 	// Dropped reports whether the last release that has served ignores a reaction, too.
 	Dropped  func(name string) bool
 	KindName func(waltz.Header) string // may return ""
@@ -125,7 +124,7 @@ func (r *Release) checkMissing(ctx context.Context, in *Recorded, name string) e
 	if earlier {
 		r.Found.Add(findings.Warning, findings.Reaction, name, Missing(name))
 	} else {
-		r.Found.Rule(findings.Reaction, name, errors.New(Missing(name)))
+		r.Found.Refuse(findings.Reaction, name, errors.New(Missing(name)))
 	}
 	return nil
 }
@@ -175,7 +174,7 @@ func (r *Release) checkRenamed(ctx context.Context, in *Recorded, ignored string
 			return err
 		}
 		if claim.MadeBy(in.Service, in.lane(ignored)) && d.mayContinue(claim) {
-			r.Found.Rule(findings.Reaction, d.Name, fmt.Errorf("the new reaction %s has the causes of %s, which Ignore drops: renaming a reaction loses its open tasks, "+
+			r.Found.Refuse(findings.Reaction, d.Name, fmt.Errorf("the new reaction %s has the causes of %s, which Ignore drops: renaming a reaction loses its open tasks, "+
 				"and can do its work twice. Keep the name %[2]s, also with another function, index or schedule, and remove the Ignore; or, if %[1]s is not to continue that work, add .FromNowOn() to it",
 				d.Name, ignored))
 		}

@@ -40,9 +40,6 @@ func (r *Release) Describe(ctx context.Context, in *Recorded, now time.Time) err
 				return err
 			}
 		}
-		if d.Effect && !r.StableKeys && (claim == nil || claim.Stable == nil) {
-			r.tell(findings.Warning, d.Name, "is an effect without stable keys, so a restore of the log can repeat it with another key: set Options.Edition to 2")
-		}
 	}
 	for _, name := range r.undeclared(in) {
 		if r.ignores(name) && r.Dropped(name) {
@@ -66,10 +63,7 @@ func (r *Release) tell(level findings.Level, name, format string, args ...any) {
 
 // beginning says from when new reactions and schedules apply.
 func (r *Release) beginning() string {
-	switch {
-	case !r.Found.Rules.BeginWhenServing:
-		return "when the first instance is opened, even if the release never serves"
-	case r.TakesOver:
+	if r.TakesOver {
 		return "at the takeover"
 	}
 	return "when the first instance serves"
@@ -93,7 +87,7 @@ func (r *Release) describeKept(d *Declared, in *Recorded, open openTasks) {
 	if pace := claim.Pace; pace.LeaseMS > 0 && pace.DelayMS != d.Delay.Milliseconds() {
 		r.tell(findings.Change, d.Name, "changes its delay from %v to %v, also for its open tasks", time.Duration(pace.DelayMS)*time.Millisecond, d.Delay)
 	}
-	if r.StableKeys && claim.Stable == nil && d.Subscription == nil {
+	if claim.Stable == nil && d.Subscription == nil {
 		r.tell(findings.Change, d.Name, "switches to stable keys %s. Open tasks keep their keys, and the switch stays after a rollback", r.beginning())
 	}
 	if open.unattended {

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
-	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -291,7 +290,7 @@ func (a *admission) gained(k *Declared, gained []Subject) {
 		}
 		if a.Migrated && !k.FromNowOn {
 			a.object(false, "the kind %q now changes the %s: if that reads a new table, fill it with what the earlier transactions would have written; then declare the kind with FromNowOn", k.Name, s.ID())
-			a.warnings[len(a.warnings)-1].Edition = edition.Second
+			a.warnings[len(a.warnings)-1].Level = findings.Refusal
 		}
 	}
 }

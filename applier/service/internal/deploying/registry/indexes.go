@@ -67,15 +67,6 @@ func (r *Record) SetProgress(name string, p Progress) {
 	}
 }
 
-// ExpectNotice records what an instance would store at the fence's first record, which admits it. An
-// earlier release then stores nothing, and does not erase the progress.
-func (r *Record) ExpectNotice(kind waltz.Header) {
-	if r.Kinds[kind] == nil {
-		r.Kinds[kind] = &Kind{State: skipped}
-	}
-	r.Admitted = max(r.Admitted, 1)
-}
-
 // Complete reports whether every row has its entry in an index.
 func (r *Record) Complete(ix Index) (complete bool) {
 	id := ix.id()

@@ -18,10 +18,10 @@ var ErrBusy = errors.New("the deploy metadata is busy")
 type Observed struct {
 	// Patterns are the routes with wildcards, as idempotency keys contain them.
 	Patterns []string `json:"patterns,omitempty"`
-	// Violations has the message of each rule of edition 2 that a decision has broken, with the last date
-	// on which an instance has reported it.
+	// Violations has the message of each rule that a decision has broken, with the last date. Only earlier releases
+	// of Waltz have written it, because they let such a decision commit.
 	Violations map[string]string `json:"violations,omitempty"`
-	// KindsChecked means that a start in edition 2 has found no skipped kind that would block a rebuild.
+	// KindsChecked means that a start has found no skipped kind that would block a rebuild.
 	KindsChecked bool `json:"kinds_checked,omitempty"`
 	// HasPeers means that another service or database has published its declarations on the log.
 	HasPeers bool `json:"has_peers,omitempty"`
@@ -43,16 +43,6 @@ func (o *Observed) Equal(other *Observed) bool { return bytes.Equal(o.marshal(),
 func (o *Observed) marshal() []byte {
 	text, _ := json.Marshal(o) // its types can't fail
 	return text
-}
-
-// violationsMax keeps the record small, because each batch reads it.
-const violationsMax = 16
-
-// AddViolation records a broken rule, if there is room.
-func (o *Observed) AddViolation(message, date string) {
-	if len(o.Violations) < violationsMax || o.Violations[message] != "" {
-		put(&o.Violations, message, date)
-	}
 }
 
 // AddPatterns records the patterns that are new.

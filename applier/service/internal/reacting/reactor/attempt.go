@@ -102,6 +102,9 @@ func (l *lane) start(ctx context.Context, t *task) {
 	a := &Attempt{Task: l.identity(t), Cause: t.cause, Number: t.attempts + 1, Discard: t.discard, l: l, task: t, round: t.round, ctx: ctx}
 	a.claim = l.claim.Number
 	a.stable = l.claim.Stable
+	if l.Subscription != nil {
+		a.stable = l.claim.StableMessages
+	}
 	a.offered = t.offered
 	a.MayHaveRun = t.tried || t.round > 0 || t.cause.ID <= l.touched
 	t.tried = true

@@ -20,17 +20,14 @@ type copyGuard struct {
 func newCopyGuard(r *Reactor) *copyGuard {
 	losses, _ := r.Log.Losses()
 	g := &copyGuard{r: r, keeper: identity.Of(r.Log), earlier: len(losses)}
-	g.witness = identity.Witness{Policy: identity.Warn, Intact: g.intact, Notify: g.notify}
-	if r.HoldRestored {
-		g.witness.Policy = identity.Hold
-	}
+	g.witness = identity.Witness{Policy: identity.Hold, Intact: g.intact, Notify: g.notify}
 	return g
 }
 
 // admit returns an error unless an attempt may begin. A pause alone could come too late, because the
 // database can be replaced at any time.
 func (g *copyGuard) admit(ctx context.Context) error {
-	if g.keeper == nil || !g.r.HoldRestored {
+	if g.keeper == nil {
 		return nil
 	}
 
@@ -63,15 +60,9 @@ func (g *copyGuard) notify(v identity.Verdict) {
 		r.Logger.Info("the database is production now")
 		g.warning.last.Store(0)
 	}
-	r.pause.set(byCopy, v.Unconfirmed() && r.HoldRestored)
+	r.pause.set(byCopy, v.Unconfirmed())
 
 	if v.Unconfirmed() && g.warning.due() {
-		report := r.Logger.Error
-		result := "so no effect, timer or follow-up runs. "
-		if !r.HoldRestored {
-			report = r.Logger.Warn
-			result = "and only Options.Edition 2 would hold its reactions. "
-		}
-		report("the database may be a copy, "+result+identity.Advice+" the command", "reason", v.Doubt, "command", reaction.ResumeCommand)
+		r.Logger.Error("the database may be a copy, so no effect, timer or follow-up runs. "+identity.Advice+" the command", "reason", v.Doubt, "command", reaction.ResumeCommand)
 	}
 }

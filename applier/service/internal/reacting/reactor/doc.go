@@ -77,14 +77,14 @@
 // An instance begins there, and asks its view which of the later ones have a key. It takes over only when its view has caught up.
 // So a rebuilt database repeats nothing and loses nothing.
 //
-// With [Options.AwaitServe], an instance appends nothing until it serves, and its decisions wait for the first claims. So a release
+// An instance appends nothing until it serves, and its decisions wait for the first claims. So a release
 // that never serves leaves no trace, and a release that is killed before its claims has decided nothing.
 //
 // A restore cuts each partition at another point, so an outcome may be lost although a claim counts it. On a restored log, follow-ups
 // therefore go over all their causes once more, but for those whose keys have expired. Package expiry
 // says why no task runs twice without its key.
 //
-// Providers remember what a restore has lost. So with [Options.HoldRestored], all lanes wait in a restored log
+// Providers remember what a restore has lost. So all lanes wait in a restored log
 // until an operator's record releases them. [reaction.Hold] has the rule.
 //
 // # A task that ends the process

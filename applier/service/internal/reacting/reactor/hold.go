@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
@@ -28,7 +27,7 @@ func (r *Reactor) learn(change func(*restoreHold)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	change(h)
-	r.pause.set(byRestore, r.HoldRestored && h.state.Applies())
+	r.pause.set(byRestore, h.state.Applies())
 	lost := h.losses.Open() != nil
 	if lost && !r.pause.has(byLoss) {
 		r.Logger.Error("the log has lost transactions, so no effect, timer or follow-up runs: compare the open tasks "+
@@ -128,17 +127,13 @@ func (r *Reactor) warnOfRestore() {
 	r.hold.mu.Lock()
 	applies := r.hold.state.Applies()
 	r.hold.mu.Unlock()
-	switch {
-	case applies && r.HoldRestored:
+	if applies {
 		r.Logger.Error("the log was restored, so no effect, timer or follow-up runs: unless this is a trial, compare the open tasks "+
 			"with what providers have done, and then run the command", "command", reaction.ResumeCommand)
-	case applies && !r.Held && parallel.Closed(r.hold.complete):
-		r.Logger.Warn("the log was restored, and its open tasks run now, although providers may have done them: " +
-			"with Options.Edition 2, reactions wait for the command resume")
 	}
 }
 
-// recordHold lets the operator's tools see a hold. They don't know the program's edition.
+// recordHold lets the operator's tools see a hold.
 func (r *Reactor) recordHold(ctx context.Context) {
 	record := &reaction.Record{Step: reaction.Held, Service: r.Service}
 	for _, p := range r.partitions {

@@ -66,7 +66,7 @@ func (l *lane) mayBeSettled(t *task) bool { return t.serial > l.checked && t.cau
 
 // standbyLease returns how long the lane's owner may be silent while a task is due.
 func (l *lane) standbyLease() time.Duration {
-	if ms := l.claim.Pace.LeaseMS; l.r.OwnersLease && l.claim.Owner != "" && ms > 0 {
+	if ms := l.claim.Pace.LeaseMS; l.claim.Owner != "" && ms > 0 {
 		return time.Duration(ms) * time.Millisecond
 	}
 	return l.r.Lease
@@ -168,6 +168,9 @@ func (l *lane) commit(ctx context.Context, c reaction.Claim) (reaction.Claim, wa
 	}
 	if l.Subscription != nil {
 		c.Pace.Attempts = l.Attempts
+	}
+	if l.maySwitchMessages(&c) && c.Stable != nil {
+		c.StableMessages = &reaction.Stable{Here: true, Log: c.Stable.Log}
 	}
 	if c.Owner == l.r.name {
 		if !l.owned() {

@@ -249,13 +249,7 @@ func (p *partition) start(ctx context.Context, end waltz.ID) error {
 			return err
 		}
 	}
-	if refused != nil || !p.StableKeys || p.number != 0 || slices.Contains(known, reaction.StableMarker) {
-		return refused
-	}
-	marker := reaction.Lane{Service: p.Service, Reaction: reaction.StableMarker}
-	record := &reaction.Record{Step: reaction.Claimed, Service: p.Service, Reaction: marker.Reaction, Claim: &reaction.Claim{}}
-	_, _, err = p.Host.Commit(ctx, 0, marker.ClaimKey(0), record)
-	return err
+	return refused
 }
 
 // startLane gives a lane the claim in the transaction last. With None, it makes the first one.
@@ -280,7 +274,7 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 		l.watchKinds(c.Kinds)
 		c, err = l.recordKinds(ctx, c)
 	}
-	if err == nil && p.StableKeys {
+	if err == nil {
 		c, err = l.stabilize(ctx, c)
 	}
 	if err == nil && l.Anywhere && c.Log != p.Log.LogID() {
@@ -307,14 +301,15 @@ func (p *partition) firstClaim(ctx context.Context, l *lane) (reaction.Claim, er
 	if l.Subscription != nil && l.Subscription.FromBeginning {
 		c.Settled = waltz.None
 	}
-	if p.StableKeys {
-		stable, err := p.switchToStable(ctx)
-		if err != nil {
-			return c, err
-		}
-		c.Stable = &reaction.Stable{After: c.Start, Log: stable.Log} // no task can have run
+	stable, err := p.switchToStable(ctx)
+	if err != nil {
+		return c, err
 	}
-	c, _, err := l.commit(ctx, c)
+	c.Stable = &reaction.Stable{After: c.Start, Log: stable.Log} // no task can have run
+	if l.Subscription != nil {
+		c.StableMessages = &reaction.Stable{After: waltz.None, Log: stable.Log}
+	}
+	c, _, err = l.commit(ctx, c)
 	return c, err
 }
 

@@ -58,7 +58,7 @@ type reasons uint8
 const (
 	byHost     reasons = 1 << iota // Reactor.SetPaused
 	byOption                       // Options.Held
-	byRestore                      // Options.HoldRestored
+	byRestore                      // reaction.Hold
 	byLoss                         // reaction.Losses
 	byCopy                         // copyGuard
 	byOperator                     // reaction.Switch, for one lane

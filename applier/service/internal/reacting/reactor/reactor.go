@@ -75,7 +75,7 @@ type Host interface {
 	StoreFailure(ctx context.Context, t reaction.Task, f *reaction.Failure) error
 }
 
-// Options of a Reactor. All but the switches are required.
+// Options of a Reactor. All but Set, StopMax and Held are required.
 type Options struct {
 	Service   string
 	Log       *waltz.Client
@@ -90,15 +90,7 @@ type Options struct {
 
 	StopMax time.Duration // for running attempts, from the end of the context of [Reactor.Run]; 0: no limit
 
-	// AwaitServe makes the reactions begin at [Reactor.Serve], and not at [New].
-	AwaitServe bool
-	// OwnersLease makes a standby wait for the lease in the owner's claim, and not for Lease.
-	OwnersLease bool
-
-	StableKeys bool // switch all lanes to stable keys at the start
-	Held       bool // stay paused, whatever SetPaused says
-	// HoldRestored pauses the reactions in a restored log, until an operator releases them.
-	HoldRestored bool
+	Held bool // stay paused, whatever SetPaused says
 }
 
 // Reactor runs reactions. All methods may be called concurrently.
@@ -158,9 +150,6 @@ func New(ctx context.Context, o Options) *Reactor {
 	r.hold.missing = len(o.Reactions) * len(o.Set.In(o.Log.Partitions()))
 	r.copies = newCopyGuard(r)
 	r.serving.begun = make(chan struct{})
-	if !o.AwaitServe {
-		r.Serve()
-	}
 	for _, d := range o.Reactions {
 		s := &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency), quotas: newQuotas(d.Subjects)}
 		r.all = append(r.all, s)

@@ -21,7 +21,7 @@ type serving struct {
 	monotonic time.Time
 }
 
-// Serve lets the reactions begin, if [Options.AwaitServe] is set. Only the first call counts.
+// Serve lets the reactions begin. Only the first call counts.
 func (r *Reactor) Serve() {
 	r.serving.once.Do(func() {
 		r.serving.at = r.Now()
@@ -49,13 +49,9 @@ func (p *partition) chooseStart(end waltz.ID) {
 	if p.newAfter != nil {
 		return
 	}
+	p.newAfter = &end
 	takeover := p.Host.Takeover(p.number)
-	switch {
-	case p.openedKnown && !p.AwaitServe:
-		p.newAfter = &p.opened
-	case p.openedKnown && takeover > p.opened: // an earlier record may be that of a release without the reactions
+	if p.openedKnown && takeover > p.opened { // an earlier record may be that of a release without the reactions
 		p.newAfter = &takeover
-	default:
-		p.newAfter = &end
 	}
 }

@@ -1,6 +1,7 @@
 package reactor
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -59,18 +60,25 @@ func (r *Reactor) switchToStable(ctx context.Context) (*reaction.Stable, error) 
 
 // stabilize returns a claim with stable keys, which is c or a later one. The lane keeps its owner.
 func (l *lane) stabilize(ctx context.Context, c reaction.Claim) (reaction.Claim, error) {
-	for c.Stable == nil {
+	for c.Stable == nil || l.maySwitchMessages(&c) {
 		next := c
 		next.Number++
-		var err error
-		if next.Stable, err = l.r.switchToStable(ctx); err != nil {
+		stable, err := l.r.switchToStable(ctx)
+		if err != nil {
 			return c, err
 		}
+		next.Stable = cmp.Or(c.Stable, stable)
 		if c, _, err = l.commit(ctx, next); err != nil {
 			return c, err
 		}
 	}
 	return c, nil
+}
+
+// maySwitchMessages reports whether a subscription lacks stable keys, and no other instance can be delivering it.
+func (l *lane) maySwitchMessages(c *reaction.Claim) bool {
+	nobodyElse := c.Owner == "" || c.Owner == l.r.name || c.Log != l.r.Log.LogID()
+	return l.Subscription != nil && c.StableMessages == nil && nobodyElse
 }
 
 // complete reads the claims before a partial one, until it has the lane's state.
@@ -104,8 +112,8 @@ type Identity struct {
 	Changed bool
 }
 
-// HasIdentity reports whether the cause is after the lane's switch to stable keys.
-func (a *Attempt) HasIdentity() bool { return a.stable != nil && a.ID > a.stable.After }
+// HasIdentity reports whether a transaction is after the lane's switch to stable keys.
+func (a *Attempt) HasIdentity(id waltz.ID) bool { return a.stable != nil && id > a.stable.After }
 
 // Identity follows the chain of reactions back to the transaction that has begun it. It hashes the
 // log's family, the names of the reactions, and the idempotency key of that transaction, or without
@@ -130,7 +138,7 @@ func (a *Attempt) Identity(ctx context.Context) (id Identity, err error) {
 	return id, err
 }
 
-// IdentityOf returns the sum of the identity for any event of a subscription's batch. It needs no switch to stable keys.
+// IdentityOf returns the sum of the identity for any event of a subscription's batch. It also works before the switch to stable keys.
 func (a *Attempt) IdentityOf(ctx context.Context, event *waltz.Committed) (sum [sha256.Size]byte, err error) {
 	family := a.stable
 	if family == nil {

@@ -1,0 +1,113 @@
+-- The kinds of views, heartbeats, the registry of sinks, the tables of services, and the migrated programs.
+-- A database may have some of them already, so this file may be run again.
+-- DDL commits by itself, so this file can't share a transaction.
+-- +goose NO TRANSACTION
+-- +goose Up
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_view_kinds (
+  name    VARCHAR(64) NOT NULL, -- of the view
+  version INTEGER NOT NULL,     -- of the view
+  header  INTEGER NOT NULL,
+  fact    VARCHAR(16) NOT NULL, -- 'handled', 'ignored', 'dropped', 'skipped' or 'excused'
+  detail  TEXT NOT NULL,
+  PRIMARY KEY (name, version, header, fact)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_heartbeats (
+  id       VARCHAR(64) NOT NULL PRIMARY KEY,
+  kind     VARCHAR(32) NOT NULL,
+  name     VARCHAR(255) NOT NULL,
+  version  INTEGER NOT NULL,
+  instance VARCHAR(255) NOT NULL,
+  beat_at  BIGINT NOT NULL, -- Unix time in milliseconds, by the clock of this database
+  state    LONGTEXT NOT NULL -- JSON
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_service_copies (
+  service     VARCHAR(64) NOT NULL,
+  `partition` INTEGER NOT NULL,
+  id          VARCHAR(64) NOT NULL,
+  content     LONGTEXT NOT NULL, -- JSON: a transaction that the service reads at its start
+  PRIMARY KEY (service, `partition`, id)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_sinks (
+  name        varchar(64) NOT NULL, -- of the sink
+  version     int         NOT NULL,
+  fingerprint varchar(64) NOT NULL, -- of the rules
+  tables      text        NOT NULL, -- their names, with spaces between them
+  show_sql    longtext    NOT NULL, -- JSON: the statements that create the SQL views of this version
+  start_marks text        NOT NULL, -- JSON: the high-water marks from which it began
+  shown       int         NOT NULL, -- 1: readers see this version
+  shown_at    bigint      NOT NULL, -- Unix time in milliseconds, or 0 if it was never shown
+  paused      int         NOT NULL,
+  created_at  bigint      NOT NULL, -- Unix time in milliseconds
+  PRIMARY KEY (name, version)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_service_records (
+  service VARCHAR(64) NOT NULL PRIMARY KEY,
+  record  LONGTEXT NOT NULL -- JSON: the deploy metadata
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_service_tables (
+  service   VARCHAR(64) NOT NULL,
+  number    INTEGER NOT NULL, -- its place in Options.Tables, from 0
+  statement LONGTEXT NOT NULL, -- it was executed
+  PRIMARY KEY (service, number)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_service_kinds (
+  service VARCHAR(64) NOT NULL, -- it has Options.Tables
+  kind    VARCHAR(255) NOT NULL, -- it has once declared this kind
+  PRIMARY KEY (service, kind)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_service_names (
+  name    VARCHAR(255) NOT NULL PRIMARY KEY, -- a fixed name for SQL readers
+  service VARCHAR(64) NOT NULL, -- that owns the name
+  shown   INTEGER NOT NULL, -- the Version whose table it shows, or 0
+  pending INTEGER NOT NULL -- the Version of a switch that has not ended, or 0
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_reaction_errors (
+  task      VARCHAR(255) NOT NULL PRIMARY KEY, -- the idempotency key of its outcome
+  failed_at BIGINT NOT NULL, -- Unix time in microseconds
+  attempts  INTEGER NOT NULL,
+  error     TEXT NOT NULL
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
+-- +goose StatementEnd
+
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_programs (
+  version_table VARCHAR(255) NOT NULL PRIMARY KEY -- of a program whose migrations in Go are run
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin;
+-- +goose StatementEnd
+
+-- +goose Down
+DROP TABLE IF EXISTS waltz_programs;
+DROP TABLE IF EXISTS waltz_reaction_errors;
+DROP TABLE IF EXISTS waltz_service_names;
+DROP TABLE IF EXISTS waltz_service_kinds;
+DROP TABLE IF EXISTS waltz_service_tables;
+DROP TABLE IF EXISTS waltz_service_records;
+DROP TABLE IF EXISTS waltz_sinks;
+DROP TABLE IF EXISTS waltz_service_copies;
+DROP TABLE IF EXISTS waltz_heartbeats;
+DROP TABLE IF EXISTS waltz_view_kinds;

@@ -1,6 +1,0 @@
-package server
-
-// Replica is an earlier name of [Storage].
-//
-// Deprecated: Use [Storage].
-type Replica = Storage

@@ -26,7 +26,7 @@ func receive(ctx context.Context, tx sqlite.Tx, r waltz.Record[Delivery]) error 
 // deliver is one run of a program: it opens the view, appends a delivery, and waits until the
 // view has applied it.
 func deliver(ctx context.Context, client *waltz.Client, file string, d Delivery) error {
-	view, err := sqlite.Open(ctx, client, file, applier.Options{Name: "stock", Edition: 2}, applier.On(received, receive))
+	view, err := sqlite.Open(ctx, client, file, applier.Options{Name: "stock"}, applier.On(received, receive))
 	if err != nil {
 		return err
 	}

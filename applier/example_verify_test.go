@@ -51,7 +51,7 @@ func Example_migrateAndVerify() {
 	exitOn(err)
 	defer client.Close()
 
-	options := applier.Options{Name: "meters", Edition: 2, Migrate: applier.MigrateCheck}
+	options := applier.Options{Name: "meters", Migrate: applier.MigrateCheck}
 	handler := applier.On(meterRead, storeReading)
 	view, err := sqlite.Open(ctx, client, file, options, handler)
 	exitOn(err)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -16,6 +18,8 @@ import (
 // memory is a simple model of a database. Rows and effects are in maps, and an SQL
 // transaction is a copy.
 type memory struct {
+	driver.Marks // nil: these tests need only the methods below
+
 	mu      sync.Mutex
 	rows    map[waltz.Partition]driver.Row
 	letters map[waltz.Partition][]Letter // open, ascending
@@ -69,7 +73,7 @@ func (t *memoryTx) apply(id waltz.ID, poison bool) error {
 	return nil
 }
 
-func (m *memory) Load(_ context.Context, v driver.Identity, partitions int) ([]driver.Row, error) {
+func (m *memory) Load(_ context.Context, v driver.Identity, partitions int, _ []waltz.Partition) ([]driver.Row, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var rows []driver.Row
@@ -170,7 +174,7 @@ func (m *memory) Snapshot(ctx context.Context, r driver.Ref, key string, read fu
 	return read(ctx, &m.state, at)
 }
 
-func (m *memory) EachKey(_ context.Context, r driver.Ref, each func(string)) error {
+func (m *memory) EachKey(_ context.Context, r driver.Ref, _ waltz.ID, each func(string)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for key := range m.state.keys[r.Partition] {
@@ -262,4 +266,20 @@ func (m *memory) Fault(err error) (Fault, bool) {
 	return Fault{Class: ClassData, Code: "memory"}, errors.Is(err, errMemory)
 }
 
-func (m *memory) Close() error { return nil }
+func (m *memory) ReadView(ctx context.Context, _ driver.Identity, known []driver.Row) (rows []driver.Row, _ error) {
+	for _, k := range known {
+		row, _ := m.Read(ctx, k.Ref)
+		rows = append(rows, row)
+	}
+	return rows, nil
+}
+
+func (m *memory) Discards(context.Context, string) ([]Letter, error)           { return nil, nil }
+func (m *memory) LoadingDump(context.Context) (bool, error)                    { return false, nil }
+func (m *memory) LogHas(context.Context, driver.Row) (bool, error)             { return false, nil }
+func (m *memory) Invalidate(context.Context, driver.Ref, string, bool) error   { return nil }
+func (m *memory) ReadState(context.Context, func(viewstate.Store) error) error { return nil }
+func (m *memory) EditState(context.Context, func(viewstate.Store) error) error { return nil }
+func (m *memory) SkipStatement(viewstate.View, viewstate.KindFacts) string     { return "" }
+func (m *memory) StartHeartbeat(heartbeat.Options) func(error)                 { return func(error) {} }
+func (m *memory) Close() error                                                 { return nil }

@@ -21,7 +21,7 @@ var (
 	refunded = waltz.NewKind[payment]("refunded")
 )
 
-func TestEditionTwoWaitsBeforeAnUnknownKindWithLocks(t *testing.T) {
+func TestAViewWaitsBeforeAnUnknownKindWithLocks(t *testing.T) {
 	refund := waltz.Transaction{Header: refunded.Header, Data: []byte(`{"amount":5}`), Locks: []waltz.Lock{waltz.LockName("account").ID(1).Append()}}
 
 	status, applied := applyBetweenPayments(t, Options{}, onPaid(), refund)
@@ -31,7 +31,7 @@ func TestEditionTwoWaitsBeforeAnUnknownKindWithLocks(t *testing.T) {
 	require.ErrorIs(t, status.Err, ErrOutdated)
 }
 
-func TestEditionTwoSkipsAKindThatIsIgnoredOrHasNoLocks(t *testing.T) {
+func TestAViewSkipsAKindThatIsIgnoredOrHasNoLocks(t *testing.T) {
 	refund := waltz.Transaction{Header: refunded.Header, Data: []byte(`{"amount":5}`)}
 	_, applied := applyBetweenPayments(t, Options{}, onPaid(), refund)
 	require.Equal(t, []waltz.ID{0, 2}, applied)
@@ -41,7 +41,7 @@ func TestEditionTwoSkipsAKindThatIsIgnoredOrHasNoLocks(t *testing.T) {
 	require.Equal(t, []waltz.ID{0, 2}, applied)
 }
 
-func TestEditionTwoWaitsBeforeAnUnknownFieldUnlessItIsIgnored(t *testing.T) {
+func TestAViewWaitsBeforeAnUnknownFieldUnlessItIsIgnored(t *testing.T) {
 	discounted := waltz.Transaction{Header: paid.Header, Data: []byte(`{"amount":5,"discount":1}`)}
 
 	status, applied := applyBetweenPayments(t, Options{}, onPaid(), discounted)
@@ -57,7 +57,7 @@ func onPaid() Handler[*memoryTx] {
 	return On(paid, func(_ context.Context, tx *memoryTx, r waltz.Record[payment]) error { return tx.apply(r.ID, false) })
 }
 
-// applyBetweenPayments runs a view with edition 2 on a log that has a payment, a given transaction, and another
+// applyBetweenPayments runs a view on a log that has a payment, a given transaction, and another
 // payment. It returns when the view waits, or has reached the end.
 func applyBetweenPayments(t *testing.T, o Options, h Handler[*memoryTx], between waltz.Transaction) (status PartitionStatus, applied []waltz.ID) {
 	t.Helper()
@@ -69,7 +69,6 @@ func applyBetweenPayments(t *testing.T, o Options, h Handler[*memoryTx], between
 
 	db := newMemory()
 	o.Name = "payments"
-	o.Edition = 2
 	o.Internal.LettersEvery = 10 * time.Millisecond // a wait is reported after this time
 	a, err := Open(t.Context(), FromClient(log.Client()), db, o, h)
 	require.NoError(t, err)

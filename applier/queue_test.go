@@ -19,7 +19,7 @@ func TestSkippedAndDiscardedDataFillsTheQueue(t *testing.T) {
 		discards[id] = c
 	}
 
-	for _, rules := range []reading{{strict: true, remembers: true}, {strict: true}, {discards: discards}} {
+	for _, rules := range []reading{{strict: true}, {discards: discards}} {
 		o, err := Options{Name: "view", BatchBytesMax: 10_000}.filled()
 		require.NoError(t, err)
 

@@ -29,7 +29,7 @@ func TestAMigrationThatWouldLoseItsLockOfTheMarksIsRefusedBesideAView(t *testing
 	}
 
 	require.NoError(t, migrate("2_old.sql", noTransaction+up+fill), "a new database has no applier to hold off")
-	view, err := mysql.Open(t.Context(), waltztest.New(t, 1).Client(), address, applier.Options{Name: "shop", Edition: 2})
+	view, err := mysql.Open(t.Context(), waltztest.New(t, 1).Client(), address, applier.Options{Name: "shop"})
 	require.NoError(t, err)
 	defer view.Close()
 	require.NoError(t, program.Up(t.Context(), db), "the file has run")

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"log/slog"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -68,53 +69,51 @@ func (p *prices) start() (price int) {
 	return price
 }
 
-func TestAMigrationInGoRunsOrStopsTheFilesAfterIt(t *testing.T) {
+// leaveOut returns what Up says of a database in which an earlier release has left out a migration in Go.
+func (p *prices) leaveOut(file string) error {
+	goose.ResetGlobalMigrations()
+	require.Equal(p.t, 6, p.start())
+	_, err := p.db.ExecContext(p.t.Context(), "DELETE FROM waltz_programs")
+	require.NoError(p.t, err)
+
+	p.register(file)
+	return p.Up(p.t.Context(), p.db)
+}
+
+func TestAMigrationInGoThatWasLeftOutRunsOnlyOnRequest(t *testing.T) {
+	p := newPrices(t, migrations.SQLite)
+
+	require.ErrorContains(t, p.leaveOut("4_cents.go"), "lacks the migration 4_cents.go")
+	require.ErrorContains(t, p.Up(t.Context(), p.db), "migrations.RunRegistered")
+	require.ErrorIs(t, p.Check(t.Context(), p.db), migrations.ErrPending)
+
+	p.GoMigrations = migrations.RunRegistered
+	require.Equal(t, 600, p.start())
+}
+
+func TestAMigrationInGoThatWasDoneByHandIsSkippedAsTheErrorSays(t *testing.T) {
+	for _, file := range []string{"2_cents.go", "4_cents.go"} {
+		p := newPrices(t, migrations.SQLite)
+		statement := regexp.MustCompile(`"(INSERT.*)"`).FindStringSubmatch(p.leaveOut(file).Error())[1]
+
+		_, err := p.db.ExecContext(t.Context(), statement)
+
+		require.NoError(t, err)
+		require.Equal(t, 6, p.start())
+	}
+}
+
+func TestMigrationsInGoRunInTheOrderOfTheirVersions(t *testing.T) {
 	for name, d := range map[string]migrations.Dialect{"sqlite": migrations.SQLite, "postgresql": migrations.Postgres, "mariadb": migrations.MySQL} {
 		t.Run(name, func(t *testing.T) {
 			p := newPrices(t, d)
 			p.register("2_cents.go")
-
-			for range 2 {
-				require.ErrorContains(t, p.Up(t.Context(), p.db), "2_cents.go")
-			}
-			require.ErrorIs(t, p.Check(t.Context(), p.db), migrations.ErrPending)
-
-			p.GoMigrations = migrations.RunRegistered
 			require.Equal(t, 501, p.start())
 
-			p.GoMigrations = migrations.WarnOfRegistered
-			require.Equal(t, 501, p.start())
-			require.Empty(t, p.output.String(), "the database has the migration")
+			p.register("4_last.go")
+			require.ErrorContains(t, p.Check(t.Context(), p.db), "4_last.go has not run")
+			require.Equal(t, 50100, p.start())
 		})
-	}
-}
-
-func TestADatabaseThatHasPassedAMigrationInGoKeepsStarting(t *testing.T) {
-	p := newPrices(t, migrations.SQLite)
-	require.Equal(t, 6, p.start())
-	p.register("2_cents.go")
-	p.Files.(fstest.MapFS)["4_more.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\nUPDATE items SET price = price + 1;\n")}
-
-	require.Equal(t, 7, p.start())
-	require.Regexp(t, "has passed a migration in Go.*2_cents.go", p.output.String())
-
-	p.register("5_cents.go")
-	p.GoMigrations = migrations.RunRegistered
-	require.ErrorContains(t, p.Check(t.Context(), p.db), "5_cents.go has not run")
-	require.Equal(t, 700, p.start())
-}
-
-func TestAMigrationInGoThatFillsNoGapIsOnlyNamed(t *testing.T) {
-	for _, file := range []string{"4_last.go", "3_of_another_program.go"} {
-		p := newPrices(t, migrations.SQLite)
-		p.register(file)
-
-		require.Equal(t, 6, p.start())
-
-		require.Regexp(t, "left out.*"+file, p.output.String())
-		p.output.Reset()
-		require.NoError(t, p.Check(t.Context(), p.db))
-		require.Regexp(t, "left out.*"+file, p.output.String(), "an instance may only check")
 	}
 }
 

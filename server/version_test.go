@@ -41,30 +41,16 @@ func TestReasonsFitTheClientsVersion(t *testing.T) {
 	}
 }
 
-// The hint and the header of a stream go only to clients that know them.
-func TestChainsFitTheClientsVersion(t *testing.T) {
-	for told, chains := range map[string]bool{"2": false, "3": true} {
-		b := start(t, 1, nil).ready()
-		conn := dial(t, b.listener) // it tells no version by itself
-		defer func() { require.NoError(t, conn.Close()) }()
-		ctx := metadata.AppendToOutgoingContext(b.ctx, version.Header, told)
-		send := func(request uint64, hwm int64) (*clientpb.AppendResponse, int) {
-			stream, err := clientpb.NewWaltzClient(conn).Append(ctx)
-			require.NoError(t, err)
-			require.NoError(t, stream.Send(&clientpb.AppendRequest{Transactions: []*clientpb.Transaction{
-				{RequestIdLo: request, ClientHighWaterMark: hwm, SentHighWaterMark: hwm, WriteLocks: []uint64{7}},
-			}}))
-			answer, err := stream.Recv()
-			require.NoError(t, err)
-			return answer, version.OfStream(stream)
-		}
-		send(1, -1)
-		lost, protocol := send(2, -1)
-		require.Equal(t, clientpb.Reason_REASON_LOCK_CONFLICT, lost.GetRefused()[0].GetReason())
-		require.Equal(t, chains, protocol >= version.Chains)
-		won, _ := send(3, 0)
-		require.Equal(t, chains, won.GetCommitted()[0].GetContended())
-	}
+func TestAClientOfAnOlderProtocolIsToldTheWay(t *testing.T) {
+	b := start(t, 1, nil).ready()
+	conn := dial(t, b.listener) // it tells no version by itself
+	defer func() { require.NoError(t, conn.Close()) }()
+
+	stream, err := clientpb.NewWaltzClient(conn).Append(metadata.AppendToOutgoingContext(b.ctx, version.Header, "4"))
+	require.NoError(t, err)
+	_, err = stream.Recv()
+
+	require.ErrorContains(t, err, "stop it, or upgrade it to v0.9.0 first")
 }
 
 func TestDescribeTellsTheVersion(t *testing.T) {

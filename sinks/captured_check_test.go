@@ -28,7 +28,7 @@ func TestASinkOnASharedLogChecksItsViewsInTheSource(t *testing.T) {
 	proxy := dbtest.NewProxy(t, source.address)
 	log := waltztest.New(t, 1)
 	sinkOn := func(db, address, query string) *Sink {
-		const file = "\nedition: 2\nsink: checked\nsource: { capture: checked%s }\nderived: [{ view: v, sql: %q }]"
+		const file = "\nsink: checked\nsource: { capture: checked%s }\nderived: [{ view: v, sql: %q }]"
 		if address != "" {
 			address = fmt.Sprintf(", postgres: %q", address)
 		}

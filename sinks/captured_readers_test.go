@@ -16,9 +16,9 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
-// newWatched returns a sink of edition 2 whose view progress tells how far it is.
+// newWatched returns a sink whose view progress tells how far it is.
 func newWatched(t *testing.T, db, views string, tables ...string) *audited {
-	a := newAudited(t, db, views+"\n  - { view: progress, sql: SELECT count(*) AS n FROM ticks }\nedition: 2\n")
+	a := newAudited(t, db, views+"\n  - { view: progress, sql: SELECT count(*) AS n FROM ticks }\n")
 	a.source.exec(append(tables, "CREATE TABLE ticks (id serial PRIMARY KEY)")...)
 	return a
 }

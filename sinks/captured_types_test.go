@@ -22,7 +22,6 @@ func TestTypesOfASourceGrow(t *testing.T) {
 		a := newAudited(t, db, `
   - { view: by_state, materialized: true, sql: "SELECT state, name, sum(price) AS total, max(n) AS n FROM item GROUP BY 1, 2" }
   - { view: items, sql: SELECT * FROM item }
-edition: 2
 `)
 		a.source.exec(`CREATE TYPE state AS ENUM ('new', 'paid'); CREATE DOMAIN checked AS state;
 			CREATE TABLE item (state state PRIMARY KEY, next checked, past state[], name varchar(3), price numeric(3,2), seen timestamp(0), n int);

@@ -14,7 +14,6 @@ import (
 
 // customersFile is a sink file with a table and a materialized view of it.
 const customersFile = `
-edition: 2
 sink: customers
 source:
   log: waltz://127.0.0.1:7171

@@ -21,7 +21,6 @@ import (
 )
 
 const migratedFile = `
-edition: 2
 sink: %s
 source: { postgres: %q }
 derived:

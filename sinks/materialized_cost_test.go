@@ -166,7 +166,7 @@ func stockRows(from, to, shift int) stockChange {
 // afterwards.
 func requireFlat(r report, views ...string) {
 	const n = 100
-	file := "edition: 2\n" + stockWith(views...)
+	file := stockWith(views...)
 	if strings.HasPrefix(views[len(views)-1], "indexed:") {
 		file += "    indexes: [g]\n"
 	}

@@ -98,7 +98,6 @@ func judgeDrawnChanges(t *testing.T, db, file string, seed uint64) *judgedSink {
 	if seed%4 < 2 {
 		file = strings.Replace(file, "\nsource:", "\nerrors: { views: mark_broken }\nsource:", 1)
 	}
-	file = withServerTotals(file)
 	first := file
 	if seed%4 == 1 || seed%4 == 2 {
 		first = untilFirstMaterialized.FindString(file)

@@ -28,7 +28,7 @@ func judgeSets(t *testing.T, views map[string][]string) {
 			return
 		}
 		slices.Sort(own)
-		s := startJudged(r.T, r.db, withServerTotals(stockWith(r.judgeable(own)...)), 1)
+		s := startJudged(r.T, r.db, stockWith(r.judgeable(own)...), 1)
 		drawer := newStockDrawer(seeded(1, 1), 1)
 		for range testrun.Size(5, 10, 100) {
 			s.apply(drawer.batch(12)...)
@@ -36,14 +36,6 @@ func judgeSets(t *testing.T, views map[string][]string) {
 		s.allLively()
 		s.commit(drawer.dropAll())
 	})
-}
-
-// withServerTotals gives a file with a rollup the edition that MySQL 9 needs. MariaDB tests the steps of edition 1.
-func withServerTotals(file string) string {
-	if dbtest.IsMySQL() && strings.Contains(file, "WITH ROLLUP") {
-		return "edition: 2\n" + file
-	}
-	return file
 }
 
 var inExcept = regexp.MustCompile(`IN \(SELECT [^()]* EXCEPT `)

@@ -31,7 +31,7 @@ func TestPastedViews(t *testing.T) {
 		CREATE TABLE t (id int PRIMARY KEY, s state, size text, j json, q int);
 		INSERT INTO t VALUES (1, 'paid', 's', '{"b": 1,  "a": 2}', 2), (2, 'new', 'l', NULL, 3)`)
 	name := "pasted" + a.source.column("SELECT oid FROM pg_database WHERE datname = current_database()")[0]
-	file := fmt.Sprintf("\nedition: 2\nsink: %s\nsource: { postgres: %q }\nderived:\n", name, a.source.address)
+	file := fmt.Sprintf("\nsink: %s\nsource: { postgres: %q }\nderived:\n", name, a.source.address)
 	for call, refusal := range map[string]string{
 		"lonely()": "the target lacks", "vague()": "not immutable", "today()": "reads the clock", "version()": "write its value",
 	} {

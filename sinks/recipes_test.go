@@ -30,7 +30,7 @@ func listings(t *testing.T, page string, count int) (all []string) {
 
 // passes runs the tests of a sink file in a database. The file must have no warning of a wrong result.
 func (r report) passes(text string) {
-	s, err := Parse("recipe.yaml", []byte("edition: 2\nsink: recipe\n"+text), Options{DB: r.db})
+	s, err := Parse("recipe.yaml", []byte("sink: recipe\n"+text), Options{DB: r.db})
 	require.NoError(r, err)
 	for _, m := range s.Warnings() {
 		require.NotContains(r, wrongResults, m.Code, m.Text)

@@ -30,7 +30,7 @@ type analyst struct {
 	output strings.Builder
 }
 
-const salesFile = `edition: 2
+const salesFile = `
 sink: s
 source:
   kinds:

@@ -61,13 +61,13 @@ func TestARecordedDifferenceNeedsAPassOfAllRows(t *testing.T) {
 	onDatabases(t, func(t *testing.T, db string) {
 		r := newRecordedSink(t, db)
 		r.exec("UPDATE many__v1 SET n = 9 WHERE id = 7")
-		require.NotContains(t, r.statusAfter(VerifyOptions{}), anyDifference)
-		require.Contains(t, r.statusAfter(VerifyOptions{Record: true}), anyDifference+` in ["table many" "view total"]`)
+		require.NotContains(t, r.statusAfter(VerifyOptions{NoRecord: true}), anyDifference)
+		require.Contains(t, r.statusAfter(VerifyOptions{}), anyDifference+` in ["table many" "view total"]`)
 
 		r.exec("UPDATE many__v1 SET n = 1 WHERE id = 7")
 
-		require.Contains(t, r.statusAfter(VerifyOptions{Record: true, Sample: 5}), anyDifference+` in ["table many"]`)
-		require.NotContains(t, r.statusAfter(VerifyOptions{Record: true}), anyDifference)
+		require.Contains(t, r.statusAfter(VerifyOptions{Sample: 5}), anyDifference+` in ["table many"]`)
+		require.NotContains(t, r.statusAfter(VerifyOptions{}), anyDifference)
 	})
 }
 
@@ -75,7 +75,7 @@ func TestARebuildEndsTheDifferencesThatItRepairs(t *testing.T) {
 	r := newRecordedSink(t, "sqlite://"+t.TempDir()+"/view.db")
 	damage := func() {
 		r.exec("UPDATE many__v1 SET n = 9 WHERE id = 7")
-		require.Contains(t, r.statusAfter(VerifyOptions{Record: true}), `"view total"`)
+		require.Contains(t, r.statusAfter(VerifyOptions{}), `"view total"`)
 	}
 
 	damage()
@@ -127,7 +127,7 @@ func TestARewriteDuringAVerificationRecordsNoDifference(t *testing.T) {
 		require.NoError(t, sqldb.Exec(t.Context(), r.db, "SET lock_timeout = '1min'; ALTER TABLE many__v1 ADD extra uuid DEFAULT gen_random_uuid()"))
 	})
 
-	_, err := r.VerifyWith(t.Context(), r.client, VerifyOptions{Record: true, Progress: func(string) { rewrite() }})
+	_, err := r.VerifyWith(t.Context(), r.client, VerifyOptions{Progress: func(string) { rewrite() }})
 
 	require.ErrorContains(t, err, "a migration has run meanwhile")
 	require.NotContains(t, statustest.Inspect(t, r.db), anyDifference)

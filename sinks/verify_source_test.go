@@ -167,7 +167,7 @@ func TestVerifyComparesWithASourceThatIsWritten(t *testing.T) {
 		require.Len(t, results["view overall"].Wrong, 2, "no rounding gives null")
 		require.Empty(t, results["view tied"].Wrong)
 
-		_, err := a.sink.VerifyWith(t.Context(), nil, VerifyOptions{Record: true})
+		_, err := a.sink.VerifyWith(t.Context(), nil, VerifyOptions{})
 		require.NoError(t, err)
 		require.Regexp(t, `bad: A verification has found differences in .*_kinds" "view branches"`, statustest.Inspect(t, db))
 		_, err = a.sink.Rebuild(t.Context(), nil, applier.Options{})

@@ -64,7 +64,7 @@ func Example() {
 	exitOn(err)
 	defer client.Close()
 
-	view, err := sqlite.Open(ctx, client, file, applier.Options{Name: "names", Edition: 2}, applier.On(claimed, insertName))
+	view, err := sqlite.Open(ctx, client, file, applier.Options{Name: "names"}, applier.On(claimed, insertName))
 	exitOn(err)
 	defer view.Close()
 	go view.Run(ctx) // until Close

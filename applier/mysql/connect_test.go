@@ -239,7 +239,7 @@ func TestOpenedAtOnce(t *testing.T) {
 			d, err := open(context.Background(), addr, applier.Options{})
 			if err == nil {
 				var rows []driver.Row
-				rows, err = d.Load(context.Background(), driver.Identity{Name: "v", Version: 1, LogID: "log"}, partitions)
+				rows, err = d.Load(context.Background(), driver.Identity{Name: "v", Version: 1, LogID: "log"}, partitions, nil)
 				if err == nil && len(rows) != partitions {
 					err = errors.New("rows are missing")
 				}

@@ -34,7 +34,7 @@ func newDanger(t *testing.T) *danger {
 	w.d, err = open(t.Context(), url, applier.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, w.d.Close()) })
-	w.rows, err = w.d.Load(t.Context(), driver.Identity{Name: "danger", Version: 1, LogID: "log"}, 2)
+	w.rows, err = w.d.Load(t.Context(), driver.Identity{Name: "danger", Version: 1, LogID: "log"}, 2, nil)
 	require.NoError(t, err)
 	return w
 }

@@ -147,7 +147,7 @@ func newSets(t *testing.T, url string) *sets {
 	s.d, err = open(t.Context(), url, applier.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.d.Close()) })
-	rows, err := s.d.Load(t.Context(), driver.Identity{Name: "sets", Version: 1, LogID: "log"}, 1)
+	rows, err := s.d.Load(t.Context(), driver.Identity{Name: "sets", Version: 1, LogID: "log"}, 1, nil)
 	require.NoError(t, err)
 	s.r = rows[0]
 	return s

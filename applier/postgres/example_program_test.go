@@ -65,7 +65,7 @@ func Example() {
 	exitOn(err)
 	defer client.Close()
 
-	options := applier.Options{Name: "bikes", Edition: 2, Migrate: applier.MigrateCheck}
+	options := applier.Options{Name: "bikes", Migrate: applier.MigrateCheck}
 	handler := applier.On(rented, insertRental)
 	view, err := postgres.Open(ctx, client, address, options, handler)
 	exitOn(err)

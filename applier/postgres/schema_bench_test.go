@@ -47,7 +47,7 @@ func measureChecks(b *testing.B, address string, pooler bool) {
 	d, err := openDatabase(ctx, address+"&pool_max_conns=1", "checks")
 	require.NoError(b, err)
 	defer d.Close()
-	rows, err := d.Load(ctx, driver.Identity{Name: "checks", Version: 1, LogID: "log"}, 1)
+	rows, err := d.Load(ctx, driver.Identity{Name: "checks", Version: 1, LogID: "log"}, 1, nil)
 	require.NoError(b, err)
 	row := rows[0]
 

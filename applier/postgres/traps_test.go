@@ -34,7 +34,7 @@ func newBench(t *testing.T, address string) *bench {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, d.Close()) })
 	b := &bench{T: t, database: d, address: address, conn: connect(t, address)}
-	rows, err := d.Load(t.Context(), driver.Identity{Name: "bench", Version: 1, LogID: "log"}, 1)
+	rows, err := d.Load(t.Context(), driver.Identity{Name: "bench", Version: 1, LogID: "log"}, 1, nil)
 	require.NoError(t, err)
 	b.row = rows[0]
 	b.exec("CREATE TABLE t (id bigint PRIMARY KEY, n bigint NOT NULL CHECK (n <> 666), x jsonb)")

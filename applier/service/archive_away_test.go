@@ -114,16 +114,6 @@ func TestAChangedReactionIsRefusedWhenTheArchiveIsBack(t *testing.T) {
 	require.ErrorContains(t, r.ends(), "has had another kind as its cause")
 }
 
-func TestEdition1TakesOverWhileTheArchiveIsAway(t *testing.T) {
-	s := newArchivedSite(t)
-	var post postOffice
-	events := withLibrary(post.effect(), nothing[order]("ordered"))
-	r := s.start(events...)
-	r.put(order{})
-	s.trimAndRemove(r)
-	s.fenced(1).after(events, order{})
-}
-
 func TestAnInstanceThatNeedsTheArchiveSaysSo(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
@@ -169,7 +159,6 @@ func TestAnInstanceThatNeedsTheArchiveSaysSo(t *testing.T) {
 
 func TestCurrentTablesNeedNoArchive(t *testing.T) {
 	s := newArchivedSite(t)
-	s.Edition = 2
 	s.Fence = 1
 	s.RequestKeysFor = time.Hour
 	var post postOffice

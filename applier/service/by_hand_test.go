@@ -86,7 +86,6 @@ func TestAPlanNamesChecksForeignKeysAndPublicWriters(t *testing.T) {
 func TestAnUnchangedBuildStartsAfterAnUpdateAndTheDamageStaysKnown(t *testing.T) {
 	t.Parallel()
 	onEachSystem(t, 1, func(t *testing.T, s site) {
-		s = s.inEdition(2)
 		kind := fullRoster().kind()
 		first := s.start(kind)
 		first.put(enrol(1, "ann", "red"))
@@ -95,9 +94,14 @@ func TestAnUnchangedBuildStartsAfterAnUpdateAndTheDamageStaysKnown(t *testing.T)
 			return strings.Contains(record, "index_builds") && strings.Count(record, "swept") == 2
 		})
 		require.NoError(t, first.stop())
-		known := func() bool { return !s.verified(kind).KnownDamage.IsZero() }
+		readOnly := func() *service.Verification {
+			v, err := service.VerifyReadOnly(t.Context(), s.Options, kind)
+			require.NoError(t, err)
+			return v
+		}
+		known := func() bool { return !readOnly().KnownDamage.IsZero() }
 		record := func() {
-			_, err := service.VerifyAndRecord(t.Context(), s.Options, kind)
+			_, err := service.Verify(t.Context(), s.Options, kind)
 			require.NoError(t, err)
 		}
 
@@ -109,8 +113,11 @@ func TestAnUnchangedBuildStartsAfterAnUpdateAndTheDamageStaysKnown(t *testing.T)
 
 		s.changeByHand("UPDATE players SET nick = 'ann' WHERE nick = 'eve'")
 		s.after([]service.Event{kind}, enrol(3, "cy", "red"))
-		require.Contains(t, s.asReader().requireVerified(kind).String(), "run verify --record")
-		require.True(t, known(), "neither a restart nor a plain verification clears it")
+		require.Contains(t, readOnly().String(), "waltz status does not know this result")
+		if s.system != "sqlite" {
+			require.NotEmpty(t, s.asReader().requireVerified(kind).NotRecorded)
+		}
+		require.True(t, known(), "neither a restart nor a verification without write access clears it")
 		record()
 		require.False(t, known())
 
@@ -126,7 +133,7 @@ func TestADeadLetterFailsOnlyTheReadsOfItsTables(t *testing.T) {
 		sold := judge("sold", "SELECT count(*) AS n FROM sales")
 		doubled := judge("doubled", "SELECT 2 * n AS n FROM sold")
 		funds := judge("funds", "SELECT count(*) AS n FROM wallets")
-		r := s.with(blockingUnknown).start(onSale, onFunded, sold.Event(), doubled.Event(), funds.Event())
+		r := s.start(onSale, onFunded, sold.Event(), doubled.Event(), funds.Event())
 		r.put(funded{"a", 1})
 		get := func(report judged) error {
 			_, err := report.Get(t.Context(), r.Service, "")
@@ -174,7 +181,7 @@ func TestANewVersionKeepsDiscards(t *testing.T) {
 		require.Equal(t, []string{"A1|1", "A2|2"}, r.rows(2, allSales))
 		require.Equal(t, []string{"discarded|a mistake"}, r.rows(2, "SELECT DISTINCT state, reason FROM waltz_dead_letters"))
 		s.eventually(func() bool { return r.tryPut(sale{"A3", 3}) == nil })
-		v, err := service.VerifyAndRecord(t.Context(), next.Options, onSale)
+		v, err := service.Verify(t.Context(), next.Options, onSale)
 		require.NoError(t, err)
 		require.True(t, v.OK())
 	})
@@ -183,7 +190,6 @@ func TestANewVersionKeepsDiscards(t *testing.T) {
 func TestACorrectionIsADecision(t *testing.T) {
 	t.Parallel()
 	onAnySystem(t, 2, func(t *testing.T, s site) {
-		s = s.inEdition(2)
 		kind := fullRoster().kind()
 		r := s.start(kind)
 		r.put(enrol(1, "ann", "red"), enrol(2, "bbo", "red"))

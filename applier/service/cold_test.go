@@ -99,7 +99,6 @@ func TestAColdDecisionTakesOneRoundTrip(t *testing.T) {
 func testOneRoundTrip(t *testing.T, s site) {
 	club := fullRoster()
 	events := []service.Event{onFunded, onSent, club.inserting()}
-	s = s.inEdition(2)
 	s.after(events, funded{"payer", 5}, funded{"payee", 0}, enrolment{playerKey{"club", 1}, player{"ann", "red"}})
 	s.age()
 	s, wire := s.watched()
@@ -154,10 +153,8 @@ func TestOldRepeatsPayNothing(t *testing.T) {
 	used := []string{"a", "ß", "😀", `'\?`, "7", "b\x00", strings.Repeat("€", 85)}
 	similar := []string{"A", "a ", "ss", "😁", "007", "b"}
 	onEachSystem(t, 1, func(t *testing.T, s site) {
-		runs := 0
 		pay := func(r *running, key string) (repeat bool) {
 			res, err := r.Decide(t.Context(), key, func(d *service.Decision) error {
-				runs++
 				return d.Put(funded{"a", 1})
 			})
 			require.NoError(t, err)
@@ -170,14 +167,10 @@ func TestOldRepeatsPayNothing(t *testing.T) {
 		}
 		r.put()
 		s.age()
-		for _, edition := range []int{1, 2} {
-			require.NoError(t, r.stop())
-			r = s.inEdition(edition).startCold(bank...)
-			runs = 0
-			for _, key := range used {
-				require.Equal(t, cost{1, 1}, r.costOf(func() { require.True(t, pay(r, key), "%q", key) }))
-			}
-			require.Equal(t, edition == 2, runs > 0, "only edition 2 may run the function of a repeat")
+		require.NoError(t, r.stop())
+		r = s.startCold(bank...)
+		for _, key := range used {
+			require.Equal(t, cost{1, 1}, r.costOf(func() { require.True(t, pay(r, key), "%q", key) }))
 		}
 		for _, key := range similar {
 			require.False(t, pay(r, key), "%q", key)
@@ -202,12 +195,12 @@ func TestARequestLooksUpItsKeysOnce(t *testing.T) {
 	s.pass(2, 2)
 	r.put()
 	s.age()
-	for _, edition := range []int{1, 2} {
+	for round := range 2 {
 		require.NoError(t, r.stop())
-		r = s.inEdition(edition).startCold(bank...)
+		r = s.startCold(bank...)
 		s.log.ForceLockConflict(1)
 		require.Equal(t, cost{1, 6}, r.costOf(func() {
-			require.Regexp(t, `^200 .*"id":\d+}`, post(r, fmt.Sprint("new-", edition), "ada"))
+			require.Regexp(t, `^200 .*"id":\d+}`, post(r, fmt.Sprint("new-", round), "ada"))
 		}))
 		for _, key := range []string{"with", "without"} {
 			require.Equal(t, cost{1, 6}, r.costOf(func() { require.Contains(t, post(r, key, "ada"), "already_done") }))

@@ -50,7 +50,7 @@ func TestAServiceIsHeldToItsCommits(t *testing.T) {
 
 func TestListsOfCommitsReplaceTheGuesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		owner := onSQLite(t, 1).inEdition(2).named("owner")
+		owner := onSQLite(t, 1).named("owner")
 		late := owner.emptied().named("late")
 		owner.start(committing(bankWithLargeSums(), "funded")...).put(funded{"a", 1})
 		settle()
@@ -90,7 +90,7 @@ func TestAFormerWriterStopsCounting(t *testing.T) {
 
 func TestThePastOfAFormerWriterStillCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ours := onSQLite(t, 1).inEdition(2)
+		ours := onSQLite(t, 1)
 		noted := notedBank(notedWallets(), unedited) // so only its transactions show that "sent" changes a shared column
 		ours.after(noted, funded{"a", 2000}, funded{"b", 1}, sent{"a", "b", 1})
 		ours.start(committing(noted)...)
@@ -109,7 +109,7 @@ func TestThePastOfAFormerWriterStillCounts(t *testing.T) {
 
 func TestAFurtherWriterFillsTheFieldsThatOthersRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first := onSQLite(t, 1).inEdition(2)
+		first := onSQLite(t, 1)
 		first.after([]service.Event{service.Apply("funded", func(*service.Writes, funded) {})}, funded{"a", 1})
 		first.emptied().named("follower").start(service.Follow("funded", plainFunding, wallets))
 		settle()
@@ -151,7 +151,7 @@ func TestAKindForOwnColumnsNeedsNoOtherTeam(t *testing.T) {
 
 func TestPlanNamesACommittedKindThatCommitsLacks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := onSQLite(t, 1).inEdition(2)
+		s := onSQLite(t, 1)
 		s.after(bank, funded{"a", 1})
 
 		require.Contains(t, s.findingsAt("warning", committing(bank, "sent")...), `has been committing the kind "funded"`)

@@ -54,7 +54,7 @@ func (s site) tally() contract.Tally {
 // drifted runs a test after a rare branch has given our copy a wrong balance, which no sample shows.
 func drifted(t *testing.T, test func(t *testing.T, ours, theirs site, we, they *running)) {
 	synctest.Test(t, func(t *testing.T) {
-		ours := onSQLite(t, 1).inEdition(2).named("ours")
+		ours := onSQLite(t, 1).named("ours")
 		theirs := ours.emptied().named("theirs")
 		they := theirs.start(bank...)
 		we := ours.start(buggyBank...)

@@ -29,7 +29,7 @@ func (s site) successor() site {
 // inProduction runs a test with a bank that serves in a site, which may be "".
 func inProduction(t *testing.T, name string, test func(t *testing.T, a site, serving *running)) {
 	synctest.Test(t, func(t *testing.T) {
-		a := onSQLite(t, 1).inEdition(2).in(name)
+		a := onSQLite(t, 1).in(name)
 		serving := a.start(bank...)
 		serving.put(funded{"a", 100}, funded{"b", 100}, sent{"a", "b", 10})
 		settle()
@@ -258,7 +258,7 @@ func TestAnInstanceWithoutItsSiteRunsNoReactionOnADump(t *testing.T) {
 			charges.Add(1)
 			return nil, nil
 		}))
-		a := onSQLite(t, 1).inEdition(2).in("a")
+		a := onSQLite(t, 1).in("a")
 		require.NoError(t, a.start(charging...).stop())
 		dump := filepath.Join(t.TempDir(), "dump.db")
 		a.execAll(`VACUUM INTO '` + dump + `'`)

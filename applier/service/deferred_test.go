@@ -69,7 +69,6 @@ func TestAReleaseThatNeverServesLocksNobodyOut(t *testing.T) {
 func TestAReleaseThatWasRolledBackLocksNobodyOut(t *testing.T) {
 	t.Parallel()
 	onAnySystem(t, 2, func(t *testing.T, s site) {
-		s = s.inEdition(2)
 		serving := []service.Event{settingIn(wallets)}
 		next := settingIn(wallets, service.NewTable[string, wallet]("copies")).FromNowOn()
 		s.after(serving, funded{"a", 1})

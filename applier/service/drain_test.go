@@ -83,7 +83,7 @@ func TestNoDecisionWaitsForReactionsThatADrainHasKeptFromStarting(t *testing.T) 
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		mail := service.Effect("mail", func(context.Context, string, funded) (any, error) { return nil, nil })
-		s, err := service.Open(t.Context(), onSQLite(t, 1).inEdition(2).Options, onFunded, mail)
+		s, err := service.Open(t.Context(), onSQLite(t, 1).Options, onFunded, mail)
 		require.NoError(t, err)
 		s.Drain()
 		defer parallel.Start(t.Context(), func(ctx context.Context) { _ = s.Run(ctx) })()

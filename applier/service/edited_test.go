@@ -17,8 +17,6 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func inEdition2(s site) site { return s.with(func(o *service.Options) { o.Edition = 2 }) }
-
 // findingsAt returns the texts of a plan's findings of one level.
 func (s site) findingsAt(level string, events ...service.Event) string {
 	s.t.Helper()
@@ -59,7 +57,6 @@ func TestAnEditedFunctionIsRefusedAfterTheFirstTransaction(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	onEachSystem(t, 1, func(t *testing.T, s site) {
-		s = inEdition2(s)
 		old := s.start(signingUp(asTyped))
 		old.put(signedUp{1, "A@x"})
 		s.refuses("to keep the past: Fence: 1, and the old function in Before(1, ...)", signingUp(folded))
@@ -82,7 +79,7 @@ func TestAnEditedFunctionIsRefusedAfterTheFirstTransaction(t *testing.T) {
 
 func TestAnotherTypeOfAFieldIsNotBlamedOnFunctionsOrPeople(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	s.after(bank, funded{"a", 5}, funded{"b", 5}, sent{"a", "b", 1})
 	type fundedAsText struct{ Wallet, Amount string }
 	asText := service.Apply("funded", func(w *service.Writes, f fundedAsText) { wallets.Put(w, f.Wallet, wallet{}) }, wallets)
@@ -96,7 +93,7 @@ func TestAnotherTypeOfAFieldIsNotBlamedOnFunctionsOrPeople(t *testing.T) {
 
 func TestAnEditIsRefusedAfterAKillBeforeTheFirstBatch(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	s.after([]service.Event{signingUp(asTyped)})
 	s.emptied().after([]service.Event{signingUp(asTyped)}, signedUp{1, "A@x"})
 	s.refuses("has changed", signingUp(folded))
@@ -117,7 +114,7 @@ func (s site) voidLast(kind string) {
 
 func TestAVoidTransactionThatNobodyHasAppliedShowsNoEdit(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	s.after([]service.Event{signingUp(asTyped)})
 	s.emptied().after([]service.Event{signingUp(asTyped)}, signedUp{1, "A@x"})
 
@@ -128,7 +125,7 @@ func TestAVoidTransactionThatNobodyHasAppliedShowsNoEdit(t *testing.T) {
 
 func TestAPlanPassesAVoidTransactionOfAWithdrawnRelease(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	old := []service.Event{signingUp(asTyped)}
 	s.after(old, signedUp{1, "A@x"})
 	s.fenced(1).after([]service.Event{signingUp(folded), service.Before(1, asTyped)}, signedUp{2, "B@x"})
@@ -143,7 +140,7 @@ func TestAPlanPassesAVoidTransactionOfAWithdrawnRelease(t *testing.T) {
 
 func TestAPlanBlamesNoFunctionForAnAppliedVoidTransaction(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	s.after(bank, funded{"a", 5}, funded{"a", 7})
 	s.voidLast("funded")
 	s.after(bank, funded{"b", 1})
@@ -158,7 +155,7 @@ func TestAPlanBlamesNoFunctionForAnAppliedVoidTransaction(t *testing.T) {
 
 func TestVerifyAndHistoryNameAnAppliedVoidTransaction(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	s.after(bank, funded{"a", 5}, funded{"a", 7})
 	s.voidLast("funded")
 	r := s.start(bank...)
@@ -175,7 +172,7 @@ func TestVerifyAndHistoryNameAnAppliedVoidTransaction(t *testing.T) {
 
 func TestANewVersionThatAcceptsMoreNeedsAFence(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	s.after([]service.Event{signingUp(asTyped)}, signedUp{1, "a"})
 	replacing := signingUp(func(w *service.Writes, u signedUp) { addresses.Put(w, u.Address, addressOwner{u.User}) })
 	s.version(2).refuses("disagrees with version 1", replacing)
@@ -183,24 +180,9 @@ func TestANewVersionThatAcceptsMoreNeedsAFence(t *testing.T) {
 	s.fenced(1).functionsFit(replacing) // the past has the same rows
 }
 
-func TestEdition1WarnsOfAnEditAndKeepsTheSamples(t *testing.T) {
-	t.Parallel()
-	s := onSQLite(t, 1)
-	s.after([]service.Event{signingUp(asTyped)}, signedUp{1, "A@x"})
-	edited := s.start(signingUp(folded))
-	edited.put(signedUp{2, "B@x"})
-	require.NoError(t, edited.stop())
-	require.Contains(t, edited.logged(), "has changed")
-
-	s = inEdition2(s)
-	s.refuses("only a new Version helps", signingUp(folded))
-	s.after([]service.Event{signingUp(asTyped)})
-	s.version(2).fenced(1).functionsFit(signingUp(folded))
-}
-
 func TestAWithdrawnFunctionNeedsBeforeOnlyInTheNextRelease(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	first := []service.Event{signingUp(asTyped)}
 	s.after(first, signedUp{1, "A@x"})
 	s.fenced(1).after([]service.Event{signingUp(folded), service.Before(1, asTyped)}, signedUp{2, "B@x"})
@@ -217,7 +199,7 @@ func TestAWithdrawnFunctionNeedsBeforeOnlyInTheNextRelease(t *testing.T) {
 
 func TestARebuildDoesNotSilentlyChangeTheRowsOfAWithdrawnRelease(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	old := []service.Event{signingUp(asTyped)}
 	withdrawn := []service.Event{signingUp(folded), service.Before(1, asTyped)}
 	s.after(old, signedUp{1, "A@x"})
@@ -258,7 +240,7 @@ func TestAPlanHasTheFenceThatAnEditedFunctionNeeds(t *testing.T) {
 		}
 		require.Empty(t, s.fenced(want).findingsAt("refusal", signingUp(folded), service.Before(want, asTyped)))
 	}
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	unedited := []service.Event{signingUp(asTyped)}
 	s.after(unedited, signedUp{1, "A@x"})
 	requireFence(s, 1)
@@ -268,7 +250,7 @@ func TestAPlanHasTheFenceThatAnEditedFunctionNeeds(t *testing.T) {
 	s.fenced(2).after(unedited, signedUp{3, "C@x"})
 	requireFence(s.fenced(2), 3)
 
-	s = inEdition2(onSQLite(t, 1))
+	s = onSQLite(t, 1)
 	s.fenced(1).after(unedited, signedUp{1, "A@x"}) // only the withdrawn release uses the kind
 	s.rollBack(fence.Terms{})
 	require.NoError(t, s.fenced(2).start(unedited...).do(func(*service.Decision) error { return service.Unchanged() }))
@@ -277,7 +259,7 @@ func TestAPlanHasTheFenceThatAnEditedFunctionNeeds(t *testing.T) {
 
 func TestSamplesCoverARareBranchAndAPlanCoversAll(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	values := []any{funded{"a", 1_000_000}, funded{"b", 1}, funded{"c", 1}}
 	for amount := range int32(50) {
 		values = append(values, sent{"a", "b", amount})
@@ -292,7 +274,7 @@ func TestSamplesCoverARareBranchAndAPlanCoversAll(t *testing.T) {
 
 func TestChangesByHandRefuseNoProgram(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	s.after(bank, funded{"a", 1})
 	s.changeByHand(`UPDATE wallets SET balance = 7`, `INSERT INTO wallets (id, balance) VALUES ('x', 1)`, `CREATE UNIQUE INDEX mine ON wallets (balance)`)
 	s.functionsFit(bank...)
@@ -304,7 +286,7 @@ func TestChangesByHandRefuseNoProgram(t *testing.T) {
 
 func TestAnExistingServiceGetsSamplesWithoutATransaction(t *testing.T) {
 	t.Parallel()
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	s.after(bank, funded{"a", 5}, funded{"b", 5}, sent{"a", "b", 1})
 	s.changeByHand(eraseSamples)
 	s.start(bank...)
@@ -332,7 +314,7 @@ func TestAChangedCodecIsNoticed(t *testing.T) {
 		kind.Codec = &adjustingCodec{waltz.JSON[funded](), adjust}
 		return service.ApplyKind(kind, func(w *service.Writes, f funded) { wallets.Put(w, f.Wallet, wallet{f.Amount}) }, wallets)
 	}
-	s := inEdition2(onSQLite(t, 1))
+	s := onSQLite(t, 1)
 	s.after([]service.Event{reading(func(*funded) error { return nil })}, funded{"a", 5}, funded{"a", 50})
 	s.refuses(`codec of the kind "funded" has changed`, reading(func(f *funded) error {
 		f.Amount *= 100

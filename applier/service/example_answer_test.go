@@ -46,7 +46,6 @@ func ExamplePutOnce() {
 	}
 
 	box := service.NewSandbox(stocked, ordered)
-	box.Edition = 2
 	fmt.Println(box.Given(Item{"tea", 5}))
 	for _, key := range []string{"a", "b", "a"} {
 		receipt, err := service.DoIn(box, service.Request{Key: key}, func(d *service.Decision) (Receipt, error) {
@@ -92,7 +91,6 @@ func ExampleApply_severalChanges() {
 	}, users)
 
 	box := service.NewSandbox(service.Apply("renamed", rename, users), service.Apply("upgraded", upgrade, users), edited)
-	box.Edition = 2
 	fmt.Println(box.Given(Edited{&Renamed{1, "Ann"}, &Upgraded{1, "pro"}}))
 	fmt.Println(users.In(box, 1))
 	// Output:

@@ -15,11 +15,10 @@ func Example_expiringKeys() {
 	ordered := service.Apply("ordered", func(*service.Writes, Ordered) {})
 	order := func(d *service.Decision) (Ordered, error) { return Ordered{d.NewID()}, nil }
 
-	options := service.Options{Name: "shop", Edition: 2, RequestKeysFor: 7 * 24 * time.Hour}
+	options := service.Options{Name: "shop", RequestKeysFor: 7 * 24 * time.Hour}
 
 	box := service.NewSandbox(ordered)
 	box.RequestKeysFor = options.RequestKeysFor
-	box.Edition = options.Edition
 	request := service.Request{Method: "order", Key: "4711"}
 	first, _ := service.DoIn(box, request, order)
 	for _, days := range []time.Duration{6, 1} {

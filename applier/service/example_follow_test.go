@@ -24,7 +24,6 @@ func ExampleFollow() {
 	}, plans)
 
 	box := service.NewSandbox(sold)
-	box.Edition = 2
 	fmt.Println(box.Given(Sold{"pro", 900}))
 	box.Partition = 1 // so the next one must commute with the first
 	fmt.Println(box.Given(Sold{"pro", 1200}))

@@ -22,7 +22,6 @@ func ExampleNewUnique() {
 
 	saved := service.Apply("user-saved", func(w *service.Writes, u User) { users.Put(w, u.ID, u) }, users)
 	box := service.NewSandbox(saved)
-	box.Edition = 2
 	for _, u := range []User{{1, "ann@example.com"}, {2, "Ann@Example.com"}, {1, "ann@example.org"}, {2, "Ann@Example.com"}} {
 		_, err := box.When(func(d *service.Decision) error { return d.Put(u) })
 		fmt.Println(box.CodeOf(err))
@@ -62,7 +61,6 @@ func ExampleNewSortedGroup() {
 
 	reserved := service.Apply("reserved", func(w *service.Writes, s Stay) { stays.Insert(w, s.ID, s) }, stays)
 	box := service.NewSandbox(reserved)
-	box.Edition = 2
 	may := func(day int) time.Time { return time.Date(2027, time.May, day, 12, 0, 0, 0, time.UTC) }
 	if err := box.Given(Stay{1, "blue", may(10), may(14)}); err != nil {
 		log.Fatal(err)
@@ -100,7 +98,6 @@ func ExampleUnique_PartitionBy() {
 		User User
 	}
 	box := service.NewSandbox(service.Apply("joined", func(w *service.Writes, j Joined) { users.Insert(w, j.Key, j.User) }, users))
-	box.Edition = 2
 	if err := box.Given(Joined{UserKey{"acme", 1}, User{"ann"}}, Joined{UserKey{"zeta", 7}, User{"ann"}}); err != nil {
 		log.Fatal(err)
 	}

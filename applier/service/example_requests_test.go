@@ -28,7 +28,6 @@ func ExampleOpen() {
 	ctx, cancel := context.WithCancel(context.Background())
 	s, err := service.Open(ctx, service.Options{
 		Name:     "theatre",
-		Edition:  2,
 		Log:      "file://" + dir + "/log", // or waltz://host:port, for several instances
 		Schemes:  []waltz.Scheme{embedded.Scheme},
 		Database: sqlite.At(dir + "/theatre.db"), // or postgres.At, or mysql.At

@@ -13,7 +13,6 @@ import (
 // the table, the kind and the decision.
 func ExampleSandbox() {
 	box := service.NewSandbox(seatBooked)
-	box.Edition = 2 // service.NewSandbox does this for you
 	if err := box.Given(Booking{Seat: "A1", Customer: 17}); err != nil {
 		log.Fatal(err)
 	}
@@ -44,7 +43,6 @@ func ExampleThen() {
 	})
 
 	box := service.NewSandbox(seatBooked, rewarded, reward)
-	box.Edition = 2
 	if err := box.Given(Booking{"A1", 17}, Booking{"A2", 17}); err != nil {
 		log.Fatal(err)
 	}
@@ -89,7 +87,6 @@ func ExampleThen_timer() {
 	})
 
 	box := service.NewSandbox(placed, paid, expired, expire)
-	box.Edition = 2
 	if err := box.Given(Placed{1}, Placed{2}, Paid{1}); err != nil {
 		log.Fatal(err)
 	}
@@ -141,7 +138,6 @@ func ExampleEvent_MovedFrom() {
 
 	for _, declared := range [][]service.Event{theatre, mailer} {
 		box := service.NewSandbox(declared...)
-		box.Edition = 2
 		if err := box.Given(Booking{"A1", 17}); err != nil {
 			log.Fatal(err)
 		}

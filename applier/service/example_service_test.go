@@ -44,7 +44,6 @@ func startTheatre(events ...service.Event) (s *service.Service, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s, err = service.Open(ctx, service.Options{
 		Name:     "theatre",
-		Edition:  2,
 		Log:      "file://" + dir + "/log",
 		Schemes:  []waltz.Scheme{embedded.Scheme},
 		Database: sqlite.At(dir + "/theatre.db"),

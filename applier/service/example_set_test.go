@@ -19,7 +19,7 @@ func ExampleOptions_partitions() {
 		log.Fatal(err)
 	}
 	s, err := service.Open(ctx, service.Options{
-		Name: "shop", Edition: 2, Log: os.Getenv("LOG"), Database: postgres.At(os.Getenv("DATABASE")), Partitions: set,
+		Name: "shop", Log: os.Getenv("LOG"), Database: postgres.At(os.Getenv("DATABASE")), Partitions: set,
 	}, events...)
 	if err != nil {
 		log.Fatal(err)

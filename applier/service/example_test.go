@@ -42,7 +42,6 @@ func ExampleNewTable() {
 	issued := service.Apply("issued", func(w *service.Writes, i Issued) { invoices.Insert(w, i.Key, i.Invoice) }, invoices)
 
 	box, key := service.NewSandbox(issued, paid), Key{"acme", 1}
-	box.Edition = 2
 	fmt.Println(box.Given(Issued{key, Invoice{CustomerID: 17, Total: "9.5"}}, Paid{key, box.Now}))
 	invoice, _ := invoices.In(box, key)
 	fmt.Println(invoice.Total, invoice.PaidAt.Year())
@@ -78,7 +77,6 @@ func ExampleUpdates() {
 	ctx := context.Background()
 	s, err := service.Open(ctx, service.Options{
 		Name:     "shop",
-		Edition:  2,
 		Log:      "file://" + dir + "/log",
 		Schemes:  []waltz.Scheme{embedded.Scheme},
 		Database: sqlite.At(dir + "/shop.db"),

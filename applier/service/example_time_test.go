@@ -56,7 +56,6 @@ func ExampleAt() {
 		}, memberships),
 		service.Apply("month closed", func(*service.Writes, MonthClosed) {}),
 		service.Apply("reported", func(*service.Writes, Reported) {}))
-	box.Edition = 2
 
 	box.Now = time.Date(2030, time.January, 10, 0, 0, 0, 0, time.UTC)
 	err := box.Given(Enrolled{"ann", "gold", box.Now.AddDate(0, 0, 5)}, Enrolled{"bob", "gold", box.Now.AddDate(1, 0, 0)})
@@ -87,7 +86,6 @@ func ExampleEvery() {
 	})
 
 	box := service.NewSandbox(dayClosed, closeDay)
-	box.Edition = 2
 	box.Now = time.Date(2030, time.January, 10, 12, 0, 0, 0, time.UTC)
 	committed, err := box.Advance(48 * time.Hour)
 	if err != nil {
@@ -120,7 +118,6 @@ func ExampleForEach() {
 		})
 
 	box := service.NewSandbox(sold, canceled, refunded, refund)
-	box.Edition = 2
 	err := box.Given(Ticket{1, "Hamlet"}, Ticket{2, "Faust"}, Ticket{3, "Hamlet"}, Canceled{"Hamlet"})
 	if err != nil {
 		log.Fatal(err)

@@ -158,7 +158,7 @@ func TestKeysOfSettledTasksExpire(t *testing.T) {
 		if s.system != "sqlite" {
 			testrun.Long(t)
 		}
-		s = s.clocked().with(func(o *service.Options) { o.StableEffectKeys = true })
+		s = s.clocked()
 		var c club
 		c.broken.Store(true)
 		far := s.apart("club")

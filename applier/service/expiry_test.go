@@ -214,7 +214,7 @@ func TestRequestCommitsOnceAcrossAMove(t *testing.T) {
 
 func TestExpiredKeyGivesAnotherStableEffectKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := onSQLite(t, 1).clocked().expiring().with(func(o *service.Options) { o.StableEffectKeys = true })
+		s := onSQLite(t, 1).clocked().expiring()
 		keys := make(chan string, 2)
 		r := s.start(onParcelSent, service.Effect("ship", func(_ context.Context, key string, _ parcelSent) (any, error) {
 			keys <- key

@@ -30,8 +30,6 @@ var (
 	seatLock = waltz.LockName("sales").Text
 )
 
-func blockingUnknown(o *service.Options) { o.BlockUnknownKinds = true }
-
 func (r *running) requireBlocked(seat string) {
 	r.t.Helper()
 	_, err := sales.Get(r.t.Context(), r.Service, seat)
@@ -129,8 +127,7 @@ func settle() {
 func TestUnknownKindsWithLocks(t *testing.T) {
 	s := onSQLite(t, 1)
 	require.NoError(t, s.log.Client().DeclareKinds(t.Context(), "held"))
-	lenient := s.start(onSale)
-	strict := s.emptied().with(blockingUnknown)
+	strict := s.emptied()
 	r := strict.start(onSale, service.Ignore("audited"))
 	s.emptied().named("bank").after(bank, funded{"a", 1})
 	s.raw(0, "viewed", `{}`)
@@ -141,8 +138,6 @@ func TestUnknownKindsWithLocks(t *testing.T) {
 	r.put(sale{"A2", 1})
 	require.Equal(t, []string{"3|no handler"}, strict.sql(`SELECT transaction_id, error_code FROM waltz_dead_letters`))
 	require.Contains(t, strict.sql(`SELECT error FROM waltz_dead_letters`)[0], `"held": the kind is neither declared nor ignored`)
-	lenient.put()
-	require.Contains(t, lenient.logged(), "kind=held")
 	require.NoError(t, r.stop())
 
 	// A retry applies it only once the program has the kind.
@@ -160,18 +155,16 @@ func TestUnknownKindsWithLocks(t *testing.T) {
 }
 
 // Each dead letter takes several SQL transactions. In virtual time, that work does not count against waitMax.
-func TestDeadLettersOfUnknownKindsAreBounded(t *testing.T) {
+func TestManyDeadLettersOfUnknownKindsStopNoService(t *testing.T) {
 	testrun.Long(t)
 	synctest.Test(t, func(t *testing.T) {
-		s := onSQLite(t, 1).with(blockingUnknown)
+		s := onSQLite(t, 1)
 		for i := range 1001 {
 			s.raw(0, "busy", `{}`, waltz.LockName("elsewhere").Int(int64(i)))
 		}
-		require.ErrorContains(t, s.start(onSale).ends(), "has 1000 dead letters already")
-		require.Equal(t, []string{"1000"}, s.sql(`SELECT count(*) FROM waltz_dead_letters`))
 
-		s.withRules().start(onSale).put(sale{"A1", 1})
-		require.Equal(t, []string{"1001"}, s.sql(`SELECT count(*) FROM waltz_dead_letters`), "edition 2 continues")
+		s.start(onSale).put(sale{"A1", 1})
+		require.Equal(t, []string{"1001"}, s.sql(`SELECT count(*) FROM waltz_dead_letters`))
 	})
 }
 

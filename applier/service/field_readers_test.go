@@ -33,7 +33,7 @@ func TestAWriterKeepsTheFieldsThatOthersRead(t *testing.T) {
 	thank := service.Then("thank", 0, func(*service.Decision, funded) error { return service.Unchanged() })
 
 	synctest.Test(t, func(t *testing.T) {
-		writer := onSQLite(t, 1).inEdition(2).named("writer")
+		writer := onSQLite(t, 1).named("writer")
 		reader := writer.emptied().named("reader")
 		serve := func(events ...service.Event) {
 			r := reader.start(events...)
@@ -68,7 +68,7 @@ func TestAWriterKeepsTheFieldsThatOthersRead(t *testing.T) {
 
 func TestAMistypedFollowerDoesNotBlockTheWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		writer := onSQLite(t, 1).inEdition(2).named("writer")
+		writer := onSQLite(t, 1).named("writer")
 		guess := service.Follow("funded", func(*service.Writes, struct{ Amount string }) {})
 		writer.emptied().named("early").start(guess)
 		settle()

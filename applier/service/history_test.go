@@ -155,7 +155,6 @@ func TestHistorySaysWhyItIsNotExact(t *testing.T) {
 func TestHistoryDoubtsOnlyWhatFromNowOnCanHaveAffected(t *testing.T) {
 	t.Parallel()
 	onAnySystem(t, 2, func(t *testing.T, s site) {
-		s = s.inEdition(2)
 		copies := service.NewTable[string, wallet]("copies")
 		late := settingIn(wallets, copies).FromNowOn()
 		s.after([]service.Event{settingIn(wallets)}, funded{"old", 1})
@@ -175,7 +174,7 @@ func TestHistoryDoubtsOnlyWhatFromNowOnCanHaveAffected(t *testing.T) {
 
 func TestHistoryDoubtsOnlyTheRowsThatAreOlderThanAColumn(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2)
+	s := onSQLite(t, 1)
 	noted := service.NewTable[string, walletWithNote]("wallets")
 	late := settingFrom(noted, func(f funded) (string, walletWithNote) { return f.Wallet, walletWithNote{f.Amount, &f.Wallet} }).FromNowOn()
 	s.after([]service.Event{settingIn(wallets)}, funded{"old", 1})

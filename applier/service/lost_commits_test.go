@@ -169,7 +169,7 @@ func TestAFailoverDuringTheSearchForDuplicates(t *testing.T) {
 func TestAnActiveInstanceRepeatsWhatAFailoverHasLostOfItsTakeover(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := onSQLite(t, 1).inEdition(2)
+		s := onSQLite(t, 1)
 		s.after(shopWith(), clientSet{1, "pro"})
 		goBack := lossydb.Open(t, s.address).Save()
 		s.ReaderPrefix = "current_"

@@ -150,7 +150,7 @@ func TestAPlanNamesWhatANewVersionWouldLose(t *testing.T) {
 		if s.system != "sqlite" {
 			s.execAll("CREATE USER "+reader, "GRANT SELECT (title) ON titles TO "+reader)
 		}
-		next := s.version(2).withRules()
+		next := s.version(2)
 
 		warnings := next.findingsAt("warning", titles[plainTitle]()...)
 

@@ -17,7 +17,7 @@ import (
 // teams runs a test with two services that have the bank, and have both used it.
 func teams(t *testing.T, test func(t *testing.T, ours, theirs site, they *running)) {
 	synctest.Test(t, func(t *testing.T) {
-		ours := onSQLite(t, 1).inEdition(2).named("ours")
+		ours := onSQLite(t, 1).named("ours")
 		theirs := ours.emptied().named("theirs")
 		they := theirs.start(bank...)
 		they.put(funded{"a", 100}, funded{"b", 100}, sent{"a", "b", 10})
@@ -109,7 +109,6 @@ func TestASharedRuleIsNotEdited(t *testing.T) {
 		ours.fenced(1).planAndStartRefuse(`has a Before(1) for the kind "funded" that concerns the shared column wallets.balance, and "theirs"`,
 			onFundedLessFee, onSent, service.Before(1, plainFunding))
 		ours.version(2).planAndStartRefuse("compute the shared column wallets.balance in different ways", onFundedLessFee, onSent)
-		ours.inEdition(1).planAndStartRefuse("in different ways", onFundedLessFee, onSent)
 		require.NotContains(t, ours.fenced(1).findingsAt("refusal", onFundedLessFee, onSent), "to keep the past")
 		ours.version(2).planAndStartRefuse(`"ours" skips the kind "sent"`, onFunded, service.Ignore("sent"))
 	})
@@ -146,7 +145,7 @@ func TestANewVersionRepairsASharedRowThatWasChangedByHand(t *testing.T) {
 
 func TestALateServiceDoesNotShareAColumnWithABefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first := onSQLite(t, 1).inEdition(2)
+		first := onSQLite(t, 1)
 		edited := []service.Event{onFundedLessFee, service.Before(1, plainFunding)}
 		first.after([]service.Event{onFunded}, funded{"a", 100})
 		first.fenced(1).after(edited, funded{"a", 100})
@@ -296,7 +295,7 @@ func TestAFollowBesideAnApply(t *testing.T) {
 
 func TestAnIndexNeedsOnlyTheWritersThatChangeIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ours := onSQLite(t, 1).inEdition(2).named("ours")
+		ours := onSQLite(t, 1).named("ours")
 		unique := notedWallets()
 		service.NewUnique(unique, "name", func(key string, _ notedWallet) (string, bool) { return strings.ToLower(key), true })
 		we := ours.start(notedBank(unique, unedited)...)

@@ -187,7 +187,7 @@ func TestPlanAndOpenAgree(t *testing.T) {
 					*events = []service.Event{settingIn(wallets)}
 				}
 			}
-			s := onSQLite(t, cmp.Or(c.partitions, 1)).inEdition(2)
+			s := onSQLite(t, cmp.Or(c.partitions, 1))
 			s.after(c.old, funded{"a", 1}, funded{"b", 1000})
 			serving := s
 			if c.site != nil {
@@ -239,7 +239,7 @@ func TestAPlanSaysThatAStartUsesAColumn(t *testing.T) {
 // The column would stop the serving release before the index has found its duplicates.
 func TestAColumnFromNowOnIsRefusedBesideANewIndex(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2)
+	s := onSQLite(t, 1)
 	old := s.start(settingIn(wallets))
 	old.put(funded{"a", 1}, funded{"b", 1})
 	noted := service.NewTable[string, walletWithNote]("wallets")

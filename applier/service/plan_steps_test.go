@@ -11,7 +11,7 @@ import (
 
 func TestThePlanOfASecondStepCountsOnlyLivingReleases(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2)
+	s := onSQLite(t, 1)
 	old := s.start(onFunded)
 	old.put(funded{"a", 1})
 	declaring := s.start(bank...)

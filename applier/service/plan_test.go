@@ -20,8 +20,6 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
-func (s site) inEdition(n int) site { return s.with(func(o *service.Options) { o.Edition = n }) }
-
 func (s site) deployPlan(events ...service.Event) *service.DeployPlan {
 	s.t.Helper()
 	s.Logger = slog.New(slog.DiscardHandler)
@@ -91,7 +89,6 @@ func TestAPlanWritesNothing(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	onEachSystem(t, 2, func(t *testing.T, s site) {
-		s = s.inEdition(2)
 		reader := s.asReader()
 		next := []service.Event{settingNoted(true), nothing[sent]("sent"), judge("total", "SELECT count(*) AS n FROM wallets").Event()}
 		requireNoWrite := func(want string) {
@@ -132,7 +129,7 @@ func TestAPlanNeedsNoDeployMetadata(t *testing.T) {
 
 func TestAPlanForPeopleAndForPrograms(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2)
+	s := onSQLite(t, 1)
 	s.after([]service.Event{settingIn(wallets)}, funded{"a", 1})
 	require.False(t, s.deployPlan(settingIn(wallets)).Migrate)
 	p := s.deployPlan(settingNoted(true))
@@ -147,7 +144,7 @@ OK: start this build.
 	p.Findings = p.Findings[:1]
 	text, err := json.Marshal(p)
 	require.NoError(t, err)
-	require.JSONEq(t, `{"service": "test", "edition": 2, "version": 1, "fence": 0, "ok": true, "serving_version": 1, "migrate": true,
+	require.JSONEq(t, `{"service": "test", "version": 1, "fence": 0, "ok": true, "serving_version": 1, "migrate": true,
 		"findings": [{"level": "change", "part": "column", "name": "wallets.note", "action": "create", "text": "the column wallets.note is added in place"}],
 		"old_instances": {"fate": "fenced"},
 		"rollback": {"way": "command", "command": ["waltz", "service", "fence", "test", "--to", "0", "--without", "wallets.balance"], "until": ["the column wallets.note"]}}`, string(text))
@@ -164,7 +161,6 @@ func TestAPlanListsAllRefusalsWithTheirEdits(t *testing.T) {
 
 	p = s.deployPlan(service.On("one", none[sent]), service.On("two", none[funded]))
 	require.Equal(t, []string{"refusal kind one", "refusal kind two"}, headings(p))
-	require.Equal(t, []string{"refusal service test"}, headings(s.inEdition(9).deployPlan(bank...)))
 }
 
 func TestAPlanRefusesAnOldBuild(t *testing.T) {
@@ -196,7 +192,7 @@ func TestAPlanRefusesAnotherLogOrSet(t *testing.T) {
 
 func TestAnAbandonedTableIsNoRename(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2)
+	s := onSQLite(t, 1)
 	s.after([]service.Event{settingIn(wallets)}, funded{"a", 1})
 	for _, name := range []string{"copies", "others"} {
 		require.NoError(t, service.Migrate(t.Context(), s.Options, settingIn(wallets, service.NewTable[string, wallet](name)).FromNowOn()))
@@ -211,50 +207,29 @@ func TestRowsThatTheLogLacksAreRefused(t *testing.T) {
 		const want = "the table legacy has rows that are not in the log"
 		s = s.tables(create)
 		s.execAll(create, "INSERT INTO legacy VALUES (1)")
-		s.inEdition(2).refuses(want, nothing[funded]("funded"))
+		s.refuses(want, nothing[funded]("funded"))
 		require.Contains(t, s.start(nothing[funded]("funded")).logged(), want)
-		s.inEdition(2).start(nothing[funded]("funded"))
+		s.start(nothing[funded]("funded"))
 	})
 }
 
-func TestAStartSaysWhatTheEditionWouldChange(t *testing.T) {
-	t.Parallel()
-	s := onSQLite(t, 1)
-	s.after(bank, funded{"a", 1})
-	logged := func(s site) string {
-		var said warningLog
-		s.Logger = slog.New(slog.NewTextHandler(&said, nil))
-		opened, err := service.Open(t.Context(), s.Options, bank...)
-		require.NoError(t, err)
-		require.NoError(t, opened.Close())
-		return said.String()
-	}
-	require.NotContains(t, logged(s.inEdition(2)), "Edition: 2")
-	text := logged(s.named("renamed").version(2))
-	require.Equal(t, 1, strings.Count(text, "Edition: 2"))
-	require.Contains(t, text, `would_refuse="service renamed"`)
-	require.NotContains(t, text, "effects")
-}
-
-func TestTheEditionNeedsDeployMetadata(t *testing.T) {
+func TestAStartNeedsDeployMetadata(t *testing.T) {
 	t.Parallel()
 	onSystems(t, []string{"postgresql"}, 1, func(t *testing.T, s site) {
 		own := nothing[funded]("funded")
 		s.after([]service.Event{own}, funded{"a", 1})
 		limited := s.limited()
 		s.forget()
-		limited.inEdition(2).refuses("waltz migrate up --services", own)
+		limited.refuses("waltz migrate up", own)
 		s.after([]service.Event{own}) // the table is back, without its privileges
-		require.False(t, limited.inEdition(2).deployPlan(own).OK())
-		limited.inEdition(2).refuses("waltz migrate grants", own)
-		require.Contains(t, limited.start(own).logged(), "deploys are not checked")
+		require.False(t, limited.deployPlan(own).OK())
+		limited.refuses("waltz migrate grants", own)
 	})
 }
 
 func TestAVersionThatBreaksAReadersViewIsRefused(t *testing.T) {
 	t.Parallel()
 	onSystems(t, []string{"postgresql", "mariadb"}, 1, func(t *testing.T, s site) {
-		s = s.inEdition(2)
 		s.ReaderPrefix = "current_"
 		s.start(settingNoted(false)).put(funded{"a", 1})
 		s.readersSee("SELECT count(*) FROM current_wallets", "1")
@@ -269,7 +244,7 @@ func TestAVersionThatBreaksAReadersViewIsRefused(t *testing.T) {
 
 func TestAMigrationMustSayThatItHasFilledATable(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2)
+	s := onSQLite(t, 1)
 	s.after([]service.Event{nothing[funded]("funded")}, funded{"a", 1})
 	counts := service.NewEntity("count", func(context.Context, service.View, string) (int, error) { return 0, nil })
 	next := service.On("funded", none[funded], service.Changes(counts, purseOf))
@@ -278,19 +253,10 @@ func TestAMigrationMustSayThatItHasFilledATable(t *testing.T) {
 	s.start(next.FromNowOn())
 }
 
-func TestANewVersionOfEdition1NeedsNothingOfTheOldVersion(t *testing.T) {
-	t.Parallel()
-	s := onSQLite(t, 1)
-	s.after(bank, funded{"a", 1})
-	s.execAll("DROP TABLE waltz_keys")
-	s.version(2).fenced(1).after(bank, funded{"a", 1})
-}
-
 func TestAVersionIsNotRefusedForTransactionsThatItHasPassed(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
 
-	// Edition 1 may decide before it has stored its release, which the rollback needs.
 	first := s.start(bank...)
 	first.put(funded{"a", 1}, sent{"a", "a", 1})
 	s.eventually(func() bool {

@@ -76,7 +76,7 @@ func TestTaskKeepsItsKeyWhenTheOptionChanges(t *testing.T) {
 	s := onSQLite(t, 2).clocked()
 	post := postOffice{reply: func(context.Context, lent) (any, error) { return nil, errors.New("down") }}
 	events := withLibrary(post.effect().With(service.ReactionOptions{BackoffMin: time.Hour}))
-	stable := s.with(func(o *service.Options) { o.StableEffectKeys = true })
+	stable := s
 	lend := func(r *running, book string) {
 		_, err := r.Decide(t.Context(), "lend "+book, func(d *service.Decision) error { return d.Put(lent{book}) })
 		require.NoError(t, err)
@@ -118,7 +118,7 @@ func TestTaskKeepsItsKeyWhenTheOptionChanges(t *testing.T) {
 	}
 	require.Len(t, distinct, len(all), "%v", post.keys)
 
-	unrelated := onSQLite(t, 2).clocked().with(func(o *service.Options) { o.StableEffectKeys = true }).start(events...)
+	unrelated := onSQLite(t, 2).clocked().start(events...)
 	earlier := post.calls()["c"]
 	lend(unrelated, "c")
 	called(earlier+1, "c")

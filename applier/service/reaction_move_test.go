@@ -67,7 +67,6 @@ func moveAtRandom(t *testing.T, s site, seed uint64) {
 	reacts := []bool{true, false, false}
 	var instances []*running
 	for i := range sites {
-		sites[i].Edition = 1 + random.IntN(2)
 		instances = append(instances, sites[i].start(releases[reacts[i]]...))
 		instances[i].put(lent{sites[i].Name})
 	}
@@ -113,7 +112,7 @@ func moveAtRandom(t *testing.T, s site, seed uint64) {
 
 func TestOpenTasksMoveAwayAndBack(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 2).reactingIn(2)
+	s := onSQLite(t, 2).clocked()
 	var post postOffice
 	dropped := withLibrary(service.Ignore("announce"), service.Ignore("fine"))
 	moved := withLibrary(post.effect().MovedFrom("test"), fine.MovedFrom("test"))
@@ -186,7 +185,7 @@ func TestAMoveIsCheckedAgainWhenTheTablesHaveCaughtUp(t *testing.T) {
 
 func TestSplitServicesStartOnANewLog(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	var post postOffice
 
 	s.splitOff("mail").start(withLibrary(post.effect().MovedFrom("test"))...).put(lent{"a"})
@@ -197,7 +196,7 @@ func TestSplitServicesStartOnANewLog(t *testing.T) {
 
 func TestAReleaseFromBeforeAMoveStarts(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	s.after(withLibrary(fine), lent{"a"})
 	mail := s.splitOff("mail")
 	thank := idleOn[returned]("thank")
@@ -209,7 +208,7 @@ func TestAReleaseFromBeforeAMoveStarts(t *testing.T) {
 
 func TestKeysOfAMovedReactionExpireOnlyWhenSettled(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	post := postOffice{reply: func(_ context.Context, l lent) (any, error) {
 		if l.Book == "stuck" {
 			return nil, service.RetryAfter(week, nil)
@@ -256,7 +255,7 @@ func TestKeysOfAMovedReactionExpireOnlyWhenSettled(t *testing.T) {
 
 func TestASharedReactionDoesNotReleaseAnotherServiceAfterARestore(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	running := s.start(withLibrary(idleOn[lent]("announce"))...)
 	running.put(lent{"a"})
 	s.outcomes("announce", 1)

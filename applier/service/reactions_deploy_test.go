@@ -19,11 +19,6 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// reactingIn returns a clocked site in an edition.
-func (s site) reactingIn(edition int) site {
-	return s.clocked().with(func(o *service.Options) { o.Edition = edition })
-}
-
 // plannedReactions returns what a plan says about reactions, with a line for each finding.
 func (s site) plannedReactions(events ...service.Event) string {
 	s.t.Helper()
@@ -81,7 +76,7 @@ func TestAChangedReactionIsRefusedBeforeTheFence(t *testing.T) {
 
 func TestAReactionThatIsRecordedAfterOpenIsCheckedBeforeTheFence(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	s.after(library, lent{"a"})
 	waiting, err := service.Open(t.Context(), s.fenced(1).Options, withLibrary(idleOn[returned]("fine"))...)
 	require.NoError(t, err)
@@ -93,10 +88,10 @@ func TestAReactionThatIsRecordedAfterOpenIsCheckedBeforeTheFence(t *testing.T) {
 
 func TestAReleaseThatNeverServedRecordsNothing(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 2).reactingIn(2)
+	s := onSQLite(t, 2).clocked()
 	s.advanceTo(time.January, 1, 0)
 	welcome := idleOn[enrolled]("welcome")
-	old := s.reactingIn(1).held().start(newRoster().withDues(welcome)...)
+	old := s.held().start(newRoster().withDues(welcome)...)
 	old.put(enrol(1, "ann", "t0"), enrol(2, "Ann", "t0"))
 	s.awaitKeys("waltz.claim:", 2)
 
@@ -113,7 +108,7 @@ func TestAReleaseThatNeverServedRecordsNothing(t *testing.T) {
 	now.awaitDuplicates()
 	old.put(duesCalled{"t0"})
 	s.advanceTo(time.April, 1, 0)
-	require.Len(t, s.logged("waltz.claim:"), 2, "neither a start nor a switch to stable keys")
+	require.Len(t, s.logged("waltz.claim:"), 2, "no start")
 	require.NoError(t, old.tryPut(enrol(2, "bob", "t0")))
 	soon(t, "the takeover", func() bool { return now.Check(t.Context()) == nil })
 	now.put(duesCalled{"t0"})
@@ -141,7 +136,7 @@ func TestANewReactionMissesNoCauseOfItsRelease(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := onSQLite(t, 3).reactingIn(2)
+			s := onSQLite(t, 3).clocked()
 			s.after(library, lent{"past"})
 			s = deploy(s)
 			var post postOffice
@@ -160,7 +155,7 @@ func TestANewReactionMissesNoCauseOfItsRelease(t *testing.T) {
 
 func TestAFencedReleaseBeginsNoReaction(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	serving := s.version(2).fenced(1).start(library...)
 	serving.put(lent{"a"})
 	var post postOffice
@@ -181,7 +176,7 @@ func TestAFanOutContinuesWithAnotherIndexAndBack(t *testing.T) {
 				testrun.Long(t)
 			}
 			t.Parallel()
-			s := onSQLite(t, 2).reactingIn(2).leased(200 * time.Millisecond)
+			s := onSQLite(t, 2).clocked().leased(200 * time.Millisecond)
 			var charged sync.Map // the players, by their effects' keys
 			charge := service.Effect("charge", func(_ context.Context, key string, b duesBilled) (any, error) {
 				charged.Store(key, b.Player.Number)
@@ -226,13 +221,12 @@ func TestAFanOutContinuesWithAnotherIndexAndBack(t *testing.T) {
 
 func TestARenamedTimerIsRefusedUnlessItIsOtherWork(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	s.after(withAlarms(ring), s.alarmIn(week, "a", 1))
 	wake := service.At("wake", alarms, "rings_at", func(d *service.Decision, key alarmKey, _ alarm) error { return d.Put(alarmRung{key}) })
 	dropped := service.Ignore("ring")
 	s.refuses(`add service.Ignore("ring")`, withAlarms(wake)...)
 	s.refuses("the new reaction wake has the causes of ring", withAlarms(wake, dropped)...)
-	require.Contains(t, s.reactingIn(1).plannedReactions(withAlarms(wake, dropped)...), "warning: the new reaction wake")
 	s.start(withAlarms(wake.FromNowOn(), dropped)...)
 	s.log.Advance(week)
 	s.outcomes("wake", 1)
@@ -240,7 +234,7 @@ func TestARenamedTimerIsRefusedUnlessItIsOtherWork(t *testing.T) {
 
 func TestAMissingReactionIsRefusedButEarlierReleasesStart(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	s.after(withLibrary(fine), lent{"a"})
 	s.refuses("has the reaction fine, and this release lacks it", library...)
 	mail := idleOn[lent]("mail")
@@ -261,15 +255,14 @@ func TestAMissingReactionIsRefusedButEarlierReleasesStart(t *testing.T) {
 	require.Contains(t, rebuilt.plannedReactions(dropping...), "fine is dropped by Ignore, and no task of it runs here (open tasks: 4,")
 	rebuilt.after(dropping, lent{"dropped"})
 	require.NotContains(t, rebuilt.plannedReactions(dropping...), "fine")
-	s.reactingIn(1).after(withLibrary(mail), lent{"only a warning"})
 }
 
 func TestTheServingReleaseRestartsWhateverAnotherHasRecorded(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	s.after(library, lent{"a"})
 	s.after(withLibrary(fine), lent{"b"})
-	// An instance of edition 1 records where the log ended at its Open, however late it runs.
+	// An earlier release of Waltz has recorded where the log ended at its Open, however late it ran.
 	late := reaction.Record{Step: reaction.Claimed, Service: s.Name, Reaction: "mail", Claim: &reaction.Claim{}}
 	key := reaction.Lane{Service: s.Name, Reaction: "mail"}.ClaimKey(0)
 	s.log.Append(0, waltz.Transaction{Header: reaction.Header, Key: key, Data: late.Data()})
@@ -284,12 +277,12 @@ func TestAnUnreadableClaimOfADroppedReactionPreventsNoStart(t *testing.T) {
 	key := reaction.Lane{Service: s.Name, Reaction: "mail"}.ClaimKey(5)
 	s.log.Append(0, waltz.Transaction{Header: reaction.Header, Key: key, Data: partial.Data()})
 	s.after(withLibrary(fine), lent{"b"})
-	s.reactingIn(2).after(withLibrary(fine), lent{"c"})
+	s.after(withLibrary(fine), lent{"c"})
 }
 
 func TestThePlanTellsOfTheBacklogSinceARollback(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).reactingIn(2)
+	s := onSQLite(t, 1).clocked()
 	s.advanceTo(time.January, 1, 0)
 	first := withLibrary(withAlarms(onStruck)...)
 	s.after(first, lent{"before"})
@@ -314,56 +307,6 @@ func TestThePlanTellsOfTheBacklogSinceARollback(t *testing.T) {
 	s.outcomes("strike", 3)
 }
 
-func TestEffectsKeepTheirKeysIntoEdition2AndBack(t *testing.T) {
-	t.Parallel()
-	s := onSQLite(t, 2).reactingIn(1).leased(200 * time.Millisecond)
-	var post postOffice
-	post.reply = func(ctx context.Context, l lent) (any, error) {
-		if strings.HasPrefix(l.Book, "running") {
-			<-ctx.Done()
-		}
-		return nil, errors.New("down")
-	}
-	events := withLibrary(post.effect().With(service.ReactionOptions{BackoffMin: time.Hour}))
-	require.Contains(t, s.plannedReactions(events...), "warning: the reaction announce is an effect without stable keys")
-	called := func(books int, before map[string]int) {
-		soon(t, "each effect is called", func() bool {
-			n := 0
-			for book, calls := range post.calls() {
-				n += min(1, calls-before[book])
-			}
-			return n == books
-		})
-	}
-	old := s.start(events...)
-	old.put(lent{"running 1"}, lent{"failing 1"})
-	called(2, nil)
-	require.Contains(t, s.reactingIn(2).plannedReactions(events...), "announce switches to stable keys")
-
-	s.Edition = 2
-	s.held().after(events, lent{"running 2"}, lent{"failing 2"}) // the old instance calls these
-	called(4, nil)
-	require.NoError(t, old.Close())
-	calls := post.calls()
-	now := s.start(events...)
-	called(4, calls)
-	require.NoError(t, now.Close())
-
-	post.mu.Lock()
-	post.reply = nil
-	post.mu.Unlock()
-	s.Edition = 1
-	require.NotContains(t, s.plannedReactions(events...), "stable keys")
-	s.start(events...)
-	s.outcomes("announce", 4)
-	post.mu.Lock()
-	defer post.mu.Unlock()
-	for book, keys := range post.keys {
-		require.GreaterOrEqual(t, len(keys), 3, book)
-		require.Len(t, slices.Compact(keys), 1, book)
-	}
-}
-
 func TestAForeignTransactionWithTheKeyOfAReactionIsRefused(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
@@ -371,9 +314,8 @@ func TestAForeignTransactionWithTheKeyOfAReactionIsRefused(t *testing.T) {
 	s.refuses("is not its record", withLibrary(fine)...)
 }
 
-func TestAnImpossibleScheduleIsARuleOfEdition2(t *testing.T) {
+func TestAnImpossibleScheduleIsRefused(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
-	s.reactingIn(2).refuses(`the reaction strike has the schedule "0 25-3 * * *": there is no hour "25"`, striking("0 25-3 * * *")...)
-	require.Contains(t, s.start(striking("0 25-3 * * *")...).logged(), "there is no hour")
+	s.refuses(`the reaction strike has the schedule "0 25-3 * * *": there is no hour "25"`, striking("0 25-3 * * *")...)
 }

@@ -122,32 +122,29 @@ func TestInterruptedDryRun(t *testing.T) {
 		"postgresql": {`SELECT pg_backend_pid()`, `SELECT pg_terminate_backend(%d, 60000)`},
 		"mariadb":    {`SELECT CONNECTION_ID()`, `KILL %d`},
 	} {
-		for edition, want := range map[int]service.Code{1: service.CodeOK, 2: service.CodeUnavailable} {
-			t.Run(fmt.Sprint(server, "/edition ", edition), func(t *testing.T) {
-				t.Parallel()
-				o := newOwnDB(t, server)
-				options := o.options(waltztest.New(t, 1), `CREATE TABLE payments (amount BIGINT)`)
-				options.Edition = edition
-				var interrupted atomic.Bool
-				s := o.start(options, service.On("paid", func(ctx context.Context, tx service.Tx, _ paid) error {
-					if tx.ID < 1000 || !interrupted.Load() {
-						return nil
-					}
-					var id int64
-					if err := tx.QueryRow(ctx, connection.id).Scan(&id); err != nil {
-						return err
-					}
-					if _, err := o.db.ExecContext(ctx, fmt.Sprintf(connection.kill, id)); err != nil {
-						return err
-					}
-					return tx.QueryRow(ctx, connection.id).Scan(&id)
-				}, service.ChangesNothing[paid]()))
-				interrupted.Store(true)
-				require.Equal(t, want, codeOfPut(t, s, paid{"ada", 1 << 40}))
-				interrupted.Store(false)
-				require.Equal(t, service.CodeOK, codeOfPut(t, s, paid{"ada", 1 << 40}))
-			})
-		}
+		t.Run(server, func(t *testing.T) {
+			t.Parallel()
+			o := newOwnDB(t, server)
+			options := o.options(waltztest.New(t, 1), `CREATE TABLE payments (amount BIGINT)`)
+			var interrupted atomic.Bool
+			s := o.start(options, service.On("paid", func(ctx context.Context, tx service.Tx, _ paid) error {
+				if tx.ID < 1000 || !interrupted.Load() {
+					return nil
+				}
+				var id int64
+				if err := tx.QueryRow(ctx, connection.id).Scan(&id); err != nil {
+					return err
+				}
+				if _, err := o.db.ExecContext(ctx, fmt.Sprintf(connection.kill, id)); err != nil {
+					return err
+				}
+				return tx.QueryRow(ctx, connection.id).Scan(&id)
+			}, service.ChangesNothing[paid]()))
+			interrupted.Store(true)
+			require.Equal(t, service.CodeUnavailable, codeOfPut(t, s, paid{"ada", 1 << 40}))
+			interrupted.Store(false)
+			require.Equal(t, service.CodeOK, codeOfPut(t, s, paid{"ada", 1 << 40}))
+		})
 	}
 }
 

@@ -193,7 +193,7 @@ func TestARestartChecksItsColumnsInTheBackground(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	for _, missedBy := range []string{"", "an old instance", "a rollback"} {
-		s := newSite(t, "postgresql", 1).inEdition(2)
+		s := newSite(t, "postgresql", 1)
 		s.drawCards(10_000, 0)
 		old := s.start(onPlainCards)
 		old.put(addA)

@@ -14,12 +14,11 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
-// forReportDeploys returns the site in edition 2. Only SQLite is part of the short tests.
+// forReportDeploys returns a quiet site. Only SQLite is part of the short tests.
 func (s site) forReportDeploys() site {
 	if s.system != "sqlite" {
 		testrun.Long(s.t)
 	}
-	s.Edition = 2
 	s.Logger = slog.New(slog.DiscardHandler)
 	return s.quick()
 }
@@ -148,7 +147,6 @@ func TestAPlanChecksTheReports(t *testing.T) {
 		require.NotContains(t, planned(s, judge("money", wide.sql+" WHERE cents > 0")), "refusal")
 		s.refuses(`the view "theirs" would no longer work`, shopWith(edited)...)
 		s.refuses("it reads money", shopWith()...)
-		require.Contains(t, planned(s.with(func(o *service.Options) { o.Edition = 1 }), edited), "warning")
 		require.Contains(t, planned(s, narrow), "warning", "a rollback may start")
 
 		require.NoError(t, sqldb.Exec(t.Context(), s.address, "CREATE VIEW named AS SELECT bills FROM current_money"))

@@ -273,7 +273,7 @@ func TestARollupOverNoRows(t *testing.T) {
 	testrun.Also(testrun.OnMySQL)
 	onSystems(t, []string{"mariadb"}, 1, func(t *testing.T, s site) {
 		totals := judge("totals", "SELECT plan, count(*) AS n FROM clients GROUP BY plan WITH ROLLUP")
-		r := s.with(func(o *service.Options) { o.Edition = 2 }).start(shopWith(totals)...)
+		r := s.start(shopWith(totals)...)
 		s.requireJudged(r, totals)
 		for _, plan := range []string{"free", ""} {
 			require.NoError(t, r.tryPut(clientSet{1, plan}))

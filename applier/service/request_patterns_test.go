@@ -72,7 +72,7 @@ func TestARenamedWildcardKeepsTheKeysOfCallers(t *testing.T) {
 	require.Equal(t, answer, s.emptied().start(onParcelSent).parcelRoute("newer", "ann")("a"))
 	require.Equal(t, "1", first.parcelCount())
 
-	s = onSQLite(t, 1).withRules()
+	s = onSQLite(t, 1)
 	answer = s.start(onParcelSent).parcelRoute("old", "ann")("a")
 	require.Equal(t, answer, s.emptied().start(onParcelSent).parcelRoute("new", "ann")("a"))
 }
@@ -140,17 +140,11 @@ func (s site) withStalledTables() *running {
 
 func TestARouteWithKeysDoesNotWaitForTheTables(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).withRules()
+	s := onSQLite(t, 1)
 	first := s.start(onParcelSent)
 	first.parcelRoute("old", "")("a")
 	require.NoError(t, first.stop())
 	s.withStalledTables().parcelRoute("old", "")("b")
-}
-
-func TestStalledTablesFailNoRouteInEdition1(t *testing.T) {
-	testrun.Long(t)
-	t.Parallel()
-	onSQLite(t, 1).withStalledTables().parcelRoute("old", "")("a")
 }
 
 func TestAPatternWithKeysThatHasGoneIsReported(t *testing.T) {

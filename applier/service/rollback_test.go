@@ -105,7 +105,6 @@ func TestARollbackIsRefusedIfTheOldReleaseCannotRun(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := onSQLite(t, 1)
-			s.Edition = 2
 			s.after(events{c.old}, funded{"a", 1})
 			s.version(c.version).fenced(1).after(c.next, c.put)
 			if c.obstacle == "" {
@@ -128,7 +127,6 @@ func TestTheRollbackOfAnIndexIsUndone(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	onAnySystem(t, 2, func(t *testing.T, s site) {
-		s.Edition = 2
 		plain := []service.Event{newRoster().kind()}
 		indexed := fullRoster()
 		s.after(plain, enrol(0, "zoe", "t0"))
@@ -154,7 +152,7 @@ func TestTheRollbackOfAnIndexIsUndone(t *testing.T) {
 
 func TestTheRollbackOfExpiringKeysIsUndone(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2)
+	s := onSQLite(t, 1)
 	old := s.start(onFunded)
 	old.put(funded{"a", 1})
 	s.refusesMove("has never had", servicedb.Move{Target: fence.Target{With: []string{"expiring-keys"}}})
@@ -174,7 +172,6 @@ func TestTheRollbackOfExpiringKeysIsUndone(t *testing.T) {
 func TestARollbackWaitsForTheTransactionsOfTheNewerFunction(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
-	s.Edition = 2
 	events := []service.Event{onFunded.AcceptUnlocked()}
 	s.after(events, funded{"a", 1})
 	s.fenced(1).after(events, funded{"a", 1})
@@ -193,7 +190,6 @@ func TestARollbackWaitsForTheTransactionsOfTheNewerFunction(t *testing.T) {
 func TestAFirstUseDuringARollbackReturnsTheFence(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
-	s.Edition = 2
 	s.after([]service.Event{onFunded}, funded{"a", 1})
 	next := s.fenced(1).start(bank...)
 	next.put(funded{"a", 1})
@@ -215,7 +211,6 @@ func TestAFirstUseDuringARollbackReturnsTheFence(t *testing.T) {
 func TestADecisionThatARollbackOvertakesUsesNoColumn(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
-	s.Edition = 2
 	s.after([]service.Event{onPlainCards}, addA)
 	next := s.fenced(1).start(onTaggedCards...)
 	rollBack := sync.OnceValue(func() error {
@@ -231,7 +226,6 @@ func TestADecisionThatARollbackOvertakesUsesNoColumn(t *testing.T) {
 func TestARollbackToAVersionNeedsItsTables(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
-	s.Edition = 2
 	old := s.start(signingUp(asTyped))
 	old.put(signedUp{Address: "a", User: 1})
 	lenient := signingUp(func(w *service.Writes, s signedUp) { addresses.Put(w, s.Address, addressOwner{s.User}) })
@@ -247,7 +241,7 @@ func TestARollbackToAVersionNeedsItsTables(t *testing.T) {
 
 func TestThePlanOfAVersionThatWasRolledBackNamesItsDeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := onSQLite(t, 1).inEdition(2)
+		s := onSQLite(t, 1)
 		lenient := signingUp(func(w *service.Writes, s signedUp) { addresses.Put(w, s.Address, addressOwner{s.User}) })
 		s.after([]service.Event{lenient}, signedUp{Address: "a", User: 1})
 		strict := s.version(2).fenced(1).start(signingUp(asTyped))
@@ -266,7 +260,6 @@ func TestThePlanOfAVersionThatWasRolledBackNamesItsDeadLetter(t *testing.T) {
 func TestGoingBackDoesNotSkipARelease(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
-	s.Edition = 2
 	s.after([]service.Event{onFunded}, funded{"a", 1})
 	s.refusesMove("has not moved the fence", backOnce)
 	s.fenced(1).after([]service.Event{onFunded}, funded{"a", 1})
@@ -279,7 +272,7 @@ func TestGoingBackDoesNotSkipARelease(t *testing.T) {
 
 func TestGoingBackFromAReleaseThatNeverTookOverMovesNothing(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2)
+	s := onSQLite(t, 1)
 	s.after(bank, funded{"a", 1})
 	s.fenced(1).after(bank, funded{"a", 1})
 	require.NoError(t, service.Migrate(t.Context(), s.fenced(2).Options, bank...))
@@ -289,7 +282,7 @@ func TestGoingBackFromAReleaseThatNeverTookOverMovesNothing(t *testing.T) {
 func TestARollbackWithinAVersionAsksForTheNextFence(t *testing.T) {
 	t.Parallel()
 	const advice = "soon deploy its logic with Fence 2"
-	s := onSQLite(t, 1).inEdition(2)
+	s := onSQLite(t, 1)
 	s.after(bank, funded{"a", 1})
 	require.Contains(t, s.fenced(1).deployPlan(bank...).Rollback.Reason, advice)
 	s.fenced(1).after(bank, funded{"a", 1})
@@ -303,7 +296,6 @@ func TestEitherReleaseServesAfterHalfATakeover(t *testing.T) {
 	t.Parallel()
 	for _, serves := range []int{0, 1} {
 		s := onSQLite(t, 2)
-		s.Edition = 2
 		s.after(bank, funded{"a", 1})
 		s.log.Append(0, (&fence.History{Service: s.Name}).Next(fence.Terms{Number: 1, Version: 1}, waltz.ID(len(s.log.All(0))-1)))
 		if serves == 0 {

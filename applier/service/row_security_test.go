@@ -15,7 +15,6 @@ import (
 func TestAHiddenRowIsNotTakenForAMissingOne(t *testing.T) {
 	t.Parallel()
 	onSystems(t, []string{"postgresql"}, 1, func(t *testing.T, s site) {
-		s = s.inEdition(2)
 		s.after([]service.Event{onSale, onFunded}, sale{"A1", 1})
 		user := s.limited()
 		instances := []*running{user.start(onSale, onFunded), user.withoutMemory().start(onSale, onFunded)}

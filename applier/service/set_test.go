@@ -138,14 +138,9 @@ func TestAFollowUpStaysInItsSet(t *testing.T) {
 	require.Empty(t, s.log.All(0))
 	require.NoError(t, r.stop())
 
-	strict := s.only(1, 2).with(func(o *service.Options) { o.Edition = 2 }).start(events...)
-	s.ask(reaction.Discard, "next")
-	s.awaitKeys("waltz.aside:", 2) // edition 2 keeps the task
-	require.NoError(t, strict.stop())
-
 	s.only(1, 2).start(events...)
 	s.ask(reaction.Discard, "next")
-	require.EqualValues(t, 2, s.outcomes("next", 2)[1].Partition)
+	s.awaitKeys("waltz.aside:", 2) // the task is kept
 }
 
 func TestTimersAndSchedulesInSets(t *testing.T) {

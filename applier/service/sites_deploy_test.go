@@ -68,7 +68,7 @@ func TestFromNowOnIsRefusedBesideAnotherDatabase(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a := onSQLite(t, 1).inEdition(2).in("a")
+				a := onSQLite(t, 1).in("a")
 				b := a.emptied().in("b")
 				a.raw(0, "sent", `{"To":"x","Amount":1}`)
 				a.start(settingIn(wallets)).put(funded{"x", 1})
@@ -89,7 +89,7 @@ func TestFromNowOnIsRefusedBesideAnotherDatabase(t *testing.T) {
 
 func TestAnEarlierFromNowOnKeepsStartingBesideAnotherDatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := onSQLite(t, 1).inEdition(2).in("a")
+		a := onSQLite(t, 1).in("a")
 		a.after([]service.Event{settingIn(wallets)}, funded{"x", 1})
 		late := settingIn(wallets, service.NewTable[string, wallet]("copies")).FromNowOn()
 		a.start(late).put(funded{"y", 1})

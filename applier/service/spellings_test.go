@@ -134,7 +134,6 @@ func TestOneSpellingDecides(t *testing.T) {
 				p.exec(c.before)
 			}
 			o := p.options(log, p.table)
-			o.Edition = 2 // after a slow dry run, edition 1 would commit a key that its column can't hold
 			instances := []*service.Service{p.start(o, p.event()), p.start(o, p.event())}
 			keys := oddKeys()
 			require.Equal(t, !c.exact, strings.Contains(p.warnings.String(), "the first spelling wins"), p.warnings)

@@ -72,7 +72,7 @@ func (s site) fundRaw(from, to int32) (all []any) {
 func TestSubscriptionDeliversThePastInBatchesOnce(t *testing.T) {
 	t.Parallel()
 	onAnySystem(t, 1, func(t *testing.T, s site) {
-		s = s.inEdition(2).leased(time.Hour)
+		s = s.leased(time.Hour)
 		past := s.fundRaw(0, 1100)
 		s.after(bankWith(idleOn[sent]("older")), funded{"b", 0})
 		want := append(past, funded{"b", 0})
@@ -145,7 +145,7 @@ func TestDeadLetterBlocksASubscription(t *testing.T) {
 
 func TestAddedKindSurvivesItsDeployAndARollback(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).inEdition(2).leased(time.Hour)
+	s := onSQLite(t, 1).leased(time.Hour)
 	answered, answer := context.WithCancel(t.Context())
 	defer answer()
 	var calls atomic.Int64
@@ -179,7 +179,7 @@ func TestAddedKindSurvivesItsDeployAndARollback(t *testing.T) {
 
 func TestWithdrawnCanaryStopsNoSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := onSQLite(t, 1).inEdition(2)
+		s := onSQLite(t, 1)
 		var got receiver
 		narrow := bankWith(got.subscribe(funded{}))
 		old := s.start(narrow...)
@@ -211,7 +211,7 @@ func TestWithdrawnCanaryStopsNoSubscription(t *testing.T) {
 
 func TestARemovedKindDoesNotSplitBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := onSQLite(t, 1).inEdition(2)
+		s := onSQLite(t, 1)
 		var got receiver
 		wide := bankWith(got.subscribe(funded{}, sent{}))
 		s.after(wide)
@@ -235,12 +235,12 @@ func TestPlanSaysThatALateFromBeginningDoesNothing(t *testing.T) {
 		var got receiver
 		all := bankWith(got.subscribe(funded{}).FromBeginning())
 
-		late := onSQLite(t, 3).inEdition(2)
+		late := onSQLite(t, 3)
 		late.after(bank, funded{"a", 1})
 		late.after(bankWith(got.subscribe(funded{})), funded{"a", 2})
 		require.Contains(t, late.plannedReactions(all...), "warning: the reaction feed has begun without FromBeginning")
 
-		timely := onSQLite(t, 3).inEdition(2)
+		timely := onSQLite(t, 3)
 		timely.after(bank, funded{"a", 1})
 		timely.after(all, funded{"a", 2})
 		require.NotContains(t, timely.plannedReactions(all...), "FromBeginning")
@@ -250,7 +250,7 @@ func TestPlanSaysThatALateFromBeginningDoesNothing(t *testing.T) {
 func TestSlowReceiverGetsBatchesThatItCanFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const backlog = 1500
-		s := onSQLite(t, 1).inEdition(2)
+		s := onSQLite(t, 1)
 		s.fundRaw(0, backlog)
 		var calls, delivered atomic.Int64
 

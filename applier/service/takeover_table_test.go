@@ -53,22 +53,20 @@ func TestWhoServesAfterEachKindOfRelease(t *testing.T) {
 		{"table from now on", withTable, 1, 0, "serves", 0},
 		{"table from now on and fence", withTable, 1, 1, "fenced", 1},
 	} {
-		for _, edition := range []int{1, 2} {
-			t.Run(fmt.Sprint(c.name, "/edition ", edition), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					s := onSQLite(t, 1).inEdition(edition)
-					old := s.start(unchanged...)
-					old.put(funded{"a", 1}, enrol(1, "ann", "t0"))
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := onSQLite(t, 1)
+				old := s.start(unchanged...)
+				old.put(funded{"a", 1}, enrol(1, "ann", "t0"))
 
-					next := s.version(c.version).fenced(c.fence).start(c.program...)
-					settle()
+				next := s.version(c.version).fenced(c.fence).start(c.program...)
+				settle()
 
-					require.Len(t, s.logged(fence.Kind), c.records, "a takeover needs no request and no probe")
-					require.Equal(t, c.old, old.verdict())
-					require.Equal(t, "serves", next.verdict())
-					require.Len(t, s.logged(fence.Kind), c.records)
-				})
+				require.Len(t, s.logged(fence.Kind), c.records, "a takeover needs no request and no probe")
+				require.Equal(t, c.old, old.verdict())
+				require.Equal(t, "serves", next.verdict())
+				require.Len(t, s.logged(fence.Kind), c.records)
 			})
-		}
+		})
 	}
 }

@@ -15,7 +15,6 @@ func TestAReleaseThatMayNotWriteItsTableFencesNobody(t *testing.T) {
 	testrun.Also(testrun.OnPostgreSQL)
 	t.Parallel()
 	s := newSite(t, "postgresql", 1)
-	s.Edition = 2
 	require.NoError(t, service.Migrate(t.Context(), s.Options, onFunded))
 	old := s.limited().start(onFunded)
 	old.put(funded{"a", 1})

@@ -68,8 +68,8 @@ func TestAnOptionalFieldKeepsRepeatsOfDo(t *testing.T) {
 func TestAnOptionalFieldKeepsRepeatsOfRoutes(t *testing.T) {
 	t.Parallel()
 	const body = `{"Note":"x","Wallet":"a","Amount":1}`
-	for _, edition := range []int{1, 2} {
-		r := onSQLite(t, 2*edition-1).with(func(o *service.Options) { o.Edition = edition }).start(bank...)
+	for _, partitions := range []int{1, 3} {
+		r := onSQLite(t, partitions).start(bank...)
 		with := service.Respond(r.Service, func(_ *service.Decision, f fundedWithNote) (funded, error) { return f.funded, nil })
 		without := service.Respond(r.Service, acceptFunds)
 		separate := service.Respond(r.Service, func(d *service.Decision, f funded) (string, error) {

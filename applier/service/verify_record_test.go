@@ -17,7 +17,7 @@ const damagedRows = "bad: Rows of its tables differ"
 
 func (s site) recorded(events ...service.Event) *service.Verification {
 	s.t.Helper()
-	v, err := service.VerifyAndRecord(s.t.Context(), s.Options, events...)
+	v, err := service.Verify(s.t.Context(), s.Options, events...)
 	require.NoError(s.t, err)
 	return v
 }
@@ -83,7 +83,7 @@ func TestEachCheckOfAServiceClearsOnlyItsOwnDifference(t *testing.T) {
 		s = s.tables(`CREATE TABLE stamps (seat TEXT PRIMARY KEY)`)
 		s.after([]service.Event{onSale, stamp}, sale{"A1", 1})
 		recordSQL := func() {
-			_, err := service.VerifySQL(t.Context(), s.Options, s.emptied().Database, verify.Options{Record: true}, onSale, stamp)
+			_, err := service.VerifySQL(t.Context(), s.Options, s.emptied().Database, verify.Options{}, onSale, stamp)
 			require.NoError(t, err)
 		}
 		const wrongStamps = `bad: A verification has found differences in ["table stamps"]`

@@ -126,7 +126,7 @@ func TestVerifyReplaysFollowedTablesFromThePartitionsOfTheSet(t *testing.T) {
 func TestVerifyNamesRowsThatMayDifferFromARebuild(t *testing.T) {
 	t.Parallel()
 	t.Run("FromNowOn", func(t *testing.T) {
-		s := inEdition2(onSQLite(t, 1))
+		s := onSQLite(t, 1)
 		s.after([]service.Event{onPlainCards}, addA)
 		_, noting := cardsWith(func(d drawn, c *notedCard) {
 			c.N++
@@ -137,14 +137,14 @@ func TestVerifyNamesRowsThatMayDifferFromARebuild(t *testing.T) {
 		s.functionsFit(noting.FromNowOn())
 	})
 	t.Run("Ignoring", func(t *testing.T) {
-		s := inEdition2(onSQLite(t, 1))
+		s := onSQLite(t, 1)
 		s.after([]service.Event{onNotedCards}, notedDrawn{Card: "a", Note: new("x")})
 		_, plain := cardsWith(func(_ drawn, c *notedCard) { c.N++ })
 		require.Contains(t, s.requireVerified(plain.Ignoring("Note")).String(), "because the program ignores")
 		s.functionsFit(plain.Ignoring("Note"))
 	})
 	t.Run("Ignore", func(t *testing.T) {
-		s := inEdition2(onSQLite(t, 1))
+		s := onSQLite(t, 1)
 		s.after(bank, funded{"a", 5}, funded{"b", 5}, sent{"a", "b", 1})
 		s.functionsFit(onSent, service.Ignore("funded"))
 		require.Contains(t, s.requireVerified(onSent, service.Ignore("funded")).String(), "would change 2 rows")

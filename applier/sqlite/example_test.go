@@ -39,7 +39,7 @@ func Example() {
 	check(err)
 
 	log := memlog.New("example", 1)
-	view, err := sqlite.OpenLog(context.Background(), log, file, applier.Options{Name: "stock", Edition: 2}, applier.On(received, receive))
+	view, err := sqlite.OpenLog(context.Background(), log, file, applier.Options{Name: "stock"}, applier.On(received, receive))
 	check(err)
 	defer view.Close()
 	go view.Run(context.Background()) // until Close

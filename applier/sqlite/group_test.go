@@ -26,7 +26,7 @@ func together(t *testing.T, work ...func(context.Context, Tx) error) (*database,
 	t.Cleanup(func() { require.NoError(t, d.Close()) })
 	require.NoError(t, empty.Exec("CREATE TABLE parents (id INTEGER PRIMARY KEY) STRICT"))
 	require.NoError(t, empty.Exec("CREATE TABLE rows (id INTEGER PRIMARY KEY, parent INTEGER REFERENCES parents (id) DEFERRABLE INITIALLY DEFERRED) STRICT"))
-	rows, err := d.Load(t.Context(), driver.Identity{Name: "group", Version: 1, LogID: "log"}, len(work))
+	rows, err := d.Load(t.Context(), driver.Identity{Name: "group", Version: 1, LogID: "log"}, len(work), nil)
 	require.NoError(t, err)
 
 	s := <-d.w.turn // so that all of them wait for the turn
@@ -112,7 +112,7 @@ func TestGroupThatFailsAtCommit(t *testing.T) {
 		require.ErrorContains(t, err, "commit")
 	}
 	require.Empty(t, d.ids(t))
-	rows, err := d.Load(t.Context(), driver.Identity{Name: "group", Version: 1, LogID: "log"}, 2)
+	rows, err := d.Load(t.Context(), driver.Identity{Name: "group", Version: 1, LogID: "log"}, 2, nil)
 	require.NoError(t, err)
 	require.Positive(t, d.w.solo)
 	require.NoError(t, d.Apply(t.Context(), &driver.Step[Tx]{Ref: rows[0].Ref, Old: waltz.None, New: 0, Work: insert(1)}))

@@ -288,7 +288,7 @@ func TestWaitsWhileTheFileIsBusy(t *testing.T) {
 	require.NoError(t, err)
 	d := conn.(*database)
 	defer func() { require.NoError(t, d.Close()) }()
-	rows, err := d.Load(t.Context(), driver.Identity{Name: "v", Version: 1, LogID: "l"}, 1)
+	rows, err := d.Load(t.Context(), driver.Identity{Name: "v", Version: 1, LogID: "l"}, 1, nil)
 	require.NoError(t, err)
 	s := <-d.w.turn
 	_, err = s.exec("PRAGMA busy_timeout = 1")

@@ -59,7 +59,7 @@ func (w warehouse[Tx, S]) test(t *testing.T) {
 	require.NoError(t, err)
 
 	client := waltztest.New(t, 1).Client()
-	options := applier.Options{Name: "items", Edition: 2, PipelineExec: true}
+	options := applier.Options{Name: "items"}
 	view, err := w.open(t.Context(), client, w.address, options, w.handlers...)
 	require.NoError(t, err)
 	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})

@@ -74,7 +74,7 @@ func onEachSystem(t *testing.T, test func(t *testing.T, b *bank)) {
 
 func newBank(t *testing.T, system string) *bank {
 	b := &bank{t: t, system: system, log: waltztest.New(t, 2), kinds: []waltz.Kind[move]{moved}}
-	b.options = applier.Options{Name: "bank", Edition: 2}
+	b.options = applier.Options{Name: "bank"}
 	b.address = b.newDatabase()
 	require.NoError(t, sqldb.With(b.address, func(db *sql.DB) error { return b.migrate(t.Context(), db) }))
 	return b

@@ -32,7 +32,6 @@ const (
 func (b *bank) record(o verify.Options) *verify.Result {
 	b.t.Helper()
 	o.Scratch = b.newScratch()
-	o.Record = true
 	o.Omit = append(o.Omit, "moves.run")
 	result, err := b.tryVerify(o)
 	require.NoError(b.t, err)
@@ -219,17 +218,13 @@ func TestAVerdictEndsWithTheMarksOfItsView(t *testing.T) {
 
 func TestAUserWithoutTheGrantHasAStatusAndCantRecord(t *testing.T) {
 	onEachSystem(t, func(t *testing.T, b *bank) {
-		if b.system == "sqlite" { // it has no users, so it loses the table
-			b.damage()
-			b.exec("DROP TABLE waltz_heartbeats")
-			b.record(verify.Options{})
-			require.Contains(t, b.status(), wrongAccounts, "with MigrateAuto, the table is created")
-			return
+		if b.system == "sqlite" {
+			t.Skip("SQLite has no users")
 		}
 		b.damage()
 		b.record(verify.Options{})
 		var grants []string
-		for _, table := range []string{"waltz_high_water_marks", "waltz_dead_letters", "waltz_keys", "waltz_schema_version"} {
+		for _, table := range []string{"waltz_high_water_marks", "waltz_dead_letters", "waltz_keys", "waltz_view_kinds", "waltz_migrations"} {
 			grants = append(grants, "GRANT SELECT ON "+table+" TO {user}")
 		}
 
@@ -241,8 +236,9 @@ func TestAUserWithoutTheGrantHasAStatusAndCantRecord(t *testing.T) {
 		scratch := b.newScratch()
 		b.address = b.asUser(grants...)
 		b.options.Migrate = applier.MigrateCheck
-		_, err := b.tryVerify(verify.Options{Scratch: scratch, Record: true})
-		require.ErrorContains(t, err, "waltz migrate grants")
+		result, err := b.tryVerify(verify.Options{Scratch: scratch})
+		require.NoError(t, err)
+		require.Contains(t, result.NotRecorded, "waltz migrate grants")
 	})
 }
 

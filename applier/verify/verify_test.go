@@ -145,7 +145,7 @@ func (b *bank) discardAhead(c waltz.Committed) {
 	db, err := sqldb.OpenLetters(b.t.Context(), b.address)
 	require.NoError(b.t, err)
 	defer db.Close()
-	require.NoError(b.t, db.(driver.Discarder).DiscardAhead(b.t.Context(), b.options.Name, 1, driver.Letter{Committed: c}))
+	require.NoError(b.t, db.DiscardAhead(b.t.Context(), b.options.Name, 1, driver.Letter{Committed: c}))
 }
 
 func TestVerifyRefusesAScratchAddressThatReachesTheLiveTables(t *testing.T) {
@@ -211,10 +211,10 @@ func TestVerifyNamesTheGapOfAHandlerThatCameBack(t *testing.T) {
 
 func TestVerifyRefusesAReleaseThatLacksAField(t *testing.T) {
 	b := newBank(t, "sqlite")
-	b.options.Edition = 1
 	later := waltz.Transaction{Header: moved.Header, Data: []byte(`{"Account":0,"Amount":1,"Fee":2}`)}
-	require.NoError(t, b.start().WaitFor(t.Context(), 0, b.log.Append(0, later)))
-	b.options.Edition = 2
+	b.start()
+	b.log.Append(0, later)
+	b.exec("UPDATE waltz_high_water_marks SET high_water_mark = 0") // as a later release would
 
 	_, err := b.tryVerify(verify.Options{Scratch: b.newScratch()})
 

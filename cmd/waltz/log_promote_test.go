@@ -26,7 +26,7 @@ import (
 // loggingTo returns the options of an instance whose log may be in PostgreSQL.
 func loggingTo(output *lines) service.Options {
 	logger := slog.New(slog.NewTextHandler(output, nil))
-	return service.Options{Edition: 2, Logger: logger, Schemes: []waltz.Scheme{pglog.NewScheme(pglog.Options{Logger: logger})}}
+	return service.Options{Logger: logger, Schemes: []waltz.Scheme{pglog.NewScheme(pglog.Options{Logger: logger})}}
 }
 
 func awaitMatch(t *testing.T, pattern string, text func() string) {

@@ -66,13 +66,13 @@ func TestMoveKeepsTheHoldOfARestore(t *testing.T) {
 	}
 	move()
 	db := sqliteFile(t)
-	_, stop := p.start(log, db, service.Options{Edition: 2})
+	_, stop := p.start(log, db, service.Options{})
 	awaitHold(t, db)
 	stop()
 	log.says(t, db, 0, "reaction", "release")
 	move()
-	require.NotContains(t, p.plan(log, db, 2), "was restored")
-	p.start(log, db, service.Options{Edition: 2})
+	require.NotContains(t, p.plan(log, db), "was restored")
+	p.start(log, db, service.Options{})
 	p.awaitCalls(2)
 }
 
@@ -84,7 +84,7 @@ func TestServiceMovesInEveryDirection(t *testing.T) {
 	p := &payouts{t: t, done: map[string]string{}}
 	db := servers.PostgreSQL(t).NewDatabase(t)
 	log := p.serveLog(t.TempDir())
-	o := service.Options{Edition: 2, RequestKeysFor: time.Hour}
+	o := service.Options{RequestKeysFor: time.Hour}
 	o.Schemes = []waltz.Scheme{pglog.Scheme}
 	type dunned struct{ Bill int }
 	bills := service.NewTable[int, billRow]("bills").PartitionBy(strconv.Itoa)

@@ -126,7 +126,6 @@ type visitor struct {
 
 func (u *dbUser) serve(o service.Options, more ...service.Event) *service.Service {
 	o.Name = "visits"
-	o.Edition = 2
 	o.Log = waltztest.Address
 	o.Schemes = []waltz.Scheme{waltztest.New(u, 1).Scheme()}
 	o.Logger = slog.New(slog.DiscardHandler)

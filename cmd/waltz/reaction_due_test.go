@@ -51,7 +51,7 @@ var (
 func (p *payouts) startRaffles(log payoutLog, db string, held bool) (s *service.Service, stop func()) {
 	o := service.Options{
 		Name: "raffles", Log: log.address, Database: sqlite.At(db), Logger: slog.New(slog.DiscardHandler),
-		ReactionLease: 200 * time.Millisecond, StableEffectKeys: true, HoldReactions: held,
+		ReactionLease: 200 * time.Millisecond, HoldReactions: held,
 	}
 	s, err := service.Open(p.t.Context(), o,
 		raffleOpening(),

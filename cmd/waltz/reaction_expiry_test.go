@@ -66,7 +66,7 @@ func (p *payouts) awaitExpiry(s *service.Service, db string, in waltz.Partition,
 func TestUnevenRestoreRepeatsNoExpiredTask(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
-	expiring := service.Options{StableEffectKeys: true, RequestKeysFor: time.Second, Now: time.Now}
+	expiring := service.Options{RequestKeysFor: time.Second, Now: time.Now}
 	p := &payouts{t: t, done: map[string]string{}}
 	log := p.serveLog(t.TempDir())
 	from := 0
@@ -129,7 +129,7 @@ func TestUnevenRestoreRepeatsNoExpiredTask(t *testing.T) {
 
 func TestServiceFenceWithoutExpiringKeys(t *testing.T) {
 	t.Parallel()
-	expiring := service.Options{StableEffectKeys: true, RequestKeysFor: 30 * time.Minute}
+	expiring := service.Options{RequestKeysFor: 30 * time.Minute}
 	request := func(s *service.Service) {
 		_, _, err := service.Do(t.Context(), s, service.Request{Key: "a"}, func(*service.Decision) (payoutAsked, error) { return payoutAsked{1, 2}, nil })
 		require.NoError(t, err)

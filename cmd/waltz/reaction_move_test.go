@@ -28,7 +28,7 @@ func TestCommandsFollowAMovedReaction(t *testing.T) {
 	mail := service.Effect("mail", func(context.Context, string, billSent) (any, error) {
 		return nil, service.RetryAfter(time.Hour, errors.New("out of stamps"))
 	})
-	o := service.Options{Name: "payments", Edition: 2, Log: b.log.address, Database: databaseAt(b.db), Logger: slog.New(slog.DiscardHandler)}
+	o := service.Options{Name: "payments", Log: b.log.address, Database: databaseAt(b.db), Logger: slog.New(slog.DiscardHandler)}
 	b.Service, b.stop = b.run(o, service.Apply("sent", func(*service.Writes, billSent) {}), charge.MovedFrom("billing"), mail.MovedFrom("billing"))
 	defer b.stop()
 	poll.Eventually(t, func() bool { return len(b.list("--open").Tasks) == 3 }, time.Minute, 20*time.Millisecond)

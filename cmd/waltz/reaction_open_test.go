@@ -19,7 +19,7 @@ func TestChainIsFinishedByHandAfterARestore(t *testing.T) {
 	p := &payouts{t: t, done: map[string]string{}}
 	log := p.serveLog(t.TempDir())
 	db := sqliteFile(t)
-	s, stop := p.start(log, db, service.Options{StableEffectKeys: true, HoldReactions: true})
+	s, stop := p.start(log, db, service.Options{HoldReactions: true})
 	partition, id := p.ask(s, "invoice 1", 1)
 	stop()
 	log = p.restore(backUpLog(t, log.Client))

@@ -31,8 +31,8 @@ func awaitHold(t *testing.T, db string) {
 }
 
 // plan returns the text of a plan on one line.
-func (p *payouts) plan(log payoutLog, db string, edition int) string {
-	o := service.Options{Edition: edition}
+func (p *payouts) plan(log payoutLog, db string) string {
+	var o service.Options
 	events := p.declare(log, db, &o)
 	plan, err := service.Plan(p.t.Context(), o, events...)
 	require.NoError(p.t, err)
@@ -43,7 +43,7 @@ func (p *payouts) plan(log payoutLog, db string, edition int) string {
 func restoredWithOpenTask(t *testing.T) (*payouts, payoutLog) {
 	p := &payouts{t: t, done: map[string]string{}}
 	log := p.serveLog(t.TempDir())
-	s, stop := p.start(log, sqliteFile(t), service.Options{Edition: 2, HoldReactions: true})
+	s, stop := p.start(log, sqliteFile(t), service.Options{HoldReactions: true})
 	p.ask(s, "invoice 1", 1)
 	stop()
 	return p, p.restore(backUpLog(t, log.Client))
@@ -64,8 +64,7 @@ func TestReactionsWaitInARestoredLogUntilTheirRelease(t *testing.T) {
 
 func holdAndRelease(t *testing.T, db string) {
 	p, log := restoredWithOpenTask(t)
-	require.Contains(t, p.plan(log, db, 2), "waltz resume")
-	require.Contains(t, p.plan(log, db, 1), "will run at once")
+	require.Contains(t, p.plan(log, db), "waltz resume")
 	var output lines
 	s, stop := p.start(log, db, loggingTo(&output))
 	p.ask(s, "invoice 2", 2)
@@ -85,14 +84,14 @@ func holdAndRelease(t *testing.T, db string) {
 	stop()
 
 	// A rebuild keeps the release, and the next restore does not.
-	require.NotContains(t, p.plan(log, sqliteFile(t), 2), "was restored")
-	s, stop = p.start(log, sqliteFile(t), service.Options{Edition: 2})
+	require.NotContains(t, p.plan(log, sqliteFile(t)), "was restored")
+	s, stop = p.start(log, sqliteFile(t), service.Options{})
 	p.ask(s, "invoice 3", 3)
 	p.awaitCalls(6)
 	stop()
 	log = p.restore(backUpLog(t, log.Client))
-	require.Regexp(t, "use a copy of the database.*waltz resume", p.plan(log, db, 2))
-	p.start(log, db, service.Options{Edition: 2})
+	require.Regexp(t, "use a copy of the database.*waltz resume", p.plan(log, db))
+	p.start(log, db, service.Options{})
 	awaitHold(t, db)
 }
 
@@ -104,8 +103,8 @@ func TestRestoredLogInWhichReactionsHaveRunCountsAsReleased(t *testing.T) {
 	_, stop := p.start(log, db, service.Options{})
 	p.awaitCalls(2)
 	stop()
-	require.NotContains(t, p.plan(log, db, 2), "was restored")
-	s, _ := p.start(log, db, service.Options{Edition: 2})
+	require.NotContains(t, p.plan(log, db), "was restored")
+	s, _ := p.start(log, db, service.Options{})
 	for account := range 4 { // also in the lanes that have been idle
 		p.ask(s, "", account)
 	}
@@ -116,7 +115,7 @@ func TestNewServiceInARestoredLogIsNotHeld(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	p := &payouts{t: t, done: map[string]string{}}
-	s, _ := p.start(p.restore(backUpLog(t, p.serveLog(t.TempDir()).Client)), sqliteFile(t), service.Options{Edition: 2})
+	s, _ := p.start(p.restore(backUpLog(t, p.serveLog(t.TempDir()).Client)), sqliteFile(t), service.Options{})
 	p.ask(s, "invoice 1", 1)
 	p.awaitCalls(2)
 }
@@ -132,7 +131,7 @@ func TestFirstTimerInARestoredLogIsHeld(t *testing.T) {
 		return service.Unchanged()
 	})
 	log := p.serveLog(t.TempDir())
-	o := service.Options{Edition: 2}
+	o := service.Options{}
 	p.declare(log, sqliteFile(t), &o)
 	s, _ := p.run(o, sent)
 	_, err := s.Decide(t.Context(), "", func(d *service.Decision) error { return d.Put(billRow{time.Unix(1, 0).UTC()}) })

@@ -48,7 +48,7 @@ func TestTimersSchedulesAndFanOutsKeepTheirKeysThroughARestore(t *testing.T) {
 	}
 	lastYear := time.Date(time.Now().UTC().Year()-1, time.June, 1, 0, 0, 0, 0, time.UTC)
 	serve := func(log payoutLog, calls int) {
-		o := service.Options{Name: "club", Log: log.address, Database: sqlite.At(sqliteFile(t)), StableEffectKeys: true, Logger: slog.New(slog.DiscardHandler)}
+		o := service.Options{Name: "club", Log: log.address, Database: sqlite.At(sqliteFile(t)), Logger: slog.New(slog.DiscardHandler)}
 		s, stop := p.run(o, events...)
 		defer stop()
 		_, err := s.Decide(t.Context(), "join", func(d *service.Decision) error { return d.Put(joined{lastYear}) })

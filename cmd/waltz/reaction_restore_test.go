@@ -152,7 +152,7 @@ func TestRestorePaysNothingTwice(t *testing.T) {
 			p := &payouts{t: t, done: map[string]string{}}
 			log := p.serveLog(t.TempDir())
 			backup := backUpLog(t, log.Client)
-			held, _ := p.start(log, sqliteFile(t), service.Options{StableEffectKeys: true, HoldReactions: true})
+			held, _ := p.start(log, sqliteFile(t), service.Options{HoldReactions: true})
 			p.ask(held, "invoice 1", 1)
 			p.ask(held, "invoice 2", 2)
 			want := 6
@@ -167,7 +167,7 @@ func TestRestorePaysNothingTwice(t *testing.T) {
 			stop()
 
 			// The callers repeat their requests, in another order.
-			s, stop := p.start(p.restore(backup), sqliteFile(t), service.Options{StableEffectKeys: true})
+			s, stop := p.start(p.restore(backup), sqliteFile(t), service.Options{})
 			for _, n := range []int{4, 2, 1} {
 				p.ask(s, fmt.Sprint("invoice ", n), n)
 			}
@@ -183,7 +183,7 @@ func TestEffectWhoseKeyIsLostWaitsForTheOperator(t *testing.T) {
 	t.Parallel()
 	p := &payouts{t: t, done: map[string]string{}}
 	log := p.serveLog(t.TempDir())
-	held, stop := p.start(log, sqliteFile(t), service.Options{StableEffectKeys: true, HoldReactions: true})
+	held, stop := p.start(log, sqliteFile(t), service.Options{HoldReactions: true})
 	lost := reaction.Task{Lane: reaction.Lane{Service: "pay", Reaction: "approve", Partition: 1}, ID: 1000, Stamp: 1}
 	_, err := held.Decide(t.Context(), "", func(d *service.Decision) error { return d.Put(payoutPaid{To: 1}) })
 	require.NoError(t, err)

@@ -64,7 +64,7 @@ func (b *billing) open() {
 		b.provide(key, s.Customer)
 		return nil, nil
 	}
-	o := service.Options{Name: "billing", Edition: 2, Log: b.log.address, Database: databaseAt(b.db), Logger: slog.New(slog.DiscardHandler)}
+	o := service.Options{Name: "billing", Log: b.log.address, Database: databaseAt(b.db), Logger: slog.New(slog.DiscardHandler)}
 	b.Service, b.stop = b.run(o,
 		service.Apply("sent", func(w *service.Writes, s billSent) { bills.Insert(w, billKey(s), billRow{time.Unix(1, 0).UTC()}) }, bills),
 		service.At("dun", bills, "due", func(*service.Decision, billKey, billRow) error { return service.Unchanged() }).
@@ -154,7 +154,7 @@ func TestDroppedReactionFailsNeitherDiscardNorStatus(t *testing.T) {
 	p := &payouts{t: t}
 	log := p.serveLog(t.TempDir())
 	db := sqliteFile(t)
-	o := service.Options{Edition: 2, HoldReactions: true}
+	o := service.Options{HoldReactions: true}
 	events := p.declare(log, db, &o)
 	for _, exitCode := range []int{1, 0} {
 		s, stop := p.run(o, events...)

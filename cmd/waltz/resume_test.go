@@ -66,7 +66,7 @@ func TestResumeReleasesNothingAfterARefusalOfTheKeys(t *testing.T) {
 	t.Parallel()
 	p, log := restoredWithOpenTask(t)
 	db := sqliteFile(t)
-	s, _ := p.start(log, db, service.Options{Edition: 2})
+	s, _ := p.start(log, db, service.Options{})
 	refusal := errors.New("the former log's instances are running")
 	held := true
 	var output strings.Builder
@@ -96,7 +96,7 @@ func TestResumeReleasesNothingUntilTheProgramHasAdoptedItsKeys(t *testing.T) {
 	p := &payouts{t: t, done: map[string]string{}}
 	keys := databaseAt(sqliteFile(t))
 	start := func(log payoutLog, db string, hold bool) (s *service.Service, stop func()) {
-		o := service.Options{Edition: 2, HoldReactions: hold, KeysDatabase: keys, KeysSecret: strings.Repeat("11", 32)}
+		o := service.Options{HoldReactions: hold, KeysDatabase: keys, KeysSecret: strings.Repeat("11", 32)}
 		events := append(p.declare(log, db, &o), personal.Keys())
 		return p.run(o, events...)
 	}

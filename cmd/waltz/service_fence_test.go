@@ -44,15 +44,14 @@ func TestAFenceIsShownAndRolledBack(t *testing.T) {
 	require.Contains(t, fence(0, "--back", "--force", "--dry-run"), "To undo it then:\n  waltz service fence opera --to 5 --db ")
 
 	var moved fenceStatus
-	require.NoError(t, json.Unmarshal([]byte(fence(0, "--to", "0", "-o", "json")), &moved))
-	require.Len(t, moved.Move.Warnings, 1, "edition 1 only warns")
+	require.NoError(t, json.Unmarshal([]byte(fence(0, "--to", "0", "--force", "-o", "json")), &moved))
 	require.JSONEq(t, `{"service":"opera","partitions":[{"partition":0,"fence":0,"highest":5,"since":2}]}`, fence(0, "-o", "json"))
 	require.Regexp(t, `\n0 +5 +5 +3\n`, th.waltz(0, append(moved.Move.Undo[1:], "--log", th.log)...))
 	require.Contains(t, th.waltz(1, "service", "fence", "ballet", "--log", th.log), `no service "ballet"`)
 
 	t.Run("the status admits the only instance again", func(t *testing.T) {
 		testrun.Long(t)
-		fence(0, "--to", "0")
+		fence(0, "--to", "0", "--force")
 		status := statustest.New(t, &built.Programs, "--log", th.log, "--db", th.db)
 		status.Repairs(status.Turns(runbook.ServiceDown, "fence"))
 	})

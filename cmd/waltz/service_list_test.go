@@ -81,7 +81,6 @@ func TestAWaitIsShownUntilTheOtherServiceIsRetired(t *testing.T) {
 func TestARollbackMustFitTheOtherServices(t *testing.T) {
 	t.Parallel()
 	b := newBooth(newTheatre(t, "sqlite"))
-	b.options.Edition = 2 // edition 1 records a release in the background, which a short run may not reach
 	b.sell("first")
 	b.options.Fence = 1
 	b.sell("second")

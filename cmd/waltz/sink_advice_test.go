@@ -70,7 +70,7 @@ func TestABrokenReportLeavesTheOthersOnHTTP(t *testing.T) {
 	dir := t.TempDir()
 	at := stockLog(t, dir)
 	file := filepath.Join(dir, "stock.yaml")
-	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, `edition: 2
+	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, `
 sink: stock
 source: { record: { item: text, delta: int64 } }
 target: sqlite://%s/stock.db

@@ -29,15 +29,14 @@ INSERT INTO t VALUES (1, true, 0.10, 1.50, 1.1, '2026-01-02', '2026-01-01 00:00Z
 	'{"a":1}', '{a,"b \"c",NULL,"NULL",""}', '{{1,2},{3,4}}', '{sad}', '10.0.0.1', 'happy', '\xff00', '1 day');
 INSERT INTO t (id, price, m) VALUES (2, 0.20, 'sad'), (3, 0, 'o''k?'), (4, NULL, 'sad')`
 
-const typedSink = `edition: %d
-sink: %s
+const typedSink = `sink: %s
 source: { postgres: %q, log: %q }
 target: %q
 derived:
   - { view: kept, materialized: true, sql: SELECT * FROM t }
   - { view: plain, sql: SELECT * FROM kept }
-  - { view: kept_sums, materialized: true, sql: %[6]q }
-  - { view: plain_sums, sql: %[6]q }
+  - { view: kept_sums, materialized: true, sql: %[5]q }
+  - { view: plain_sums, sql: %[5]q }
 `
 
 const typedSums = `WITH x AS (SELECT * FROM t) SELECT count(*) AS id, count(*) > 1 AS many, coalesce(sum(price), 0) AS total,
@@ -48,14 +47,13 @@ func TestReportsHaveTheTypesOfACapturedSource(t *testing.T) {
 	t.Parallel()
 	s := newCapturedShop(t, "")
 	s.exec(typedSource)
-	const first = "types_first" // it has edition 1
 	targets := map[string]string{
-		"types_pg": servers.PostgreSQL(t).NewDatabase(t), "types_my": servers.MariaDB(t).NewDatabase(t), "types_lite": sqliteFile(t), first: sqliteFile(t),
+		"types_pg": servers.PostgreSQL(t).NewDatabase(t), "types_my": servers.MariaDB(t).NewDatabase(t), "types_lite": sqliteFile(t),
 	}
 	dir := t.TempDir()
 	for name, target := range targets {
 		s.file = filepath.Join(dir, name+".yaml")
-		text := fmt.Appendf(nil, typedSink, map[bool]int{true: 1, false: 2}[name == first], name, s.address, "file://"+dir+"/log", target, typedSums)
+		text := fmt.Appendf(nil, typedSink, name, s.address, "file://"+dir+"/log", target, typedSums)
 		require.NoError(t, os.WriteFile(s.file, text, 0o600))
 		defer new(*s).removeCapture()
 	}
@@ -108,10 +106,6 @@ func TestReportsHaveTheTypesOfACapturedSource(t *testing.T) {
 				`"u":"abcdef00-0000-4000-8000-000000000001","j":{"a":1},"tags":["a","b \"c",null,"NULL",""],"grid":[[1,2],[3,4]],"moods":["sad"],` +
 				`"ip":"10.0.0.1","m":"happy","raw":"/wA=","span":"1 day"}]`
 			sums := `[{"id":4,"many":true,"total":"0.30","gross":"0.450","mean":"2.5","latest":"2026-01-01T00:00:00.000000Z","earliest":"2026-01-02","r":1.1}]`
-			if name == first {
-				row = `[{"id":1,"b":1,"price":0.1,"n":1.5,"r":1.100000023841858,`
-				sums = `[{"id":4,"many":1,"total":0.3`
-			}
 			for filter := range strings.FieldsSeq(`b=true price=0.1 n=1.500 r=1.1 d=2026-01-02 at=2026-01-01T01:00:00%2B01:00 tm=9:30:00.0
 				u=ABCDEF00-0000-4000-8000-000000000001 ip=10.0.0.1 ip=10.0.0.1/32 m=happy raw=/wA= span=1+day moods=` + url.QueryEscape("{sad}")) {
 				answers(view+"?where."+filter, http.StatusOK, row)
@@ -128,8 +122,6 @@ func TestReportsHaveTheTypesOfACapturedSource(t *testing.T) {
 				answers(view+"?where.span=24h&where.moods=%7B+sad%7D", http.StatusOK, row)
 				answers(view+"?where.span=25h&where.tags=%7B%7D", http.StatusOK, `"rows":[]`)
 				answers(view+"?where.moods=sad", http.StatusBadRequest, "a value of its type")
-			case first:
-				answers(view+"?where.span=25h", http.StatusOK, `"rows":[]`)
 			default:
 				answers(view+"?where.span=24h", http.StatusBadRequest, "another spelling")
 				answers(view+"?where.j=1", http.StatusBadRequest, "invalid")
@@ -138,7 +130,7 @@ func TestReportsHaveTheTypesOfACapturedSource(t *testing.T) {
 			columns := "b price n r d at tm u j raw"
 			if name == "types_pg" {
 				columns += " tags moods ip span"
-			} else if name != first {
+			} else {
 				answers(view+"?order=span", http.StatusBadRequest, "another order")
 			}
 			for column := range strings.FieldsSeq(columns) {

@@ -67,7 +67,7 @@ func withoutStop() map[string][]string {
 			"check other sets", "check rebuild", "check size of the rebuild", "check limits", "check committed kinds", "check FromNowOn elsewhere",
 			"check dead letters", "check void transactions",
 		},
-		"an instance of edition 2 does not become active without it, and the status names edition 1 as a risk": {
+		"an instance does not become active without it": {
 			"check row security", "check declarations", "check succession", "check placement", "check indexes", "check fence",
 			"check SQL readers", "check lockout", "check schedules", "check reactions", "check null types", "check text for people",
 			"check time zone", "check skipped kinds", "check routes", "check reports", "check functions", "check keys of personal data",

@@ -190,7 +190,7 @@ type stall struct {
 // stall adds a service that counts sales, and does not start it.
 func (m *market) stall(name, site string) *stall {
 	s := &stall{m: m, db: sqliteFile(m.T), events: []service.Event{countSales("sales", 1)}}
-	s.Options = service.Options{Name: name, Site: site, Edition: 2, Schemes: m.schemes, Logger: slog.New(slog.DiscardHandler)}
+	s.Options = service.Options{Name: name, Site: site, Schemes: m.schemes, Logger: slog.New(slog.DiscardHandler)}
 	m.stalls = append(m.stalls, s)
 	return s
 }

@@ -54,7 +54,7 @@ func startFeeder(t *testing.T, log payoutLog, name string, more ...service.Event
 	}, fedItem{}).FromBeginning().With(service.ReactionOptions{Attempts: 2, BackoffMax: 50 * time.Millisecond})
 
 	var err error
-	o := service.Options{Name: "shop", Edition: 2, Log: log.address, Database: sqlite.At(f.db)}
+	o := service.Options{Name: "shop", Log: log.address, Database: sqlite.At(f.db)}
 	f.Service, err = service.Open(t.Context(), o, append(more, added, feed)...)
 	require.NoError(t, err)
 	t.Cleanup(parallel.Start(context.Background(), func(ctx context.Context) { assert.NoError(t, f.Run(ctx)) }))

@@ -79,7 +79,7 @@ func TestATimerChangesTheLiveReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := waltztest.New(t, 1)
 		s, err := service.Open(t.Context(), service.Options{
-			Name: "billing", Edition: 2, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()},
+			Name: "billing", Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()},
 			Database: sqlite.At(filepath.Join(t.TempDir(), "billing.db")),
 		}, events(logCharge)...)
 		require.NoError(t, err)

@@ -20,9 +20,9 @@ func TestTheLedgerRunsOnAClusterWithPostgreSQLAndMariaDB(t *testing.T) {
 	cluster := startCluster(t)
 	trans, expected := readBank(t, generateBank(t, 800))
 	importInto := func(db string) map[string]any {
-		result := object(t, ledgerOutput(t, "import", "--edition", "2", "--log", cluster.Address, "--db", db, "--allow-overdraft", "--output", "json", trans))
+		result := object(t, ledgerOutput(t, "import", "--log", cluster.Address, "--db", db, "--allow-overdraft", "--output", "json", trans))
 		requireBalances(t, expected, db)
-		ledgerOutput(t, "check", "--edition", "2", "--log", cluster.Address, "--db", db)
+		ledgerOutput(t, "check", "--log", cluster.Address, "--db", db)
 		return result
 	}
 

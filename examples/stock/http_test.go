@@ -76,7 +76,7 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	log := waltztest.New(t, 1)
 	log.SuspendFeed()
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	a := &serve.Readiness{Log: s.client, View: s.view, BehindMax: behindMax}
+	a := &serve.Readiness{Log: s.client, View: s.view}
 	var text string
 	ready := func() bool {
 		w := httptest.NewRecorder()
@@ -87,7 +87,7 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	require.Eventually(t, ready, 10*time.Second, 10*time.Millisecond)
 	var sent errgroup.Group
 	sent.SetLimit(100)
-	for range behindMax + 1 {
+	for range 1001 {
 		sent.Go(func() error {
 			_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 1})
 			return err
@@ -105,7 +105,7 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	require.NoError(t, err)
 	log.SuspendFeed()
 	s = start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	a = &serve.Readiness{Log: s.client, View: s.view, BehindMax: behindMax}
+	a = &serve.Readiness{Log: s.client, View: s.view}
 	require.Eventually(t, func() bool { return s.view.Status()[0].State == applier.StateApplying }, 10*time.Second, time.Millisecond)
 	require.False(t, ready())
 	log.ResumeFeed()

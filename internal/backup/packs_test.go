@@ -559,7 +559,7 @@ type inBucket struct{ Store }
 
 func (inBucket) String() string { return "s3://bucket/log" }
 
-func TestEdition2ChecksABucketMonthly(t *testing.T) {
+func TestABucketIsCheckedMonthly(t *testing.T) {
 	t.Parallel()
 	withLog(t, 1, func(t *testing.T, l *testLog) {
 		period := func(s Store, o Options) time.Duration {
@@ -569,9 +569,8 @@ func TestEdition2ChecksABucketMonthly(t *testing.T) {
 			return o.Monitor.Status().CheckEvery
 		}
 		s := newMemory()
-		require.Equal(t, 24*time.Hour, period(s, Options{Edition: 2}))
-		require.Equal(t, 24*time.Hour, period(inBucket{s}, Options{}))
-		require.Equal(t, 720*time.Hour, period(inBucket{s}, Options{Edition: 2}))
-		require.Equal(t, time.Hour, period(inBucket{s}, Options{Edition: 2, CheckEvery: time.Hour}))
+		require.Equal(t, 24*time.Hour, period(s, Options{}))
+		require.Equal(t, 720*time.Hour, period(inBucket{s}, Options{}))
+		require.Equal(t, time.Hour, period(inBucket{s}, Options{CheckEvery: time.Hour}))
 	})
 }

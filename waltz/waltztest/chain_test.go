@@ -65,7 +65,6 @@ func TestChainSurvivesTrouble(t *testing.T) {
 			l.FailNextAppend(trouble)
 		}
 		c := l.Client()
-		require.True(t, c.CanRest(0))
 		requireCommitted(t, startChain(t, c, 0, 64), 0)
 		require.Len(t, l.All(0), 64)
 	}

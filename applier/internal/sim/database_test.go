@@ -9,6 +9,8 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/applier/internal/lookup"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -122,7 +124,7 @@ func (d *database) transaction(ctx context.Context, pool int, what string, chang
 	return nil
 }
 
-func (d *database) Load(_ context.Context, v driver.Identity, _ int) ([]driver.Row, error) {
+func (d *database) Load(_ context.Context, v driver.Identity, _ int, _ []waltz.Partition) ([]driver.Row, error) {
 	return []driver.Row{d.primary.now().row(driver.Ref{Identity: v})}, nil
 }
 
@@ -134,6 +136,11 @@ func (d *database) Read(ctx context.Context, r driver.Ref) (driver.Row, error) {
 	return s.row(r), nil
 }
 
+func (d *database) ReadView(ctx context.Context, _ driver.Identity, known []driver.Row) ([]driver.Row, error) {
+	row, err := d.Read(ctx, known[0].Ref)
+	return []driver.Row{row}, err
+}
+
 func (d *database) List(ctx context.Context, _ driver.Ref, q driver.LetterQuery) ([]driver.Letter, error) {
 	s, err := d.query(ctx, marks, "letters")
 	if err != nil {
@@ -143,7 +150,7 @@ func (d *database) List(ctx context.Context, _ driver.Ref, q driver.LetterQuery)
 	return found[:min(len(found), q.Limit)], nil
 }
 
-func (d *database) EachKeyAt(ctx context.Context, _ driver.Ref, mark waltz.ID, each func(string)) error {
+func (d *database) EachKey(ctx context.Context, _ driver.Ref, mark waltz.ID, each func(string)) error {
 	s, err := d.query(ctx, marks, "all keys")
 	if err != nil {
 		return err
@@ -269,4 +276,12 @@ func (d *database) DeadSince(context.Context, driver.Identity, time.Duration) (i
 }
 
 func (d *database) Note(context.Context, driver.Ref, int64, string, string) error { return nil }
+func (d *database) Discards(context.Context, string) ([]driver.Letter, error)     { return nil, nil }
+func (d *database) LoadingDump(context.Context) (bool, error)                     { return false, nil }
+func (d *database) LogHas(context.Context, driver.Row) (bool, error)              { return false, nil }
+func (d *database) Invalidate(context.Context, driver.Ref, string, bool) error    { return nil }
+func (d *database) ReadState(context.Context, func(viewstate.Store) error) error  { return nil }
+func (d *database) EditState(context.Context, func(viewstate.Store) error) error  { return nil }
+func (d *database) SkipStatement(viewstate.View, viewstate.KindFacts) string      { return "" }
+func (d *database) StartHeartbeat(heartbeat.Options) func(error)                  { return func(error) {} }
 func (d *database) Close() error                                                  { return nil }

@@ -107,7 +107,7 @@ func newFile(t *testing.T) service.Database { return sqlite.At(filepath.Join(t.T
 func newSite(t *testing.T, system string) (service.Options, *waltztest.Log) {
 	log := waltztest.New(t, 2)
 	o := service.Options{
-		Name: "users", Edition: 2, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()}, RequestMax: time.Minute,
+		Name: "users", Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()}, RequestMax: time.Minute,
 		Database: newFile(t), KeysDatabase: newFile(t), KeysSecret: strings.Repeat("11", 32), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}
 

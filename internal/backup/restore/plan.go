@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/usage"
 )
 
 // The names of the cuts that are not times.
@@ -93,7 +94,7 @@ func (p *Plan) chooseCut(ctx context.Context, u Until) error {
 	case u.Time != 0:
 		return p.cutAtTime(ctx, u)
 	}
-	return p.checkMoments(ctx)
+	return p.checkMoments(ctx, u)
 }
 
 func (p *Plan) cutByBackupClock(ctx context.Context, t txn.Timestamp) error {
@@ -142,11 +143,11 @@ func (p *Plan) cutAtTime(ctx context.Context, u Until) (err error) {
 	case u.Time > complete && complete != 0:
 		p.warnf("the backup is complete only until %s, so the log may lack transactions from before --until", complete.Time().Format(time.RFC3339Nano))
 	}
-	return p.checkMoments(ctx)
+	return p.checkMoments(ctx, u)
 }
 
-// checkMoments warns if the plan's cut has more than the backup's consistent one.
-func (p *Plan) checkMoments(ctx context.Context) error {
+// checkMoments refuses a cut that has more than the backup's consistent one, unless the operator has chosen the end.
+func (p *Plan) checkMoments(ctx context.Context, u Until) error {
 	b := p.Backup
 	consistent, err := b.CompleteCut(ctx)
 	if errors.Is(err, backup.ErrIncomplete) {
@@ -161,7 +162,11 @@ func (p *Plan) checkMoments(ctx context.Context) error {
 	if p.Choices, err = findChoices(ctx, b, consistent); err != nil {
 		return err
 	}
-	p.warnf("the partitions of the backup end at different moments, and so will those of the log. The choices are:%s", p.Choices.explain())
+	const different = "the partitions of the backup end at different moments"
+	if u.Name != UntilEnd {
+		return usage.Errorf("%s, and --until is after the last moment that they all have. Nothing was written. Choose one:%s", different, p.Choices.explain())
+	}
+	p.warnf("%s, and so will those of the log. The choices are:%s", different, p.Choices.explain())
 	return nil
 }
 

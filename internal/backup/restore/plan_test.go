@@ -66,9 +66,8 @@ func (s *story) cut(u Until) (cuts []txn.ID, warnings string) {
 
 func (s *story) demandsChoice(u Until) {
 	s.t.Helper()
-	p, err := s.plan(u)
-	require.ErrorContains(s.t, err, "the log has follow-ups")
-	require.True(s.t, p.Undecided)
+	_, err := s.plan(u)
+	require.ErrorContains(s.t, err, "Choose one")
 }
 
 func TestPlanFollowsTheOperatorsChoice(t *testing.T) {
@@ -78,7 +77,6 @@ func TestPlanFollowsTheOperatorsChoice(t *testing.T) {
 	s.confirm()
 	s.add(1, outcomeOf(0, 0), 0)
 	s.add(1, outcomeOf(0, 1), 0)
-	s.demandsChoice(Until{})
 	s.demandsChoice(Until{Time: txn.TimestampOf(s.now.AddDate(1, 0, 0))})
 	cuts, said := s.cut(Until{Name: UntilEnd})
 	require.Equal(t, []txn.ID{0, 1}, cuts)
@@ -90,36 +88,20 @@ func TestPlanFollowsTheOperatorsChoice(t *testing.T) {
 	require.Contains(t, said, "loses 2 transactions")
 }
 
-func TestPlanTellsFollowUpsFromEffects(t *testing.T) {
+func TestPlanEndsWhereTheBackupIsComplete(t *testing.T) {
 	t.Parallel()
-	s := newStory(t, reaction.Kind)
+	s := newStory(t)
 	s.add(0, "", 0)
-	s.add(0, outcomeOf(0, 0), 0)
 	s.confirm()
-	s.add(0, "", 0)
+	s.add(1, "", 0)
 	cuts, said := s.cut(Until{})
-	require.Equal(t, []txn.ID{2, -1}, cuts)
-	require.Contains(t, said, "the partitions of the backup end at different moments")
+	require.Equal(t, []txn.ID{0, -1}, cuts)
+	require.Contains(t, said, "loses 1 transaction")
 
-	s.add(1, outcomeOf(0, 2), 0)
 	s.confirm()
 	cuts, said = s.cut(Until{})
-	require.Equal(t, []txn.ID{2, 0}, cuts)
+	require.Equal(t, []txn.ID{0, 0}, cuts)
 	require.Empty(t, said, "there is nothing to choose")
-
-	s.add(0, "", 0)
-	s.demandsChoice(Until{})
-}
-
-func TestPlanKnowsAFollowUpWithoutAnOutcome(t *testing.T) {
-	t.Parallel()
-	s := newStory(t, reaction.Kind)
-	claim := reaction.Record{Step: reaction.Claimed, Claim: &reaction.Claim{FollowUp: true}}
-	r := &record.Record{Stamp: 9, Time: txn.TimestampOf(s.now), Header: reaction.Header, Data: claim.Data()}
-	require.NoError(t, s.w.Add(record.Append(nil, r, nil)))
-	s.confirm()
-	s.add(0, "", 0)
-	s.demandsChoice(Until{})
 }
 
 func TestPlanAfterAJumpOfTheServersClock(t *testing.T) {

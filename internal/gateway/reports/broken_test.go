@@ -11,10 +11,9 @@ import (
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
-func TestABrokenViewIsAnErrorInEdition2(t *testing.T) {
+func TestABrokenViewIsAnError(t *testing.T) {
 	t.Parallel()
 	const file = `
-edition: 2
 sink: sales
 source: { kinds: { sold: { Item: text } } }
 views: [{ table: totals, kind: sold, key: { item: d.Item }, count: n }]

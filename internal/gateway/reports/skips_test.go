@@ -27,9 +27,9 @@ func TestASkippedKindWithLocksRefusesDecisions(t *testing.T) {
 			log := waltztest.New(t, 2)
 			client := log.Client()
 			db := sqliteFile(t)
-			file := func(edition int, ignore, counter string) *shop {
-				const form = "edition: %d\nsink: sales\nsource: { %s %s }\nviews: [{ table: totals, kind: sold, key: { item: d.Item }, count: %s }]"
-				sink, err := sinks.Parse("sales.yaml", fmt.Appendf(nil, form, edition, source, ignore, counter), sinks.Options{DB: db})
+			file := func(ignore, counter string) *shop {
+				const form = "sink: sales\nsource: { %s %s }\nviews: [{ table: totals, kind: sold, key: { item: d.Item }, count: %s }]"
+				sink, err := sinks.Parse("sales.yaml", fmt.Appendf(nil, form, source, ignore, counter), sinks.Options{DB: db})
 				require.NoError(t, err)
 				return &shop{t, client, sink}
 			}
@@ -39,8 +39,8 @@ func TestASkippedKindWithLocksRefusesDecisions(t *testing.T) {
 			}
 			const held = 77
 			tea := waltz.LockName("item").ID(1).Append()
-			file(1, "", "n").run()
-			a := file(2, "", "n").serve(reports.Options{})
+			file("", "n").run()
+			a := file("", "n").serve(reports.Options{})
 			a.get(after(sold.Header, "", tea))
 			a.get(after(held, "a key", waltz.TraceContext{}.Locks()...))
 			a.get(after(held, "", tea, waltz.LockName(txn.BookkeepingLock).ID(0).Append()))
@@ -51,10 +51,9 @@ func TestASkippedKindWithLocksRefusesDecisions(t *testing.T) {
 			later := after(sold.Header, "", tea)
 			a.refused(later, "409 not-for-decisions", "source.ignore")
 			a.get(totals)
-			file(2, "", "n").serve(reports.Options{}).refused(later, "409 not-for-decisions", "transaction 1:5")
-			file(1, "", "n").serve(reports.Options{}).get(later)
-			file(2, ", ignore: [77]", "n").serve(reports.Options{}).get(later)
-			file(2, ", ignore: [77]", "other").serve(reports.Options{}).refused(later, "409 not-for-decisions", "other rules")
+			file("", "n").serve(reports.Options{}).refused(later, "409 not-for-decisions", "transaction 1:5")
+			file(", ignore: [77]", "n").serve(reports.Options{}).get(later)
+			file(", ignore: [77]", "other").serve(reports.Options{}).refused(later, "409 not-for-decisions", "other rules")
 
 			mistake, err := client.Fetch(t.Context(), 1, []waltz.ID{5})
 			require.NoError(t, err)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/rpc/version"
 )
 
 // trimming is replicas that refuse what is below the start of their status.
@@ -32,13 +31,4 @@ func TestVerifyFollowsTheStart(t *testing.T) {
 	require.Contains(t, v.Findings[0].String(), "storage s3: transaction 2999 has other bytes")
 	require.EqualValues(t, 2000, v.Partitions[0].Start)
 	require.EqualValues(t, 2000, v.Partitions[0].Transactions, "500 to 1499, and 2000 to 2999")
-}
-
-func TestAnOldStorageIsUnfitForATrimmedPartition(t *testing.T) {
-	old := none
-	old.version.Protocol = version.Trims - 1
-	m := three()
-	require.False(t, inspect(m, "s4", 0, old).Unfit)
-	m.Start = 5
-	require.True(t, inspect(m, "s4", 0, old).Unfit)
 }

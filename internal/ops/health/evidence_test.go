@@ -98,7 +98,6 @@ func checkEvidence(t *testing.T, db string) {
 		exec(`SELECT 1 / count(*) FROM waltz_heartbeats WHERE state LIKE '%"filling":true%'`) // it fails without a row
 	}
 	repair()
-	require.Contains(t, fmt.Sprint(w.now().Risks), "edition 1")
 	require.Contains(t, fmt.Sprint(w.now().Risks), "No process is known")
 
 	exec(`UPDATE waltz_heartbeats SET state = '{"failures":[{"job":"fill","error":"disk full"}]}'`)

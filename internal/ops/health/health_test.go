@@ -418,8 +418,6 @@ func checkReactions(t *testing.T, db string, at service.Database) {
 	require.NotContains(t, fmt.Sprint(partOf(v, PartReactions).Findings), "remind")
 	w.advance(24 * time.Hour)
 	w.awaitStill("service shop: No instance runs charge (due for 25 hours), remind (due for ")
-	w.o.Dropped = []string{"shop/remind"}
-	require.NotContains(t, fmt.Sprint(partOf(w.now(), PartReactions).Findings), "remind")
 	s.stop()
 
 	// Another instance finishes the tasks, and deletes the errors of the first.

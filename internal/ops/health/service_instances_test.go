@@ -38,9 +38,7 @@ func checkInstances(t *testing.T, db string, at service.Database) {
 	s := w.openShop(service.Options{Database: at, Fence: 1}, new(atomic.Bool), time.Hour)
 	s.order(t, 1)
 	risks := fmt.Sprint(w.await(PartServices, OK, "1 instance").Risks)
-	for _, want := range []string{"Only one instance", "edition 1", "StableEffectKeys"} {
-		require.Contains(t, risks, want)
-	}
+	require.Contains(t, risks, "Only one instance")
 	s.stop()
 	w.await(PartServices, Bad, "No instance can decide")
 

@@ -2,7 +2,6 @@ package health
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -17,7 +16,6 @@ import (
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/poll"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/migrations"
 )
 
 // The start of an applier refuses a higher version on the same tables.
@@ -55,11 +53,10 @@ func TestATableWithoutTransactionsIsARisk(t *testing.T) {
 	require.NotContains(t, fmt.Sprint(w.now().Risks), "totals")
 }
 
-func TestALowLevelViewMayLeaveHeartbeats(t *testing.T) {
+func TestALowLevelViewLeavesHeartbeats(t *testing.T) {
 	t.Parallel()
 	db := "sqlite://" + filepath.Join(t.TempDir(), "stock.db")
 	w := newWorld(t, embedded.Options{}, Source{DB: db})
-	beats := &applier.Heartbeat{Dialect: migrations.SQLite, OpenDB: func() (*sql.DB, error) { return sqldb.Open(db) }}
 	start := func(o applier.Options) (stop func()) {
 		o.Name = "stock"
 		view, err := sqlite.Open(t.Context(), w.client, db, o)
@@ -71,18 +68,12 @@ func TestALowLevelViewMayLeaveHeartbeats(t *testing.T) {
 		return sqldb.Exec(t.Context(), db, "UPDATE waltz_heartbeats SET state = '{}', beat_at = beat_at - 60000")
 	}
 
-	// Neither of these creates the table.
 	start(applier.Options{})()
-	start(applier.Options{Heartbeat: beats, Migrate: applier.MigrateCheck})()
-	require.ErrorContains(t, crash(), "no such table")
-	require.Empty(t, partOf(w.now(), PartViews).Findings)
-
-	start(applier.Options{Heartbeat: beats})()
 	require.Contains(t, fmt.Sprint(w.now().Risks), "No process is known")
 
 	require.NoError(t, crash())
 	w.await(PartViews, Bad, "has not reported for")
 
-	defer start(applier.Options{Heartbeat: beats})()
+	defer start(applier.Options{})()
 	poll.Eventually(t, func() bool { return len(partOf(w.now(), PartViews).Findings) == 0 }, patience, often)
 }

@@ -15,15 +15,13 @@ import (
 func TestGrantsKnowEveryTableOfWaltz(t *testing.T) {
 	tables := []string{migrations.LockTable, viewstate.SpellingsTable("seat", 1), "waltz_0123456789", "waltz_0123456789_abc"}
 	require.NoError(t, sqldb.With("sqlite://"+t.TempDir()+"/unused.db", func(db *sql.DB) error {
-		for _, o := range []migrations.Options{{}, {Services: true}, {Sinks: true}} {
-			m, err := migrations.New(db, migrations.Postgres, o)
-			require.NoError(t, err)
-			files, err := m.SQL(1, 0, migrations.Plain)
-			require.NoError(t, err)
-			for _, f := range files {
-				for _, found := range regexp.MustCompile(`CREATE TABLE (?:IF NOT EXISTS )?(\w+)`).FindAllStringSubmatch(f.SQL, -1) {
-					tables = append(tables, found[1])
-				}
+		m, err := migrations.New(db, migrations.Postgres, migrations.Options{})
+		require.NoError(t, err)
+		files, err := m.SQL(1, 0, migrations.Plain)
+		require.NoError(t, err)
+		for _, f := range files {
+			for _, found := range regexp.MustCompile(`CREATE TABLE (?:IF NOT EXISTS )?(\w+)`).FindAllStringSubmatch(f.SQL, -1) {
+				tables = append(tables, found[1])
 			}
 		}
 		return nil

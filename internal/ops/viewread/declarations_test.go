@@ -10,17 +10,15 @@ import (
 )
 
 func TestTypesAreThoseOfThePublishedViews(t *testing.T) {
-	const file = `edition: %d
-sink: s
+	const file = `sink: s
 source: { record: { n: int64 } }
 views: [{ table: t, key: { n: d.n } }]
 derived: [{ view: v, sql: "SELECT %s AS x, format('1', 0) AS untyped FROM t" }]`
 	onEach(t, func(t *testing.T, system, db string) {
 		f := newFixture(t, db, 1)
 		f.add(0, `{"n":1}`)
-		outdated := f.reader(f.parse(fmt.Sprintf(file, 2, "n > 0")))
-		require.NoError(t, f.run(f.parse(fmt.Sprintf(file, 1, "n")))())
-		f.run(f.parse(fmt.Sprintf(file, 2, "n")))
+		outdated := f.reader(f.parse(fmt.Sprintf(file, "n > 0")))
+		f.run(f.parse(fmt.Sprintf(file, "n")))
 		require.Equal(t, []string{`{"x":1,"untyped":"1"}`}, readAll(t, outdated, viewread.Query{View: "v", After: f.end()}))
 
 		require.Empty(t, readAll(t, outdated, viewread.Query{View: "v", Where: where("untyped", "word")}))

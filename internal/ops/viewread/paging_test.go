@@ -19,7 +19,6 @@ import (
 )
 
 const shop = `
-edition: 2
 sink: shop
 source:
   record: { id: int64, shop: text, price: "decimal(24,2)?", qty: "int32?", weight: "float64?", at: timestamp, paid: bool }

@@ -47,7 +47,7 @@ func runShop(t *testing.T, log *waltztest.Log, system, db string, version int) (
 	totals := service.NewReport[struct{ Paid bool }]("totals", reports.Select(`SELECT paid, sum(price) AS total, max(at) AS latest FROM sales GROUP BY paid`))
 	at := map[string]func(string) service.Database{"sqlite": sqlite.At, "postgresql": postgres.At, "mariadb": mysql.At}[system]
 	s, err := service.Open(t.Context(), service.Options{
-		Name: "shop", Edition: 2, Version: version, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()}, Database: at(db), Logger: slog.New(slog.DiscardHandler),
+		Name: "shop", Version: version, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()}, Database: at(db), Logger: slog.New(slog.DiscardHandler),
 	}, sold, best.Event(), newest.Event(), totals.Event())
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())

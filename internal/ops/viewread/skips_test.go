@@ -41,7 +41,7 @@ func continueFromCheckpoint(t *testing.T, _, db string) {
 	log := waltztest.New(t, 1)
 	client := log.Client()
 	file := func(ignore string) *sinks.Sink {
-		const form = "edition: 2\nsink: sales\nsource: { kinds: { 76: { Item: text } } %s }\nviews: [{ table: totals, kind: 76, key: { item: d.Item }, count: n }]"
+		const form = "sink: sales\nsource: { kinds: { 76: { Item: text } } %s }\nviews: [{ table: totals, kind: 76, key: { item: d.Item }, count: n }]"
 		sink, err := sinks.Parse("sales.yaml", fmt.Appendf(nil, form, ignore), sinks.Options{DB: db})
 		require.NoError(t, err)
 		return sink
@@ -109,7 +109,7 @@ func TestAPrefixInASinksIgnoreCoversDeclaredKinds(t *testing.T) {
 		log := waltztest.New(t, 1)
 		client := log.Client()
 		file := func(ignore string) *sinks.Sink {
-			const form = "edition: 2\nsink: sales\nsource: { kinds: { 76: { Item: text } }, ignore: [%s] }\nviews: [{ table: totals, kind: 76, key: { item: d.Item }, count: n }]"
+			const form = "sink: sales\nsource: { kinds: { 76: { Item: text } }, ignore: [%s] }\nviews: [{ table: totals, kind: 76, key: { item: d.Item }, count: n }]"
 			sink, err := sinks.Parse("sales.yaml", fmt.Appendf(nil, form, ignore), sinks.Options{DB: db})
 			require.NoError(t, err)
 			return sink

@@ -19,6 +19,7 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/proto/storagepb"
 )
@@ -34,7 +35,7 @@ func (j judge) Confirm(ctx context.Context, r *storagepb.ConfirmRequest) (*stora
 }
 
 // judged returns a client of a judge.
-func judged(t *testing.T, j judge) *storageclient.Client {
+func judged(t *testing.T, j storagepb.StorageServer) *storageclient.Client {
 	t.Helper()
 	l, s := memnet.Listen("judge"), grpc.NewServer(grpc.ForceServerCodecV2(wire.Codec()))
 	storagepb.RegisterStorageServer(s, j)
@@ -128,53 +129,41 @@ func TestUnclearAnswerDoesNotConfirm(t *testing.T) {
 	}
 }
 
-// confirmRaw sends a request to a storage, as a caller whose lowest version of the protocol is given.
-func confirmRaw(t *testing.T, p *process, protocol string, r *storagepb.ConfirmRequest) storagewire.Reason {
+// confirmRaw sends a request to a storage, as a caller that speaks a range of versions of the protocol.
+func confirmRaw(t *testing.T, p *process, lowest, highest string, r *storagepb.ConfirmRequest) storagewire.Reason {
 	conn, err := grpc.NewClient("passthrough:///storage", grpc.WithContextDialer(p.dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close()) }()
-	ctx := metadata.AppendToOutgoingContext(t.Context(), storagewire.HeaderProtocol, protocol, storagewire.HeaderCluster, cluster)
+	ctx := metadata.AppendToOutgoingContext(t.Context(), storagewire.HeaderProtocol, lowest, version.Header, highest, storagewire.HeaderCluster, cluster)
 	_, err = storagepb.NewStorageClient(conn).Confirm(ctx, r)
 	reason, refused := storagewire.ReasonOf(storagewire.FromStatus(err))
 	require.Equal(t, err != nil, refused, "%v", err)
 	return reason
 }
 
-// A request without questions is refused, since its answer would have no refusal in it.
-func TestConfirmOfNothing(t *testing.T) {
-	require.Equal(t, storagewire.Invalid, confirmRaw(t, start(t, vfs.NewMem(), nil), "1", &storagepb.ConfirmRequest{}))
-}
-
 func TestVersionsOfCallers(t *testing.T) {
 	p := start(t, vfs.NewMem(), nil)
 	r := &storagepb.ConfirmRequest{Confirms: []*storagepb.Confirm{{}}}
-	for lowest, want := range map[string]storagewire.Reason{"1": 0, "2": 0, "1000": storagewire.OtherProtocol, "": storagewire.OtherProtocol} {
-		require.Equal(t, want, confirmRaw(t, p, lowest, r), "version %q", lowest)
+	require.Zero(t, confirmRaw(t, p, "1", "5", r), "as 0.9.0 calls")
+	require.Zero(t, confirmRaw(t, p, "5", "6", r))
+	for _, versions := range [][2]string{{"1", "4"}, {"1", ""}, {"1000", "1000"}, {"", "5"}} {
+		require.Equal(t, storagewire.OtherProtocol, confirmRaw(t, p, versions[0], versions[1], r), versions)
 	}
 }
 
-// With the deprecated fields, a call without an error is a yes. So a fenced session must get an error.
-func TestDeprecatedConfirm(t *testing.T) {
-	p := start(t, vfs.NewMem(), nil)
-	c := client(t, p, nil)
-	promise, err := c.Open(t.Context(), session.Open{Partition: 3, Session: 1})
-	require.NoError(t, err)
-	require.NoError(t, c.Install(t.Context(), session.Install{Partition: 3, Session: 1, Replica: promise.Replica, Last: txn.None}))
-	r := &storagepb.ConfirmRequest{Partition: 3, Session: 1, Incarnation: uint64(promise.Replica.Incarnation), Start: uint64(promise.Replica.Start)} //nolint:staticcheck // version 1 of the protocol has this field
-	require.Zero(t, confirmRaw(t, p, "1", r))
-	_, err = c.Open(t.Context(), session.Open{Partition: 3, Session: 2})
-	require.NoError(t, err)
-	require.Equal(t, storagewire.Refused, confirmRaw(t, p, "1", r))
+// oldStorage answers nothing but Describe.
+type oldStorage struct {
+	storagepb.UnimplementedStorageServer
 }
 
-// A storage that knows only the deprecated fields answers for partition 0, whatever it was asked.
-func TestStorageThatIsTooOld(t *testing.T) {
-	c := judged(t, judge{confirm: func(context.Context, *storagepb.ConfirmRequest) (*storagepb.ConfirmResponse, error) {
-		return nil, storagewire.Status(&storagewire.Error{Reason: storagewire.Refused, Refused: &session.RefusedError{Reason: session.Fenced, Promised: 9}})
-	}})
-	err := c.Confirm(t.Context(), session.Confirm{Partition: 3})
-	require.ErrorContains(t, err, "upgrade the storages before the servers")
-	require.NotErrorAs(t, err, new(*session.RefusedError))
+func (oldStorage) Describe(context.Context, *storagepb.DescribeRequest) (*storagepb.DescribeResponse, error) {
+	return &storagepb.DescribeResponse{Protocol: 5, Release: "v0.8.0"}, nil
+}
+
+func TestNoSessionOpensOnAStorageThatIsTooOld(t *testing.T) {
+	_, err := judged(t, oldStorage{}).Open(t.Context(), session.Open{Session: 1})
+
+	require.ErrorContains(t, err, "stop it, or upgrade it to v0.9.0 first")
 }
 
 // After Close nobody is asked.

@@ -79,7 +79,7 @@ func newSite(t *testing.T, system string) *site {
 			continue
 		}
 		s.dbs[version] = s.open(s.addresses[version])
-		m, err := migrations.New(s.dbs[version], migrations.Dialect(s.Dialect.ID()), migrations.Options{Services: true})
+		m, err := migrations.New(s.dbs[version], migrations.Dialect(s.Dialect.ID()), migrations.Options{})
 		require.NoError(t, err)
 		_, err = m.Up(t.Context())
 		require.NoError(t, err)

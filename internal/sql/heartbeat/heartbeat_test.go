@@ -51,7 +51,7 @@ func TestLifeOfARow(t *testing.T) {
 		defer w.Stop(nil)
 		require.Empty(t, later())
 		require.Equal(t, 1, strings.Count(output.String(), "waltz migrate up --heartbeats"))
-		m, err := migrations.New(db, migrations.SQLite, migrations.Options{Heartbeats: true})
+		m, err := migrations.New(db, migrations.SQLite, migrations.Options{})
 		require.NoError(t, err)
 		for range 2 {
 			exec("DROP TABLE IF EXISTS waltz_heartbeats")

@@ -73,7 +73,7 @@ func openWith[W, R any](t *testing.T, d sqldialect.Dialect, address string,
 	pool, err := sqldb.Open(address)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, pool.Close()) })
-	marks, err := a.Database().Load(ctx, driver.Identity{Name: "test", Version: 1, LogID: "log"}, 1)
+	marks, err := a.Database().Load(ctx, driver.Identity{Name: "test", Version: 1, LogID: "log"}, 1, nil)
 	require.NoError(t, err)
 	mark := waltz.None
 	return &database{

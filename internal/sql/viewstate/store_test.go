@@ -42,12 +42,10 @@ func TestStore(t *testing.T) {
 			dialect, err := sqldb.DialectOf(address)
 			require.NoError(t, err)
 			require.NoError(t, sqldb.With(address, func(db *sql.DB) error {
-				for _, o := range []migrations.Options{{}, {Services: true}} {
-					m, err := migrations.New(db, dialect, o)
-					require.NoError(t, err)
-					_, err = m.Up(t.Context())
-					require.NoError(t, err)
-				}
+				m, err := migrations.New(db, dialect, migrations.Options{})
+				require.NoError(t, err)
+				_, err = m.Up(t.Context())
+				require.NoError(t, err)
 				testStore(t, sqltable.Standard(db), sqldialect.Of(dialect))
 				return nil
 			}))

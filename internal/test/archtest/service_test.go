@@ -5,7 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -109,23 +108,4 @@ func embeddedIn(e ast.Expr) (all []ast.Expr) {
 		}
 	}
 	return all
-}
-
-func TestOneFileOfAServiceComparesEditions(t *testing.T) {
-	comparison := regexp.MustCompile(`([<>]=?|[=!]=) edition\.`)
-
-	var comparing []string
-	for _, p := range project(t).own {
-		if !matches(p.shortPath(), []string{facade + "/..."}) {
-			continue
-		}
-		for _, file := range p.files(false) {
-			name := p.shortPath() + "/" + filepath.Base(file)
-			if comparison.MatchString(readPage(t, name)) {
-				comparing = append(comparing, name)
-			}
-		}
-	}
-
-	require.Equal(t, []string{parts + "declaring/rules/rules.go"}, comparing, "use a named rule")
 }

@@ -11,7 +11,7 @@ import (
 type release struct {
 	name    string
 	commit  string
-	edition int
+	edition int // of releases up to 0.9.0; later ones behave like the second
 
 	// build returns the file of a program, given its folder. Only the build tag compat gives one to an earlier release.
 	build func(folder string) (string, error)

@@ -115,6 +115,7 @@ func writeMirror(f *fixture) {
 
 func openMirror(f *fixture) {
 	s := newTeaShop(f, teaViews, "")
+	f.refuses("were built with erase", "sink", "rebuild", f.sinkFile(teaSink, s.db, "true", ""))
 	s.keep(teaBatches[2:])
 	requireRows(f.t, s.db, "SELECT * FROM revenue", "green|3|29.75", "red|1|25.5")
 	f.waltz("sink", "verify", s.file)

@@ -119,7 +119,13 @@ func openLostOrder(f *fixture) {
 	shop.order("kept")
 	shop.order("lost")
 
-	f.waltz("resume", "--log", f.log, "--db", db, "--yes")
+	resume := []string{"resume", "--log", f.log, "--db", db, "--yes"}
+	if f.writer.edition == 1 {
+		f.refuses("--accept-new-keys", resume...)
+		require.Empty(f.t, p.called())
+		resume = append(resume, "--accept-new-keys")
+	}
+	f.waltz(resume...)
 	awaitRows(f.t, shop.daemon, db, outcomes, "kept|1|0", "lost|1|0")
 	require.Equal(f.t, []string{"lost"}, p.called())
 	if f.writer.edition == 2 {

@@ -18,7 +18,7 @@ import (
 // sinkFile writes a sink file in the edition of the release that runs. The format takes the log, the target, and more.
 func (f *fixture) sinkFile(format, db string, more ...any) string {
 	text := fmt.Sprintf(format, append([]any{f.log, db}, more...)...)
-	if f.runs.edition == 2 {
+	if f.runs.edition == 2 && f.runs.name != checkout.name {
 		text = "edition: 2\n" + text
 	}
 
@@ -92,6 +92,7 @@ func openSinks(f *fixture) {
 
 	coalescing := coalescingView
 	if f.writer.edition == 1 {
+		f.refuses(`add columns: { paid: "text" }`, "sink", "rebuild", f.sinkFile(valuesSink, db, "coalescing", coalescing))
 		coalescing = textView
 	}
 	f.waltz("sink", "rebuild", f.sinkFile(valuesSink, db, "coalescing", coalescing))

@@ -14,7 +14,7 @@ const firstRows, allRows = 150, 200
 // ledgerArgs returns the arguments of a command of the ledger that uses the log and the tables.
 func ledgerArgs(r release, command, log, db string, more ...string) []string {
 	args := []string{command, "--log", log, "--db", db}
-	if r.edition == 2 {
+	if r.edition == 2 && r.name != checkout.name {
 		args = append(args, "--edition", "2")
 	}
 	return append(args, more...)
@@ -157,6 +157,9 @@ func writeSkippedKind(f *fixture) {
 func openSkippedKind(f *fixture) {
 	f.serveLog()
 	db := f.database("tables")
+	_, err := deploy(f.t, "till", f.log, db).try(f.runs, "paid")
+	require.ErrorContains(f.t, err, `add "support.opened" to Options.Ignore`)
+
 	f.append("support.opened", "{}", "--write", "ticket:2")
 	f.append("paid", amount(3))
 	deploy(f.t, "till", f.log, db).with("IGNORE=support.opened").run(f.runs, "paid")
@@ -176,4 +179,8 @@ func openDroppedField(f *fixture) {
 	f.append("paid", amount(2))
 	deploy(f.t, "till", f.log, db).run(f.runs, "paid")
 	requireRows(f.t, db, amounts, "1", "2")
+
+	f.refuses("waltz view accept till", "status", "--log", f.log, "--db", db)
+	f.waltz("view", "accept", "till", "--reason", "no handler needs the field", "--db", db)
+	require.Contains(f.t, f.waltz("status", "--log", f.log, "--db", db), "no handler needs the field")
 }

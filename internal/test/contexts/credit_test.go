@@ -165,7 +165,7 @@ func (p withContexts[Tx, S]) handlers(b build) []applier.Handler[Tx] {
 }
 
 func (s *shop) viewOptions() applier.Options {
-	return applier.Options{Name: "credit", Edition: 2, Migrate: applier.MigrateCheck, Logger: s.logger()}
+	return applier.Options{Name: "credit", Migrate: applier.MigrateCheck, Logger: s.logger()}
 }
 
 func (p withContexts[Tx, S]) verify(s *shop, b build, o verify.Options) (*verify.Result, error) {
@@ -269,7 +269,7 @@ func (p asService) declare(s *shop) (services.Options, services.Event, func(*ser
 		const insert = "INSERT INTO purchases (request, customer, cents, points) VALUES (?, ?, ?, ?)"
 		return tx.Exec(ctx, s.on(numbered(insert), insert), o.Request, o.Customer, o.Cents, o.Points)
 	}, services.Changes(customers, func(o order) int64 { return o.Customer }))
-	return services.Options{Name: "credit", Edition: 2, Log: s.log, Database: p.at(s.db), Logger: s.logger()}, bought, customers.Read
+	return services.Options{Name: "credit", Log: s.log, Database: p.at(s.db), Logger: s.logger()}, bought, customers.Read
 }
 
 func (p asService) start(s *shop, _ build, _ bool) seller {

@@ -48,7 +48,7 @@ func (d *drill) logEnds() (all []string) {
 // backUpLog returns the folder of a new backup.
 func (d *drill) backUpLog() string {
 	backup := filepath.Join(d.dir, d.name("backup"))
-	d.mustRun(nil, d.waltz, "backup", "run", "--edition", "2", "--log", d.log, "--to", backup)
+	d.mustRun(nil, d.waltz, "backup", "run", "--log", d.log, "--to", backup)
 	return backup
 }
 

@@ -184,7 +184,7 @@ func (s *shop) deploy(edit func(*build)) {
 // verify records a verification under load, which must pass.
 func (s *shop) verify(omit ...string) {
 	scratch := s.newScratch(&site{service: &service{server: s.server}, db: s.db, pool: s.pool})
-	result, err := s.program.verify(s, s.build, verify.Options{Scratch: scratch, Migrate: s.schema.Up, Omit: omit, Record: true})
+	result, err := s.program.verify(s, s.build, verify.Options{Scratch: scratch, Migrate: s.schema.Up, Omit: omit})
 	require.NoError(s.t, err)
 	require.NoError(s.t, result.Err(), result.String())
 }

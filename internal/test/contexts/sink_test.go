@@ -17,7 +17,7 @@ import (
 )
 
 // sinkFile adds amounts, so an event that is applied twice shows.
-const sinkFile = `edition: 2
+const sinkFile = `
 sink: turnover
 source:
   log: %s

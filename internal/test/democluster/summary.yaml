@@ -1,5 +1,4 @@
 # How many transactions of each kind the ledger has made, and how much money they have moved.
-edition: 2
 sink: summary
 source:
   log: ${env:WALTZ_LOG}

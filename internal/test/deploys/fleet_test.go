@@ -85,7 +85,7 @@ func (f *fleet) open(r release, host int) (_ *instance, err error) {
 	i.Service, err = service.Open(f.t.Context(), service.Options{
 		Name: serviceName, Log: logAddress, Schemes: i.link.schemes(), Database: f.database.Database,
 		Version: r.version, Fence: r.fence, Now: f.clocks[host].now, Logger: logger.With("instance", f.started),
-		BlockUnknownKinds: true, StableEffectKeys: true, HoldReactions: f.hold,
+		HoldReactions: f.hold,
 		ReactionLease: 300 * time.Millisecond, MemoryMax: 1 << 20,
 		Tune: func(o *applier.Options) { o.Internal.LettersEvery = 50 * time.Millisecond },
 	}, i.events...)

@@ -60,7 +60,7 @@ type teamInstance struct {
 
 func newBank(t *testing.T, seed uint64, log string, systems ...string) *bank {
 	b := &bank{t: t, random: rand.New(rand.NewPCG(seed, 4))}
-	b.options = service.Options{Edition: 2, Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))}
+	b.options = service.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))}
 
 	switch log {
 	case "memory":

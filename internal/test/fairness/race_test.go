@@ -39,7 +39,7 @@ var (
 // start runs a service with a database of its own, until the test ends.
 func start(t *testing.T, name, log string, scheme waltz.Scheme) *service.Service {
 	s, err := service.Open(t.Context(), service.Options{
-		Name: name, Edition: 2, Log: log, Schemes: []waltz.Scheme{scheme}, Logger: slog.New(slog.DiscardHandler),
+		Name: name, Log: log, Schemes: []waltz.Scheme{scheme}, Logger: slog.New(slog.DiscardHandler),
 		Database: sqlite.At("sqlite://" + filepath.Join(t.TempDir(), "view.db")),
 	}, onBooked)
 	require.NoError(t, err)

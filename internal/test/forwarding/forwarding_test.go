@@ -118,7 +118,7 @@ func (in *instance) post(path, key, note string) string {
 
 func start(t *testing.T, name, address string) *instance {
 	s, err := service.Open(t.Context(), service.Options{
-		Name: "tickets", Edition: 2, Log: address + "&listen=auto", Schemes: []waltz.Scheme{pglog.Scheme}, Database: postgres.At(address),
+		Name: "tickets", Log: address + "&listen=auto", Schemes: []waltz.Scheme{pglog.Scheme}, Database: postgres.At(address),
 		ForwardRequests: true, Tracer: tracing.New(sdktrace.NewTracerProvider()), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}, onDrawn)
 	require.NoError(t, err)

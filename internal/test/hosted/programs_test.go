@@ -80,7 +80,7 @@ func (s *site) serve(file string) *instance {
 	return i
 }
 
-const sinkFile = `edition: 2
+const sinkFile = `
 sink: customers
 source:
   log: ${env:WALTZ_LOG}

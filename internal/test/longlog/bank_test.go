@@ -50,7 +50,6 @@ var (
 )
 
 const sinkFile = `
-edition: 2
 sink: moves
 version: %d
 source:
@@ -95,7 +94,7 @@ func (j job) tune(o *applier.Options) {
 func (j job) options() service.Options {
 	reads := j.Command == "plan" || j.Command == "verify"
 	o := service.Options{
-		Name: "bank", Edition: 2, Version: j.Version, Log: j.Log, Database: postgres.At(j.DB), Tune: j.tune,
+		Name: "bank", Version: j.Version, Log: j.Log, Database: postgres.At(j.DB), Tune: j.tune,
 		Schemes: []waltz.Scheme{pglog.NewScheme(pglog.Options{ReadOnly: reads})}, Logger: slog.New(slog.DiscardHandler),
 	}
 	if strings.HasPrefix(j.DB, "mysql") {

@@ -49,7 +49,7 @@ func TestArm64(t *testing.T) {
 // auditDemo runs the demo on one platform. The other platform audits its folder, and a restored backup of its log.
 func auditDemo(t *testing.T, from, to platform) {
 	dir := t.TempDir()
-	from.run(t, dir, "ledger", "demo", "--edition", "2", "--dir", dir)
+	from.run(t, dir, "ledger", "demo", "--dir", dir)
 	from.run(t, dir, "waltz", "backup", "run", "--log", "file://"+dir+"/log", "--to", "backup")
 
 	to.run(t, dir, "waltz", "restore", "--from", "backup", "--dir", "restored")
@@ -82,7 +82,7 @@ func moveService(t *testing.T, from, to platform) {
 // cancelling is a reading whose amount is 0, unless the multiplication is fused with the addition.
 const cancelling = `{"Meter":"zero","Units":0.1,"Price":10,"Fee":-1}`
 
-const billsSink = `edition: 2
+const billsSink = `
 sink: bills
 source:
   kinds:

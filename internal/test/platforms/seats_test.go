@@ -9,7 +9,7 @@ import (
 )
 
 // customersSink ranks the customers of examples/seats.
-const customersSink = `edition: 2
+const customersSink = `
 sink: customers
 source:
   kinds:

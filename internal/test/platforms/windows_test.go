@@ -68,7 +68,7 @@ func TestWindows(t *testing.T) {
 	})
 	t.Run("demo", func(t *testing.T) {
 		dir := t.TempDir()
-		windows.run(t, dir, "ledger", "demo", "--edition", "2", "--dir", "bank")
+		windows.run(t, dir, "ledger", "demo", "--dir", "bank")
 		windows.run(t, dir, "ledger", "balances", "--db", "sqlite://bank/view.db")
 	})
 	t.Run("addresses", func(t *testing.T) {

@@ -119,7 +119,6 @@ func (s *site) shownVersion() int {
 
 func (s *site) serviceOptions(address string) service.Options {
 	o := service.Options{Name: serviceName, Log: waltztest.Address, Schemes: []waltz.Scheme{s.log.Scheme()}, ReaderPrefix: "current_", Logger: s.logger}
-	o.Edition = s.serviceEdition
 	switch s.dialect {
 	case sqldialect.SQLite:
 		o.Database = sqlite.At(address)
@@ -156,7 +155,7 @@ func (s *site) showNames(ctx context.Context, address string, e edition) error {
 
 func (s *site) showSource(ctx context.Context, address string, from fixednames.Source) error {
 	return sqldb.With(address, func(db *sql.DB) error {
-		_, err := fixednames.Names{DB: db, Dialect: s.dialect, Service: serviceName, Logger: s.logger}.Show(ctx, from)
+		_, err := fixednames.Names{DB: db, Dialect: s.dialect, Service: serviceName}.Show(ctx, from)
 		if errors.Is(err, fixednames.ErrNotRenewed) { // a service only warns
 			return nil
 		}
@@ -182,7 +181,7 @@ func (s *site) versionOf(e edition) *sql.DB {
 		address = servers.MariaDB(s).NewDatabase(s)
 	}
 	db := s.open(address)
-	m, err := migrations.New(db, migrations.Dialect(s.dialect.ID()), migrations.Options{Services: true})
+	m, err := migrations.New(db, migrations.Dialect(s.dialect.ID()), migrations.Options{})
 	require.NoError(s, err)
 	_, err = m.Up(s.Context())
 	require.NoError(s, err)

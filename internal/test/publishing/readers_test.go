@@ -276,9 +276,8 @@ func TestFailedChangeOfAFileIsFinished(t *testing.T) {
 	})
 }
 
-func TestEditionTwoRefusesAReportThatBreaksAReadersView(t *testing.T) {
+func TestAServiceRefusesAReportThatBreaksAReadersView(t *testing.T) {
 	forEach(t, []owner{ofReports}, []string{"sqlite", "mariadb"}, func(s *site) {
-		s.serviceEdition = 2
 		s.publish(s.address, first)
 		s.exec("CREATE VIEW chart AS SELECT x FROM pub_main")
 		next := edition{2, "new", []string{"added", "n"}}

@@ -31,15 +31,14 @@ func TestMain(m *testing.M) {
 // site is a database with one owner of views.
 type site struct {
 	*testing.T
-	owner          owner
-	dialect        sqldialect.Dialect
-	address        string // of an administrator
-	log            *waltztest.Log
-	versions       map[string]*sql.DB // for fixed names, by edition
-	serving        bool               // reports are published by service.Open, instead of service.Migrate
-	serviceEdition int                // Options.Edition of services
-	logger         *slog.Logger       // of services
-	logged         strings.Builder    // read it only while no owner works
+	owner    owner
+	dialect  sqldialect.Dialect
+	address  string // of an administrator
+	log      *waltztest.Log
+	versions map[string]*sql.DB // for fixed names, by edition
+	serving  bool               // reports are published by service.Open, instead of service.Migrate
+	logger   *slog.Logger       // of services
+	logged   strings.Builder    // read it only while no owner works
 }
 
 func newSite(t *testing.T, system string, o owner) *site {

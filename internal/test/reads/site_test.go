@@ -119,7 +119,7 @@ func (s *site) delayed() string {
 
 func (s *site) options() service.Options {
 	address := s.delayed()
-	o := service.Options{Name: "records", Edition: 2, ForwardRequests: true, RequestMax: time.Minute, Logger: slog.New(slog.DiscardHandler)}
+	o := service.Options{Name: "records", ForwardRequests: true, RequestMax: time.Minute, Logger: slog.New(slog.DiscardHandler)}
 	if s.place == mariaDB {
 		o.Database = mysql.At(address)
 		o.Log = "delayed://"
@@ -129,7 +129,7 @@ func (s *site) options() service.Options {
 		return o
 	}
 
-	log := pglog.Options{Edition: 2}
+	log := pglog.Options{}
 	log.Server.Dial = s.dialer.Dial
 	o.Schemes = []waltz.Scheme{pglog.NewScheme(log)}
 	o.Database = postgres.At(address)

@@ -75,7 +75,7 @@ func newWorld(t *testing.T, l layout) *world {
 
 func (w *world) startCluster(partitions int) {
 	c, err := localcluster.New(localcluster.Options{
-		Dir: w.dir, Waltz: program(w.t, "./cmd/waltz"), Flags: []string{"--edition=2"},
+		Dir: w.dir, Waltz: program(w.t, "./cmd/waltz"),
 		Sites: sites, Ensemble: strings.Join(xslices.Map(sites, func(s string) string { return w.members[s] }), ","),
 		Storages: len(sites), Servers: len(sites), Replicas: len(sites), Partitions: partitions,
 		Links: true, Temporary: true,

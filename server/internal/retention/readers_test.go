@@ -2,7 +2,6 @@ package retention
 
 import (
 	"context"
-	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -26,7 +25,7 @@ func TestTrimmingWaitsForEachServer(t *testing.T) {
 		if s.Name == "own" {
 			return own.Answer(ctx, q)
 		}
-		return "", map[string]error{"old": errors.ErrUnsupported, "silent": context.DeadlineExceeded}[s.Name]
+		return "", map[string]error{"silent": context.DeadlineExceeded}[s.Name]
 	}}
 	trim := func(running ...string) error {
 		r.store = local.NewMemory()
@@ -36,14 +35,13 @@ func TestTrimmingWaitsForEachServer(t *testing.T) {
 			require.NoError(t, err)
 		}
 		err := r.poll(t.Context(), set, Question{ID: 7}, true)
-		_, before := r.trouble(set)
+		before := r.trouble(set)
 		r.probe(t.Context(), set, nil)
-		_, after := r.trouble(set)
+		after := r.trouble(set)
 		require.Equal(t, before, after, "a probe agrees with the trim")
 		return err
 	}
-	require.NoError(t, trim("a", "old"))
-	require.Equal(t, []string{"old"}, r.old)
+	require.NoError(t, trim("a", "b"))
 	require.Negative(t, asked.ID, "the probes of a sound cluster list no packs")
 	require.Equal(t, ArchiveBehind, reasonOf(trim("a", "silent")))
 	require.ErrorContains(t, trim("a", "own"), "there is no backup")

@@ -57,14 +57,11 @@ func onlyMistake(t *testing.T, err error) mistake.Mistake {
 	return found[0]
 }
 
-func TestOnlyTheSecondEditionRefusesWhatIsNotKnownToAgree(t *testing.T) {
+func TestASinkRefusesWhatIsNotKnownToAgree(t *testing.T) {
 	text := fileOf("SELECT ifnull(total, 0) AS n FROM orders", "SELECT n, 5 / 2 AS half FROM v1")
-	_, s, err := compile(text, sqldialect.MySQL)
-	require.NoError(t, err)
-	assert.Len(t, s.Warnings.All(), 2)
-	assert.Contains(t, s.Rules.Derived[1].SQL, "5 / 2", "it reads a view in the target's dialect")
 
-	_, _, err = compile(text+"edition: 2\n", sqldialect.MySQL)
+	_, _, err := compile(text, sqldialect.MySQL)
+
 	assert.ErrorContains(t, err, "f.yaml:6:14: SINK073 ifnull")
 }
 

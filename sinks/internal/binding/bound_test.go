@@ -1,7 +1,6 @@
 package binding_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -41,33 +40,28 @@ func migrated(tables string, names capture.Names) *capture.Catalog {
 func TestNamesStayBound(t *testing.T) {
 	const correlated = "SELECT x FROM a WHERE EXISTS (SELECT FROM b WHERE z = x)"
 	for _, c := range []struct {
-		edition           int
 		query, then, want string // want is a part of the SELECT for the source, or of the error
 	}{
-		{1, "SELECT x, z FROM a, b", "a x y, b z y x", `(SELECT "z" FROM "public"."b")`},
-		{1, "SELECT * FROM a", "a x y more", "SELECT * FROM a"},
-		{1, "SELECT * FROM a", "a x y more; a x y more generated", `"y", "more" FROM`},
-		{1, "SELECT * FROM a", "a x y money", `"x", "y" FROM`},
-		{1, "SELECT x FROM a", "a renamed y", `"renamed" AS "x", so that`},
-		{1, "SELECT x FROM a", "c x y", "is now public.c"},
-		{2, "SELECT * FROM a", "a x y more", `"x", "y" FROM`},
-		{2, "SELECT * FROM a", "a x -", "SELECT * FROM a"},
-		{2, correlated, "a x y more, b z y", correlated},
-		{2, correlated, "a x y, b z y x", `(SELECT "z" FROM "public"."b")`},
-		{2, "SELECT y FROM a WHERE x IN (SELECT y FROM b)", "a x y, b z -", `no longer has the column "y"`},
-		{2, "SELECT x FROM a NATURAL JOIN b", "a x y z, b z y", `(SELECT "id", "y" FROM "public"."b")`},
-		{2, "SELECT r FROM a AS t (p, q, r)", "a x renamed", "a AS t (p, q, r)"},
-		{2, "SELECT x FROM a", "a second y; c third y", `(SELECT "third" AS "x" FROM "public"."c") AS "a"`},
-		{2, "SELECT x FROM a", "a old y new; a old y x", "SELECT x FROM a"},
-		{2, "SELECT x FROM a", "a old y x; a old y -", `no column "x"`},
-		{2, "SELECT x FROM a", "old x y; old x y, a x", "SELECT x FROM a"},
-		{2, "SELECT x FROM a", "a second y; a old y second", `"second" AS "x"`},
-		{2, "SELECT x FROM a", "c x y; old x y, c x", `FROM "public"."c"`},
-		{2, "SELECT y - x FROM a", "a old x", `no column "y"`},
-		{2, "SELECT * FROM a", "a - x", "SELECT * FROM a"},
-		{2, "SELECT y FROM a UNION ALL SELECT y FROM b", "old x y, a z y", `no longer has the table "b"`},
+		{"SELECT x, z FROM a, b", "a x y, b z y x", `(SELECT "z" FROM "public"."b")`},
+		{"SELECT * FROM a", "a x y money", `"x", "y" FROM`},
+		{"SELECT * FROM a", "a x y more", `"x", "y" FROM`},
+		{"SELECT * FROM a", "a x -", "SELECT * FROM a"},
+		{correlated, "a x y more, b z y", correlated},
+		{correlated, "a x y, b z y x", `(SELECT "z" FROM "public"."b")`},
+		{"SELECT y FROM a WHERE x IN (SELECT y FROM b)", "a x y, b z -", `no longer has the column "y"`},
+		{"SELECT x FROM a NATURAL JOIN b", "a x y z, b z y", `(SELECT "id", "y" FROM "public"."b")`},
+		{"SELECT r FROM a AS t (p, q, r)", "a x renamed", "a AS t (p, q, r)"},
+		{"SELECT x FROM a", "a second y; c third y", `(SELECT "third" AS "x" FROM "public"."c") AS "a"`},
+		{"SELECT x FROM a", "a old y new; a old y x", "SELECT x FROM a"},
+		{"SELECT x FROM a", "a old y x; a old y -", `no column "x"`},
+		{"SELECT x FROM a", "old x y; old x y, a x", "SELECT x FROM a"},
+		{"SELECT x FROM a", "a second y; a old y second", `"second" AS "x"`},
+		{"SELECT x FROM a", "c x y; old x y, c x", `FROM "public"."c"`},
+		{"SELECT y - x FROM a", "a old x", `no column "y"`},
+		{"SELECT * FROM a", "a - x", "SELECT * FROM a"},
+		{"SELECT y FROM a UNION ALL SELECT y FROM b", "old x y, a z y", `no longer has the table "b"`},
 	} {
-		f, unbound, err := read(fmt.Sprintf("edition: %d\n%s", c.edition, fileOf(c.query)))
+		f, unbound, err := read(fileOf(c.query))
 		require.NoError(t, err)
 		now := migrated("a x y, b z y", nil)
 		for tables := range strings.SplitSeq(c.then, ";") {

@@ -127,7 +127,7 @@ func compareRenamed(t *testing.T, source *sql.Tx, selects []string) {
 		exec(t, source, "CREATE VIEW v%d AS %s", i+1, q)
 		before = append(before, query(t, source, q+uncached))
 	}
-	f, unbound, err := read("edition: 2\n" + fileOf(selects...))
+	f, unbound, err := read(fileOf(selects...))
 	require.NoError(t, err)
 	c := catalog()
 	c.Names = binding.Files{f}.Names(c)

@@ -20,7 +20,7 @@ func TestWhatSQLiteOrMySQLWouldMisreadIsRefused(t *testing.T) {
 	// A query with » must be refused at that place with the text, and the others must pass.
 	judge := func(d sqldialect.Dialect, zone, text string, queries ...string) {
 		t.Helper()
-		views := sourcetypes.Views{Strict: true, Database: capture.Database{SearchPath: []string{"public"}, TimeZone: zone}}
+		views := sourcetypes.Views{Database: capture.Database{SearchPath: []string{"public"}, TimeZone: zone}}
 		views.Selects = []sourcetypes.Select{view("earlier", "SELECT status AS s, sum(big) AS total FROM t GROUP BY 1", true)}
 		for i, query := range queries {
 			views.Selects = append(views.Selects, view("v"+strings.Repeat("i", i), strings.Replace(query, "»", "", 1), true))

@@ -201,7 +201,7 @@ func applying[Tx, S any](t *testing.T, address string,
 	a, err := open(ctx, memlog.New("log", 1), address, applier.Options{Name: "reports", Version: 1, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, a.Close()) })
-	marks, err := a.Database().Load(ctx, driver.Identity{Name: "reports", Version: 1, LogID: "log"}, 1)
+	marks, err := a.Database().Load(ctx, driver.Identity{Name: "reports", Version: 1, LogID: "log"}, 1, nil)
 	require.NoError(t, err)
 	mark := waltz.None
 	return func(changes []rules.Change) error {

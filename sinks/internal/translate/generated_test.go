@@ -160,7 +160,7 @@ func TestTargetsAgreeWithTheSource(t *testing.T) {
 			assert.NoError(p, p.compare(query), query)
 		}
 		for x, reason := range failures {
-			sql, _, _ := translated(p.T, p.dialect, p.catalog, true, "SELECT "+x+" FROM t")
+			sql, _, _ := translated(p.T, p.dialect, p.catalog, "SELECT "+x+" FROM t")
 			_, _, err := p.rows(p.target, sql, nil)
 			assert.ErrorContains(p, err, reason, x)
 		}

@@ -76,7 +76,7 @@ func catalogWith(locale string) *capture.Catalog {
 }
 
 // translated returns a SELECT over the mirror m, with and without its translation.
-func translated(t *testing.T, d sqldialect.Dialect, c *capture.Catalog, strict bool, query string) (with, without string, problems []Problem) {
+func translated(t *testing.T, d sqldialect.Dialect, c *capture.Catalog, query string) (with, without string, problems []Problem) {
 	parsed, wrong := resolve.Parse(query)
 	require.Empty(t, wrong, query)
 	result := parsed.Resolve(resolve.Environment{Catalog: c})
@@ -87,7 +87,7 @@ func translated(t *testing.T, d sqldialect.Dialect, c *capture.Catalog, strict b
 		m.Columns = append(m.Columns, column.Name)
 	}
 	mirrors := map[capture.TableName]resolve.Mirror{c.Tables[0].TableName: m}
-	q := Queries(d, &c.Database, strict, []*resolve.Result{result})[0]
+	q := Queries(d, &c.Database, []*resolve.Result{result})[0]
 	before, _ := result.Rewrite(d, mirrors)
 	after, wrong := result.Rewrite(d, mirrors, q.Edits...)
 	if wrong != nil && strings.Contains(wrong[0].Text, "too long") {
@@ -218,7 +218,7 @@ func alike(want, got string) bool {
 
 // compare fails if the target has another result than the source. It returns why there is nothing to compare.
 func (p *pair) compare(query string) error {
-	sql, _, problems := translated(p.T, p.dialect, p.catalog, true, query)
+	sql, _, problems := translated(p.T, p.dialect, p.catalog, query)
 	if slices.ContainsFunc(problems, func(p Problem) bool { return p.Refused }) {
 		return fmt.Errorf("refused: %v", problems)
 	}

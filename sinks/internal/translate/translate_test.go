@@ -93,7 +93,7 @@ func TestProblemsHaveAPlaceAndARemedy(t *testing.T) {
 	} {
 		dialects, query := dialectsOf(c)
 		for _, d := range dialects {
-			_, _, problems := translated(t, d, catalogWith("en_US.UTF-8"), true, strings.Replace(query, "»", "", 1))
+			_, _, problems := translated(t, d, catalogWith("en_US.UTF-8"), strings.Replace(query, "»", "", 1))
 			if assert.Len(t, problems, 1, query) {
 				assert.Equal(t, strings.Index(query, "»"), problems[0].At, query)
 				assert.Contains(t, problems[0].Text, want)
@@ -103,46 +103,15 @@ func TestProblemsHaveAPlaceAndARemedy(t *testing.T) {
 	}
 }
 
-// A view with the same text is not filled again.
-func TestWhatAgreesOrIsWrittenForTheTargetKeepsItsText(t *testing.T) {
-	for _, c := range []string{
-		"SELECT s, count(*), sum(price * n), avg(price), round(sum(price), 2), max(at) FROM t GROUP BY 1 ORDER BY 3",
-		"SELECT n * 1.0 / id, price / 2, coalesce(price, 0), date(at), power(n, 2) FROM t WHERE at >= '2026-01-01' AND day = '2026-01-01' AND price > 1.5",
-		"SELECT a.id FROM t a LEFT JOIN t b ON b.n = a.id GROUP BY 1 ORDER BY count(*), sum(a.id), a.id LIMIT 3",
-		"SELECT ifnull(n, 0), n / 2, day - day FROM t ORDER BY n LIMIT 1",
-		"SELECT substr(at, 1, 7) FROM t ORDER BY n LIMIT 1",
-		"SELECT sum(n > 1), max(whole / 2), max(n / 2) FROM t",
-		"SELECT avg(price) AS a, sum(price) / 3 * 100 AS b FROM t WHERE s LIKE 'a%' GROUP BY n ORDER BY a DESC LIMIT 3",
-		"SELECT floor(n), mod(n, 2), (n - n % 2) * 1.0 / 2 + 1, substr(s, -2), CAST(s AS integer) FROM t",
-		"SELECT s, sum(n) / count(*) FROM t GROUP BY status",
-		"SELECT max(yes), sum(n) / count(*) FROM t",
-		"sqlite: SELECT doc->>'n', CAST(price AS numeric) FROM t",
-		"mysql: SELECT coalesce(at, '2026-03-01 09:30:00'), coalesce(day, '2026-03-01') FROM t",
-		"sqlite: SELECT n / 2, s || 'a' || n, CAST(n AS text), substr(s, 1, 2), length(s), trim(s) FROM t WHERE at > '2026-03-01T09:30:00.000000Z'",
-		"mysql: SELECT round(avg(n), 2), extract(year FROM max(at)), CAST(max(at) AS date) FROM t WHERE at > now() - interval '30' day AND s LIKE 'a%'",
-	} {
-		dialects, query := dialectsOf(c)
-		for _, d := range dialects {
-			with, without, _ := translated(t, d, catalogWith("C"), false, query)
-			assert.Equal(t, without, with)
-		}
-	}
-}
-
 func TestSQLiteKnowsTheCaseOfAllLettersOrFails(t *testing.T) {
 	p := newPair(t, sqldialect.SQLite, "sqlite://"+t.TempDir()+"/target.db", "C.UTF-8")
 	assert.NoError(t, p.compare("SELECT id, s ILIKE 'É%' AS a, lower(nullif(s, 'É')) FROM t"))
-	sql, _, _ := translated(t, p.dialect, p.catalog, true, "SELECT lower(s) FROM t")
+	sql, _, _ := translated(t, p.dialect, p.catalog, "SELECT lower(s) FROM t")
 	_, _, err := p.rows(p.target, sql, nil)
 	assert.ErrorContains(t, err, "beyond ASCII")
 }
 
 func TestNullsSortLastWithoutALimit(t *testing.T) {
-	sql, _, _ := translated(t, sqldialect.SQLite, catalogWith("C"), true, "SELECT n FROM t ORDER BY n")
+	sql, _, _ := translated(t, sqldialect.SQLite, catalogWith("C"), "SELECT n FROM t ORDER BY n")
 	assert.Contains(t, sql, "NULLS LAST")
-}
-
-func TestAColumnWithoutANameKeepsTheTargets(t *testing.T) {
-	sql, _, _ := translated(t, sqldialect.MySQL, catalogWith("C"), false, "SELECT length(s)  + 1 FROM t")
-	assert.Contains(t, sql, " AS `length(``s``)  + 1`")
 }

@@ -29,7 +29,6 @@ func chained(m *Monitor, name string, bases ...*Attempt) *Attempt {
 // sentChain returns a lane that has sent a, b and c. Each rests on the one before it.
 func sentChain(t *testing.T) (m *Monitor, l *Lane, all []*Attempt) {
 	m, l = newMonitor(Limits{roomy, roomy})
-	l.TakesChains()
 	for name := range strings.FieldsSeq("a b c") {
 		all = append(all, chained(m, name, all[max(0, len(all)-1):]...))
 	}
@@ -77,22 +76,6 @@ func TestChainIsSentAgainBehindItsHead(t *testing.T) {
 	require.False(t, all[1].Unsure)
 }
 
-func TestChainWaitsForAServerThatTakesIt(t *testing.T) {
-	_, l, all := sentChain(t)
-	l.Break()
-	l.Open()
-	sends(t, l, "a")
-	require.NoError(t, l.Committed(0, 1, 0, 20))
-	sends(t, l, "b")
-	require.True(t, all[1].BasesCommitted())
-	require.Equal(t, txn.ID(20), all[1].SentMark)
-	l.TakesChains()
-	sends(t, l, "c")
-	require.False(t, all[2].BasesCommitted())
-	_, err := l.Refused(1, Outcome{Reason: TooEarly})
-	require.ErrorAs(t, err, new(*ProtocolError), "it would be sent for ever")
-}
-
 func TestFollowerCarriesItsBaseOn(t *testing.T) {
 	m, l, all := sentChain(t)
 	m.Abandon(all[0])
@@ -103,7 +86,6 @@ func TestFollowerCarriesItsBaseOn(t *testing.T) {
 	require.Equal(t, "dropped dropped dropped", states(all))
 	m.Adopt(all[2])
 	l.Open()
-	l.TakesChains()
 	sends(t, l, "a b c")
 }
 
@@ -135,7 +117,7 @@ func (w *chainWorld) send(t *rapid.T) {
 		w.wire[first+uint64(i)] = a
 		for _, base := range w.bases[a] {
 			_, committed := w.log[base]
-			require.True(t, committed || w.l.chains && !a.BasesCommitted(), "an old server would commit %s", a.Shell)
+			require.True(t, committed || !a.BasesCommitted(), "the server would commit %s without its base", a.Shell)
 		}
 	}
 }
@@ -195,8 +177,6 @@ func (w *chainWorld) step(t *rapid.T) {
 		w.l.Break()
 		w.l.Open()
 		clear(w.wire)
-	case op == 10:
-		w.l.TakesChains()
 	case op == 11:
 		w.m.Release()
 	case op == 12:

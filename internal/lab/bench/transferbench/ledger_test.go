@@ -78,7 +78,7 @@ func connectLedger(ctx context.Context, database string, o service.Options, hook
 	}
 	s, err := ledgerservice.New(ctx, ledgerservice.Options{
 		LogOptions: ledgerservice.LogOptions{Log: o.Log, Schemes: o.Schemes, Logger: o.Logger},
-		Database:   db, Edition: 2, Runner: txcontext.Options{Hooks: hooks},
+		Database:   db, Runner: txcontext.Options{Hooks: hooks},
 	})
 	return ledgerApp{s, ledger.DateOf(time.Now())}, err
 }

@@ -10,9 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
-	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -64,11 +62,5 @@ func TestSealEndsTheLogAtWhatWritersAreTold(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, end+1, id)
 		}
-
-		old := metadata.ServerEntry{Server: metadata.Server{Name: "old", Address: "old:1", Leaving: true}, Protocol: version.Trims}
-		_, err = metadata.AnnounceServerEntry(ctx, w.c.Meta, old)
-		require.NoError(t, err)
-		_, err = c.Seal(ctx)
-		require.ErrorContains(t, err, "server old runs a release before")
 	})
 }

@@ -1,5 +1,4 @@
 # How often each transfer of the ledger was booked, and the balance of each account.
-edition: 2
 sink: audit
 source:
   log: ${env:WALTZ_LOG}

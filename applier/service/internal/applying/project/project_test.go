@@ -51,7 +51,7 @@ func TestWhatBecomesOfATransaction(t *testing.T) {
 	own := model.NewSignature("shop", 1)
 	d := project.NewDecoder(project.DecoderOptions{
 		Program: newProgram(t), Signature: own, Partitioner: model.Partitioner{Count: 1}, Recent: new(model.Recent),
-		Logger: warnings.New(slog.New(slog.DiscardHandler)), BlockUnknownKinds: true,
+		Logger:   warnings.New(slog.New(slog.DiscardHandler)),
 		Observe:  func(*waltz.Committed) (*fence.Terms, error) { return &fence.Terms{}, nil },
 		KindName: func(waltz.Header) string { return "" },
 	})

@@ -128,23 +128,19 @@ func TestOnlyNewExtremesGetADryRun(t *testing.T) {
 }
 
 func TestADryRunThatTimesOutProvesNothing(t *testing.T) {
-	for edition, want := range map[int]error{1: nil, 2: context.DeadlineExceeded} {
-		s := newSite(t)
-		s.Rules = rules.Of(edition)
-		apply := s.Apply
-		s.Apply = func(context.Context, model.View, *model.Kind, waltz.Committed) error { return context.DeadlineExceeded }
-		total := entity("total", `SELECT count(*) + length(?) FROM users`)
-		for range probeBudget + 1 {
-			require.ErrorIs(t, s.join("ada", total), want)
-		}
-		s.dryRuns[s.Program.Kinds[0]].fitted = envelope.New(envelope.Ordinary{TextMax: 3})
-		require.ErrorIs(t, s.join("christopher"), want)
-		s.Apply = apply
-		require.ErrorContains(t, s.join("christopher"), tooLong)
-		if edition == 2 {
-			require.ErrorContains(t, s.join("ada", total), `changes the entity "total"`, "an outage does not use up the probe")
-		}
+	want := context.DeadlineExceeded
+	s := newSite(t)
+	apply := s.Apply
+	s.Apply = func(context.Context, model.View, *model.Kind, waltz.Committed) error { return context.DeadlineExceeded }
+	total := entity("total", `SELECT count(*) + length(?) FROM users`)
+	for range probeBudget + 1 {
+		require.ErrorIs(t, s.join("ada", total), want)
 	}
+	s.dryRuns[s.Program.Kinds[0]].fitted = envelope.New(envelope.Ordinary{TextMax: 3})
+	require.ErrorIs(t, s.join("christopher"), want)
+	s.Apply = apply
+	require.ErrorContains(t, s.join("christopher"), tooLong)
+	require.ErrorContains(t, s.join("ada", total), `changes the entity "total"`, "an outage does not use up the probe")
 }
 
 func TestAForgottenChangeIsFound(t *testing.T) {

@@ -27,8 +27,3 @@ func TestAProgramKeepsTheNamesThatEarlierReleasesStored(t *testing.T) {
 	got := ownTables(sqldialect.MySQL, []string{"# create table for orders\nCREATE TABLE orders AS SELECT 1"})
 	assert.Equal(t, map[string]bool{"for": true, "orders": true}, got)
 }
-
-func TestNoNameIsStoredThatAnEarlierReleaseWouldMiss(t *testing.T) {
-	got := newTables(sqldialect.SQLite, []string{"CREATE TABLE a (x); CREATE TABLE [notes] (x)"})
-	assert.Equal(t, map[string]bool{"a": true}, got)
-}

@@ -144,34 +144,6 @@ func TestAFailedStatementTakesItsKindsBack(t *testing.T) {
 	require.NoError(t, err, "no program has declared it")
 }
 
-func TestTablesOfAnEarlierReleaseNeedNoMigration(t *testing.T) {
-	s := newSite(t)
-	s.exec("CREATE TABLE waltz_service_records (service VARCHAR(64) PRIMARY KEY, record TEXT NOT NULL)")
-	require.False(t, s.mustStart(deploy.Options{}, sold).KeepsErrors())
-	require.Zero(t, s.count("sqlite_schema WHERE name = 'waltz_services_version'"))
-
-	require.True(t, s.mustStart(deploy.Options{Reactions: true}, sold).KeepsErrors())
-	require.Equal(t, 1, s.count("waltz_services_version WHERE version_id = 1"))
-
-	s.exec("INSERT INTO waltz_services_version (version_id, is_applied) VALUES (99, true)")
-	_, err := s.start(deploy.Options{}, sold)
-	require.ErrorContains(t, err, "upgrade the program")
-}
-
-func TestAServiceThatCannotCreateTablesRunsWithAWarning(t *testing.T) {
-	s := newSite(t)
-	s.exec("CREATE VIEW waltz_services_version AS SELECT 1 AS id, 0 AS version_id, true AS is_applied") // no migration can run
-	m := s.mustStart(deploy.Options{Reactions: true}, sold)
-	require.False(t, m.KeepsErrors())
-	require.Contains(t, s.logged.String(), "deploys are not checked")
-	require.Contains(t, s.logged.String(), "waltz migrate up --services")
-	_, err := s.admit(m, returned)
-	require.NoError(t, err)
-
-	_, err = s.start(deploy.Options{Statements: []string{"CREATE TABLE seats (id INTEGER)"}}, sold)
-	require.ErrorContains(t, err, "waltz migrate up --services")
-}
-
 // The operator's tools read the metadata without package registry.
 func TestOperatorsReadTheStoredFormat(t *testing.T) {
 	s := newSite(t)

@@ -92,7 +92,7 @@ func TestAProgramPublishesWhatEarlierReleasesDid(t *testing.T) {
 	}}
 	sampler := samples.Sampler{Release: samples.Release{Program: program, Log: log}}
 
-	build := peers.Describe("counting", program, &release.Release{}, 2, true, nil)
+	build := peers.Describe("counting", program, &release.Release{}, 2, nil)
 	build.Samples, err = sampler.Sample(t.Context(), []string{"0:0 0:1"}, nil, true)
 	require.NoError(t, err)
 	build.Served = true

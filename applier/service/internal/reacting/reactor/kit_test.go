@@ -80,6 +80,7 @@ func newInstance(t *testing.T, log *waltz.Client, call func(context.Context, *At
 		change(&o)
 	}
 	in.Reactor = New(t.Context(), o)
+	in.Serve()
 	return in
 }
 

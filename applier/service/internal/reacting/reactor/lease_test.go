@@ -40,18 +40,12 @@ func TestStandbyGoesByTheLeaseOfTheOwner(t *testing.T) {
 	awaitRecords(t, log, reaction.Done, 1)
 	dying.kill()
 
-	// The standby's own lease is an hour, and its switch to stable keys must keep the owner's.
-	newInstance(t, log, nil, func(o *Options) {
-		o.OwnersLease = true
-		o.StableKeys = true
-	}).start()
+	// The standby's own lease is an hour.
+	newInstance(t, log, nil, nil).start()
 	cause(t, log)
 	awaitRecords(t, log, reaction.Done, 2)
 
-	hasty := newInstance(t, log, nil, func(o *Options) {
-		o.OwnersLease = true
-		o.Lease = shortLease
-	}).partitions[0].lanes[0]
+	hasty := newInstance(t, log, nil, func(o *Options) { o.Lease = shortLease }).partitions[0].lanes[0]
 	claims := records(t, log, reaction.Claimed)
 	hasty.begin(*claims[len(claims)-1].Claim)
 	now := time.Now()

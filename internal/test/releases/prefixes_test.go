@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"context"
@@ -31,9 +31,8 @@ func (s *site) declare(kinds ...waltz.Kind[entry]) {
 func TestAPrefixCoversEachNewKindOfATeam(t *testing.T) {
 	t.Parallel()
 	for name, o := range map[string]applier.Options{
-		"edition 2":                  {Edition: 2},
-		"edition 2 with StopUnknown": {Edition: 2, UnknownHeaders: applier.StopUnknown},
-		"edition 1 with StopUnknown": {UnknownHeaders: applier.StopUnknown},
+		"by default":       {},
+		"with StopUnknown": {UnknownHeaders: applier.StopUnknown},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, newSQLite(t))
@@ -58,14 +57,14 @@ func TestAPrefixHidesNoOtherKind(t *testing.T) {
 	s := newSite(t, newSQLite(t))
 	supporter := waltz.NewKind[entry]("supporter.paid")
 	s.declare(ticketOpened, ticketClosed, supporter)
-	old := s.start(second("support.*"), on(paid), on(ticketOpened)).reaches(s.put(ticketOpened, 1, account))
-	s.start(second("support.*"), on(paid), on(ticketOpened), on(ticketClosed)).stop()
+	old := s.start(options("support.*"), on(paid), on(ticketOpened)).reaches(s.put(ticketOpened, 1, account))
+	s.start(options("support.*"), on(paid), on(ticketOpened), on(ticketClosed)).stop()
 
 	handledByNewer := s.put(ticketClosed, 2, account)
 	require.Contains(t, old.waitsBefore(handledByNewer), "only another release handles")
 	old.stop()
 
-	newer := s.start(second("support.*"), on(paid), on(ticketOpened), on(ticketClosed))
+	newer := s.start(options("support.*"), on(paid), on(ticketOpened), on(ticketClosed))
 	require.Contains(t, newer.waitsBefore(s.put(supporter, 3, account)), `"supporter.*"`)
 	require.Equal(t, []int{1, 2}, s.amounts())
 }
@@ -74,7 +73,7 @@ func TestAMisspelledPrefixIsLogged(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 
-	in, err := s.open(second("support*", "support.", "support.**", " support.*", "*", ".*", "billing.*", "support.opened"), on(paid))
+	in, err := s.open(options("support*", "support.", "support.**", " support.*", "*", ".*", "billing.*", "support.opened"), on(paid))
 
 	require.NoError(t, err)
 	require.Equal(t, 6, strings.Count(in.output.String(), `write a prefix as in \"support.*\"`), in.output)
@@ -96,7 +95,7 @@ func TestAViewWaitsUntilTheNameOfAKindIsDeclared(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
-	in := s.start(second("support.*"), on(paid))
+	in := s.start(options("support.*"), on(paid))
 	unnamed := s.put(ticketOpened, 1, account)
 
 	s.status().Turns(runbook.DeadLetters, "no prefix in Ignore can match it.*waltz log kinds --declare NAME")
@@ -110,7 +109,7 @@ func TestAnInstanceWithoutAFeedUnderstandsAPrefix(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	s.declare(ticketOpened, refunded)
-	idle, err := s.open(second("support.*"), on(paid))
+	idle, err := s.open(options("support.*"), on(paid))
 	require.NoError(t, err)
 	v := idle.view.(*sqlite.View)
 
@@ -166,7 +165,7 @@ func TestAViewJudgesOtherKindsWithoutTheirData(t *testing.T) {
 			locked := s.append(waltz.Transaction{Header: 8, Data: []byte(large), Locks: []waltz.Lock{account}})
 
 			log := &meteredLog{Log: applier.FromClient(s.client), client: s.client, oldServer: oldServer}
-			o := second("support.*", "refunded")
+			o := options("support.*", "refunded")
 			o.Name = "books"
 			o.Internal.LettersEvery = 10 * time.Millisecond
 			v, err := sqlite.OpenLog(t.Context(), log, s.db, o, on(paid).sqlite)

@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"encoding/json"
@@ -25,7 +25,7 @@ func TestAnUnknownKindWaitsForANewerInstance(t *testing.T) {
 	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newSite(t, newDatabase(t, system))
 		require.NoError(t, s.client.DeclareKinds(t.Context(), "refunded"))
-		old := s.start(second(), on(paid))
+		old := s.start(options(), on(paid))
 		s.put(paid, 1, account)
 		refund := s.put(refunded, 2, account)
 		last := s.put(paid, 3, account)
@@ -33,7 +33,7 @@ func TestAnUnknownKindWaitsForANewerInstance(t *testing.T) {
 		require.Contains(t, old.waitsBefore(refund), `does not know the kind "refunded"`)
 		require.Equal(t, []int{1}, s.amounts())
 
-		s.start(second(), on(paid), on(refunded)).reaches(last).stop()
+		s.start(options(), on(paid), on(refunded)).reaches(last).stop()
 		old.reaches(s.put(paid, 4, account)).becomes(applier.StateApplying)
 		require.Equal(t, []int{1, 2, 3, 4}, s.amounts())
 	})
@@ -42,7 +42,7 @@ func TestAnUnknownKindWaitsForANewerInstance(t *testing.T) {
 func TestAWaitingInstanceYieldsItsLease(t *testing.T) {
 	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newSite(t, newDatabase(t, system))
-		o := second()
+		o := options()
 		o.Mode = applier.ModeLease
 		o.LeaseDuration = time.Hour
 
@@ -63,7 +63,7 @@ func TestAWaitingInstanceYieldsItsLease(t *testing.T) {
 func TestOutdatedInstancesWaitTogetherWithALease(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	o := second()
+	o := options()
 	o.Mode = applier.ModeLease
 	o.LeaseDuration = time.Hour
 	refund := s.put(refunded, 1, account)
@@ -103,25 +103,16 @@ func TestAnUnknownFieldWaitsUnlessItIsIgnored(t *testing.T) {
 			s.putJSON(paid, `{"AMOUNT":1,"lines":[{"Item":"a"}]}`) // encoding/json ignores the case
 			id := s.putJSON(paid, data)
 
-			old := s.start(second(), on(kind).ignoring("other"))
+			old := s.start(options(), on(kind).ignoring("other"))
 			require.Contains(t, old.waitsBefore(id), fmt.Sprintf("Ignoring(%q)", field))
 			require.NotContains(t, old.output.String(), "secret")
 			require.Equal(t, []int{1}, s.amounts())
 			old.stop()
 
-			s.start(second(), on(kind).ignoring(field)).reaches(id)
+			s.start(options(), on(kind).ignoring(field)).reaches(id)
 			require.Equal(t, []int{1, 2}, s.amounts())
 		})
 	}
-}
-
-func TestEditionOneDropsUnknownFields(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, newSQLite(t))
-
-	s.start(applier.Options{}, on(paid)).reaches(s.putJSON(paid, `{"amount":1,"note":"x"}`, account))
-
-	require.Equal(t, []int{1}, s.amounts())
 }
 
 // formats is a codec that does not know format 2.
@@ -144,7 +135,7 @@ func TestNoPolicyPassesWhatIsOnlyOutdated(t *testing.T) {
 		for says, kind := range map[string]waltz.Kind[entry]{"can't decode": withCodec, `the field "format"`: paid} {
 			t.Run(name+"/"+says, func(t *testing.T) {
 				s := newSite(t, newSQLite(t))
-				o := second()
+				o := options()
 				o.Policy = policy
 				o.IKnowThisLosesData = policy == applier.PolicySkip
 				h := on(kind)
@@ -166,11 +157,11 @@ func TestWrongDataWaitsOnlyWithoutAPolicyForIt(t *testing.T) {
 	wrong := s.putJSON(paid, `{"amount":"one"}`)
 	last := s.put(paid, 2)
 
-	stopping := s.start(second(), on(paid))
+	stopping := s.start(options(), on(paid))
 	require.Contains(t, stopping.waitsBefore(wrong), "can't decode")
 	stopping.stop()
 
-	o := second()
+	o := options()
 	o.Policy = applier.PolicyDeadLetter
 	require.Equal(t, 1, s.start(o, on(paid)).reaches(last).Status()[0].Open)
 }
@@ -182,12 +173,12 @@ func TestIgnoreTakesNamesAndNumbers(t *testing.T) {
 	s.put(waltz.Kind[entry]{Header: 7}, 2, account)
 	other := s.put(waltz.Kind[entry]{Header: 8}, 3, account)
 
-	in := s.start(second("refunded", "7"), on(paid))
+	in := s.start(options("refunded", "7"), on(paid))
 
 	require.Contains(t, in.waitsBefore(other), `"8" in applier.Options.Ignore`)
 	require.Empty(t, s.amounts())
 	for _, kind := range []string{"paid", strconv.Itoa(int(paid.Header))} {
-		_, err := s.open(second(kind), on(paid))
+		_, err := s.open(options(kind), on(paid))
 		require.ErrorContains(t, err, "that kind has a handler")
 	}
 }
@@ -196,7 +187,7 @@ func TestOnlyLocksOfTheApplicationNeedADeclaration(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	require.NoError(t, s.client.DeclareKinds(t.Context(), "waltz.capture.shop"))
-	in := s.start(second(), on(paid))
+	in := s.start(options(), on(paid))
 	trace := waltz.TraceContext{TraceID: [16]byte{1}, SpanID: [8]byte{2}}.Locks()
 	marker := func(name waltz.LockName) []waltz.Lock { return []waltz.Lock{account, name.ID(0).Append()} }
 
@@ -222,7 +213,7 @@ func TestOnlyLocksOfTheApplicationNeedADeclaration(t *testing.T) {
 func TestStopUnknownWaitsBeforeAKindWithoutLocks(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	o := second()
+	o := options()
 	o.UnknownHeaders = applier.StopUnknown
 	s.put(waltz.Kind[entry]{Header: fence.Header}, 1)
 
@@ -233,21 +224,21 @@ func TestStopUnknownWaitsBeforeAKindWithoutLocks(t *testing.T) {
 func TestAKindWithoutLocksWaitsIfAnotherReleaseHandlesIt(t *testing.T) {
 	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
 		s := newSite(t, newDatabase(t, system))
-		old := s.start(second(), on(paid)).reaches(s.put(paid, 1))
-		s.start(second(), on(paid), on(refunded)).stop()
+		old := s.start(options(), on(paid)).reaches(s.put(paid, 1))
+		s.start(options(), on(paid), on(refunded)).stop()
 		old.reaches(s.put(paid, 2)) // a rollback works until the kind is used
 
 		refund := s.put(refunded, 3)
 
 		require.Contains(t, old.waitsBefore(refund), "only another release handles")
-		s.start(second(), on(paid), on(refunded)).reaches(refund)
+		s.start(options(), on(paid), on(refunded)).reaches(refund)
 		require.Equal(t, []int{1, 2, 3}, s.amounts())
 	})
 }
 
 // discard discards a transaction above the mark of a view on SQLite.
 func (s *site) discard(in *instance, c waltz.Committed) {
-	db := in.view.(*sqlite.View).Database().(driver.Discarder)
+	db := in.view.(*sqlite.View).Database()
 	require.NoError(s.t, db.DiscardAhead(s.t.Context(), "books", 1, driver.Letter{Committed: c}))
 }
 
@@ -255,7 +246,7 @@ func (s *site) discard(in *instance, c waltz.Committed) {
 func TestADiscardConcernsOnlyItsOwnTransaction(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	in, err := s.open(second(), on(paid))
+	in, err := s.open(options(), on(paid))
 	require.NoError(t, err)
 	for id, kind := range []waltz.Kind[entry]{paid, refunded} {
 		s.discard(in, waltz.Committed{ID: waltz.ID(id), Header: kind.Header, Data: []byte(`{"amount":9}`)})

@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"context"
@@ -48,8 +48,8 @@ func TestARebuildNeverWritesTheTablesOfTheRunningView(t *testing.T) {
 		s := newSite(t, newDatabase(t, system))
 		rebuild, schema := s.newTwin(system)
 		first := s.put(paid, 1)
-		s.start(second(), inSchema(schema)).reaches(first).stop()
-		lenient := second()
+		s.start(options(), inSchema(schema)).reaches(first).stop()
+		lenient := options()
 		lenient.Policy = applier.PolicyDeadLetter
 
 		in, err := rebuild.open(lenient, inSchema(schema))
@@ -59,8 +59,8 @@ func TestARebuildNeverWritesTheTablesOfTheRunningView(t *testing.T) {
 		require.Equal(t, []int{1}, s.amounts())
 
 		// SQL without a schema rebuilds the view, and the first view still writes its own tables.
-		rebuild.start(second(), on(paid)).reaches(first)
-		s.start(second(), inSchema(schema)).reaches(s.put(paid, 2))
+		rebuild.start(options(), on(paid)).reaches(first)
+		s.start(options(), inSchema(schema)).reaches(s.put(paid, 2))
 		require.Equal(t, []int{1, 2}, s.amounts())
 	})
 }

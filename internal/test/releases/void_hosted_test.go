@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"context"
@@ -40,7 +40,7 @@ func payments[T any](amount func(T) int) service.Event {
 var plainPayments = payments(func(e entry) int { return e.Amount })
 
 func (s *site) serviceOptions(version int) service.Options {
-	return service.Options{Name: "till", Edition: 2, Version: version, Log: s.log, Database: sqlite.At(s.db), Logger: slog.New(slog.DiscardHandler)}
+	return service.Options{Name: "till", Version: version, Log: s.log, Database: sqlite.At(s.db), Logger: slog.New(slog.DiscardHandler)}
 }
 
 func (s *site) serve(version int, events ...service.Event) (_ *service.Service, stop func()) {
@@ -154,8 +154,7 @@ func TestASinkThatHasAppliedAVoidTransactionIsBadUntilItsRebuild(t *testing.T) {
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
 	path := filepath.Join(t.TempDir(), "report.yaml")
-	file := fmt.Sprintf(`edition: 2
-sink: report
+	file := fmt.Sprintf(`sink: report
 target: %s
 source: { log: %q, kinds: { paid: { amount: int64 } } }
 views: [{ table: payments, key: { amount: d.amount }, count: times }]`, s.db, s.log)

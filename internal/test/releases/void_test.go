@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"context"
@@ -60,7 +60,7 @@ func TestAViewThatStartsAfterTheRecordSkipsAVoidTransaction(t *testing.T) {
 		s.void(wrong)
 		last := s.void(wrong)
 
-		in := s.start(second(), on(paid)).reaches(last)
+		in := s.start(options(), on(paid)).reaches(last)
 
 		require.Equal(t, []int{1, 3}, s.amounts())
 		require.Equal(t, []string{"1 discarded void"}, s.letterCodes())
@@ -85,11 +85,11 @@ func TestNoHandlerGetsARecord(t *testing.T) {
 		o applier.Options
 		h handler
 	}{
-		"edition 1":              {applier.Options{}, on(paid)},
+		"by default":             {applier.Options{}, on(paid)},
 		"StopUnknown":            {applier.Options{UnknownHeaders: applier.StopUnknown}, on(paid)},
-		"a lease":                {applier.Options{Edition: 2, Mode: applier.ModeLease}, on(paid)},
-		"batches of one":         {applier.Options{Edition: 2, BatchTransactionsMax: 1, BatchBytesMax: 1}, on(paid)},
-		"a handler of all kinds": {second(), everything},
+		"a lease":                {applier.Options{Mode: applier.ModeLease}, on(paid)},
+		"batches of one":         {applier.Options{BatchTransactionsMax: 1, BatchBytesMax: 1}, on(paid)},
+		"a handler of all kinds": {options(), everything},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, newSQLite(t))
@@ -108,8 +108,8 @@ func TestAnAppliedVoidIsBadUntilARebuild(t *testing.T) {
 		s := newServedSite(t, newDatabase(t, system))
 		other := s.beside(newSQLite(t))
 		wrong := s.put(paid, 2, account)
-		in := s.start(second(), on(paid)).reaches(wrong)
-		unconcerned := other.start(second("paid"), on(refunded)).reaches(wrong)
+		in := s.start(options(), on(paid)).reaches(wrong)
+		unconcerned := other.start(options("paid"), on(refunded)).reaches(wrong)
 
 		asked := s.fails(voiding(wrong))
 		require.Regexp(t, `(?s)^If another service has applied.*Upgrade all readers.*open tasks.*\{"amount":2\}.*add --yes`, asked)
@@ -123,7 +123,7 @@ func TestAnAppliedVoidIsBadUntilARebuild(t *testing.T) {
 		other.status().TurnsGreen()
 
 		rebuilt := s.beside(newDatabase(t, system))
-		rebuilt.start(second(), on(paid)).reaches(last)
+		rebuilt.start(options(), on(paid)).reaches(last)
 		require.Equal(t, []int{3}, rebuilt.amounts())
 		rebuilt.status().TurnsGreen()
 
@@ -158,7 +158,7 @@ func TestARunningViewSkipsATransactionThatArrivesWithItsRecord(t *testing.T) {
 func TestAWaitEndsWhenTheTransactionBecomesVoid(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	o := second()
+	o := options()
 	o.BatchTransactionsMax = 1 // so the feed never reaches the record
 	in := s.start(o, on(paid))
 	wrong := s.put(refunded, 1, account)
@@ -171,7 +171,7 @@ func TestAWaitEndsWhenTheTransactionBecomesVoid(t *testing.T) {
 
 	require.Equal(t, []int{2, 2, 2, 2, 2}, s.amounts())
 	in.stop()
-	s.start(second(), on(paid), on(refunded)) // the handler is not late
+	s.start(options(), on(paid), on(refunded)) // the handler is not late
 }
 
 func TestAVoidClosesADeadLetterAndFreesWhatItHolds(t *testing.T) {
@@ -179,7 +179,7 @@ func TestAVoidClosesADeadLetterAndFreesWhatItHolds(t *testing.T) {
 		s := newSite(t, newDatabase(t, system))
 		oneKey := func(waltz.Record[entry]) []string { return []string{"account"} }
 		h := on(paid)
-		o := second()
+		o := options()
 		o.Policy = applier.PolicyQuarantineKey
 		wrong := s.put(paid, -1)
 		in := s.start(o, handler{applier.Keyed(h.sqlite, oneKey), applier.Keyed(h.postgres, oneKey), applier.Keyed(h.mysql, oneKey)})
@@ -198,8 +198,8 @@ func TestAVoidFromBeforeALateHandlerIsNoAlarm(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	skipped := s.put(refunded, 1)
-	s.start(second(), on(paid)).reaches(skipped).stop()
-	in := s.start(second(), on(paid), on(refunded).fromNowOn())
+	s.start(options(), on(paid)).reaches(skipped).stop()
+	in := s.start(options(), on(paid), on(refunded).fromNowOn())
 
 	in.reaches(s.void(skipped))
 
@@ -210,7 +210,7 @@ func TestARecordOfAnotherTransactionHasNoEffect(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	first := s.put(paid, 1)
-	running := s.start(second(), on(paid)).reaches(first)
+	running := s.start(options(), on(paid)).reaches(first)
 	imported := *s.fetch(first)
 	imported.Data = []byte(`{"amount":7}`)
 	s.append(waltz.Transaction{Header: void.Header, Data: []byte("no record")})
@@ -220,7 +220,7 @@ func TestARecordOfAnotherTransactionHasNoEffect(t *testing.T) {
 	running.reaches(last).says("does not match")
 	require.Empty(t, s.letterCodes())
 	rebuilt := s.beside(newSQLite(t))
-	rebuilt.start(second(), on(paid)).reaches(last)
+	rebuilt.start(options(), on(paid)).reaches(last)
 	require.Equal(t, []int{1}, rebuilt.amounts())
 }
 
@@ -276,13 +276,13 @@ func TestAVerificationSkipsAVoidTransaction(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	wrong := s.put(paid, 2)
-	s.start(second(), on(paid)).reaches(wrong).stop()
+	s.start(options(), on(paid)).reaches(wrong).stop()
 	record := s.void(wrong)
 	rebuilt := s.beside(newSQLite(t))
-	rebuilt.start(second(), on(paid)).reaches(record)
+	rebuilt.start(options(), on(paid)).reaches(record)
 
-	require.Error(t, s.verify(second()), "these tables have not met the record")
-	require.NoError(t, rebuilt.verify(second()))
+	require.Error(t, s.verify(options()), "these tables have not met the record")
+	require.NoError(t, rebuilt.verify(options()))
 }
 
 func TestDiscardsAreRecordedInTheLog(t *testing.T) {
@@ -290,10 +290,10 @@ func TestDiscardsAreRecordedInTheLog(t *testing.T) {
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
 	wrong := s.putJSON(paid, `{"amount":-2}`, account)
-	s.start(second(), on(paid)).stopsAt(wrong)
+	s.start(options(), on(paid)).stopsAt(wrong)
 	require.Contains(t, s.succeeds(discarding("books", wrong)), "all other views, services and sinks keep it")
 	ofAnotherTeam := s.put(refunded, 1, account)
-	waiting := s.start(second(), on(paid))
+	waiting := s.start(options(), on(paid))
 	s.succeeds(s.status().Turns(runbook.DeadLetters, "waits before transaction 1").Command)
 	waiting.reaches(ofAnotherTeam).stop()
 	require.Contains(t, s.fails(`waltz log void --log "$LOG" --db "$DB" --discards-of books`), fmt.Sprintf("0:%d, which may be another team's", ofAnotherTeam))
@@ -309,7 +309,7 @@ func TestDiscardsAreRecordedInTheLog(t *testing.T) {
 	require.Equal(t, `[{a mistake {"amount":-2}}]`, fmt.Sprint(result.Transactions))
 	require.Equal(t, first, s.succeeds(record+"books"))
 	rebuilt := s.beside(newSQLite(t))
-	rebuilt.start(second("refunded"), on(paid)).reaches(s.put(paid, 3))
+	rebuilt.start(options("refunded"), on(paid)).reaches(s.put(paid, 3))
 	require.Equal(t, []int{3}, rebuilt.amounts())
 
 	require.Contains(t, s.succeeds(`waltz log read --log "$LOG" --to 0`), `VOID {"amount":-2}`)
@@ -326,7 +326,7 @@ func TestAStartClosesAllVoidLettersBeforeItRetriesOne(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	keyed := handler{sqlite: applier.Keyed(on(paid).sqlite, func(waltz.Record[entry]) []string { return []string{"account"} })}
-	o := second()
+	o := options()
 	o.Policy = applier.PolicyQuarantineKey
 	o.BatchTransactionsMax = 1
 	dead := s.put(paid, -1)
@@ -347,7 +347,6 @@ func TestAStartClosesAllVoidLettersBeforeItRetriesOne(t *testing.T) {
 // forgetfulDB loses the first letter of a void transaction, as a failover would right after its commit.
 type forgetfulDB struct {
 	driver.Database[sqlite.Tx, sqlite.Snapshot]
-	driver.Voider
 	lost bool
 }
 
@@ -356,20 +355,20 @@ func (db *forgetfulDB) Void(ctx context.Context, r driver.Ref, l driver.Letter, 
 		db.lost = true
 		return l.Code, nil
 	}
-	return db.Voider.Void(ctx, r, l, handled)
+	return db.Database.Void(ctx, r, l, handled)
 }
 
 func TestAnAlarmThatAFailoverLosesIsStoredAgain(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	wrong := s.put(paid, 2)
-	first := s.start(second(), on(paid)).reaches(wrong)
+	first := s.start(options(), on(paid)).reaches(wrong)
 	first.stop()
-	opened, err := s.open(second(), on(paid))
+	opened, err := s.open(options(), on(paid))
 	require.NoError(t, err)
 	db := opened.view.(*sqlite.View).Database()
-	v, err := applier.Open(t.Context(), applier.FromClient(s.client), &forgetfulDB{Database: db, Voider: db.(driver.Voider)},
-		applier.Options{Name: "books", Edition: 2}, on(paid).sqlite)
+	v, err := applier.Open(t.Context(), applier.FromClient(s.client), &forgetfulDB{Database: db},
+		applier.Options{Name: "books"}, on(paid).sqlite)
 	require.NoError(t, err)
 	defer parallel.Start(t.Context(), func(ctx context.Context) { assert.NoError(t, v.Run(ctx)) })()
 
@@ -389,7 +388,7 @@ func (l ownLog) VoidSource() applier.Log { return l.source }
 func (s *site) startOn(log applier.Log) *instance {
 	var v view
 	var err error
-	o := applier.Options{Name: "books", Edition: 2}
+	o := applier.Options{Name: "books"}
 	if strings.HasPrefix(s.db, "mysql:") {
 		v, err = mysql.OpenLog(s.t.Context(), log, s.db, o, on(paid).mysql)
 	} else {
@@ -415,7 +414,7 @@ func TestAViewThatHasSkippedATransactionIsBadIfTheLogLosesItsRecord(t *testing.T
 	in.reaches(s.put(paid, 3)).stop()
 	s.succeeds(s.status().Turns(runbook.DeadLetters, "has not met that record").Command + " --yes")
 
-	s.start(second(), on(paid)).reaches(s.put(paid, 4))
+	s.start(options(), on(paid)).reaches(s.put(paid, 4))
 	s.status().TurnsGreen()
 }
 

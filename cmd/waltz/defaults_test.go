@@ -19,12 +19,11 @@ func replaceInFile(t *testing.T, file, from, to string) {
 	require.NoError(t, os.WriteFile(file, []byte(strings.Replace(string(text), from, to, 1)), 0o600))
 }
 
-func TestEditionTwoRefusesAVariableThatDiffersFromTheSinkFile(t *testing.T) {
+func TestAVariableThatDiffersFromTheSinkFileIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	require.NoError(t, dialFolder(t, dir+"/log").Close())
 	file := writeSink(t, dir, "file://"+dir+"/log", "sqlite://a.db")
-	replaceInFile(t, file, "sink:", "edition: 2\nsink:")
 
 	t.Setenv("WALTZ_DB", "sqlite://other.db")
 	for _, command := range []string{"sink run", "sink rebuild", "sink export", "sink status", "sink promote"} {
@@ -40,7 +39,7 @@ func TestEditionTwoRefusesAVariableThatDiffersFromTheSinkFile(t *testing.T) {
 	commandSays(t, 2, "unset WALTZ_LOG", "sink", "run", file)
 }
 
-func TestEditionTwoChangesTheDefaultsOfAConfiguration(t *testing.T) {
+func TestTheDefaultsOfAConfiguration(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	configured := func(text string) string {
@@ -48,30 +47,28 @@ func TestEditionTwoChangesTheDefaultsOfAConfiguration(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		return "--config=" + file
 	}
-	ready, _ := serveHere(t, "dev", "--dir", dir+"/log", "--listen=127.0.0.1:0", configured("edition: 2"))
+	ready, _ := serveHere(t, "dev", "--dir", dir+"/log", "--listen=127.0.0.1:0")
 	code, _ := get(t, strings.Replace(ready["metrics"].(string), "/metrics", "/debug/pprof/", 1))
 	require.Equal(t, http.StatusNotFound, code)
 
 	log := "--log=" + ready["address"].(string)
 	commandSays(t, 0, "", "log", "append", log, "hello")
-	for text, packs := range map[string]string{"": "0", "edition: 2": "1", "edition: 2\npacks: false": "0"} {
+	for text, packs := range map[string]string{"": "1", "edition: 2": "1", "packs: false": "0"} {
 		to := t.TempDir()
 		_, stderr, code := runHere([]string{"backup", "run", log, "--to", to, configured(text)})
 		require.Zero(t, code, stderr)
-		require.Equal(t, text == "", strings.Contains(stderr, "has edition 1"), stderr)
 		commandSays(t, 0, `"packs":`+packs, "backup", "verify", "--from", to, "--output=json")
 	}
 	commandSays(t, 2, "waltz.yaml:1:10", "dev", "--print-config", configured("edition: 3"))
-	commandSays(t, 2, "for one start", "dev", "--print-config", configured("edition: 2\naccept-data-loss: true"))
-	commandSays(t, 0, "", "dev", "--print-config", "--accept-data-loss", configured("edition: 2"))
-	commandSays(t, 0, "", "dev", "--print-config", configured("accept-data-loss: true"))
+	commandSays(t, 2, "for one start", "dev", "--print-config", configured("accept-data-loss: true"))
+	commandSays(t, 0, "", "dev", "--print-config", "--accept-data-loss")
+	commandSays(t, 2, "delete the flag", "dev", "--print-config", "--edition", "2")
 }
 
 func TestAGatewayNoticesAnIgnoredKindWithoutARestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := stockFile(t, dir, 1, ", headers: [1]")
-	replaceInFile(t, file, "sink:", "edition: 2\nsink:")
 	ready, _ := serveHere(t, "dev", "--dir", dir+"/log", "--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--sink", file, "--report=all")
 	page := webCaller{t, &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, ""}
 	const held = `{"kind":"held","data":{},"write":["stock:pen"],"high_water_mark":-1}`

@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"cmp"
@@ -218,8 +218,8 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// second returns the options of a release with edition 2.
-func second(ignore ...string) applier.Options { return applier.Options{Edition: 2, Ignore: ignore} }
+// options returns the options of a release that ignores some kinds.
+func options(ignore ...string) applier.Options { return applier.Options{Ignore: ignore} }
 
 // open opens an instance of a view, by default "books", which is closed when the test ends.
 func (s *site) open(o applier.Options, handlers ...handler) (_ *instance, err error) {

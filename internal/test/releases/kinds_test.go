@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"net/url"
@@ -16,25 +16,24 @@ import (
 )
 
 const (
-	missedError  = `level=ERROR msg="the view has skipped transactions of a kind that one of its releases handles.* kind=refunded`
-	tableWarning = `level=WARN msg="the view can't remember its kinds`
+	missedError = `level=ERROR msg="the view has skipped transactions of a kind that one of its releases handles.* kind=refunded`
 )
 
 func TestALateHandlerMustBeDeclared(t *testing.T) {
 	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
 		s := newSite(t, newDatabase(t, system))
 		s.put(paid, 1)
-		s.start(second(), on(paid)).reaches(s.put(refunded, 2)).stop()
+		s.start(options(), on(paid)).reaches(s.put(refunded, 2)).stop()
 
-		_, err := s.open(second(), on(paid), on(refunded))
+		_, err := s.open(options(), on(paid), on(refunded))
 		require.ErrorIs(t, err, applier.ErrLateHandler)
 		require.ErrorContains(t, err, `"refunded", such as 0:1`)
 
 		// The refused release has left nothing behind that would make its predecessor wait.
-		s.start(second(), on(paid)).reaches(s.put(refunded, 3)).stop()
+		s.start(options(), on(paid)).reaches(s.put(refunded, 3)).stop()
 
-		s.start(second(), on(paid), on(refunded).fromNowOn()).reaches(s.put(refunded, 4)).stop()
-		later := s.start(second(), on(paid), on(refunded)).reaches(s.put(refunded, 5))
+		s.start(options(), on(paid), on(refunded).fromNowOn()).reaches(s.put(refunded, 4)).stop()
+		later := s.start(options(), on(paid), on(refunded)).reaches(s.put(refunded, 5))
 		require.Equal(t, []int{1, 4, 5}, s.amounts())
 		require.NotRegexp(t, missedError, later.output.String())
 	})
@@ -43,23 +42,23 @@ func TestALateHandlerMustBeDeclared(t *testing.T) {
 func TestIgnoreDropsAHandler(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	s.start(second(), on(paid), on(refunded)).reaches(s.put(refunded, 1, account)).stop()
+	s.start(options(), on(paid), on(refunded)).reaches(s.put(refunded, 1, account)).stop()
 
-	in := s.start(second("refunded"), on(paid)).reaches(s.put(refunded, 2, account))
+	in := s.start(options("refunded"), on(paid)).reaches(s.put(refunded, 2, account))
 
 	require.Equal(t, []int{1}, s.amounts())
 	require.Empty(t, in.output.String())
-	_, err := s.open(second(), on(paid), on(refunded))
+	_, err := s.open(options(), on(paid), on(refunded))
 	require.ErrorIs(t, err, applier.ErrLateHandler)
 }
 
 func TestARestartOfAnOlderReleaseDropsNoHandler(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	s.start(second("refunded"), on(paid)).stop()
-	s.start(second(), on(paid), on(refunded)).stop()
+	s.start(options("refunded"), on(paid)).stop()
+	s.start(options(), on(paid), on(refunded)).stop()
 
-	restarted := s.start(second("refunded"), on(paid))
+	restarted := s.start(options("refunded"), on(paid))
 
 	restarted.waitsBefore(s.put(refunded, 1, account))
 }
@@ -67,70 +66,44 @@ func TestARestartOfAnOlderReleaseDropsNoHandler(t *testing.T) {
 func TestAnExistingViewAdoptsItsHandlers(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	s.start(applier.Options{NoKinds: true}, on(paid)).reaches(s.put(refunded, 1, account)).stop()
-	require.Empty(t, s.tablesOfKinds())
+	s.start(options("refunded"), on(paid)).reaches(s.put(refunded, 1, account)).stop()
+	s.exec(`DELETE FROM waltz_view_kinds`) // an earlier release of Waltz has kept none
 
-	adopting := s.start(second(), on(paid), on(refunded)).reaches(s.put(refunded, 2, account))
+	adopting := s.start(options(), on(paid), on(refunded)).reaches(s.put(refunded, 2, account))
 	adopting.stop()
 
 	require.Empty(t, adopting.output.String())
-	s.start(second(), on(paid)).waitsBefore(s.put(refunded, 3))
-}
-
-// tablesOfKinds lists the optional table and its version table, if SQLite has them.
-func (s *site) tablesOfKinds() []string {
-	return column[string](s, `SELECT name FROM sqlite_schema WHERE name IN ('waltz_view_kinds', 'waltz_kinds_version')`)
+	s.start(options(), on(paid)).waitsBefore(s.put(refunded, 3))
 }
 
 func TestARunningReleaseStoresItsLostHandlersAgain(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	s.start(second(), on(paid)).stop()
-	newer := s.start(second(), on(paid), on(refunded)).reaches(s.put(paid, 1))
+	s.start(options(), on(paid)).stop()
+	newer := s.start(options(), on(paid), on(refunded)).reaches(s.put(paid, 1))
 
 	// A failover loses what the newer release has stored.
 	s.exec(`DELETE FROM waltz_view_kinds WHERE detail = 'refunded'`, `UPDATE waltz_high_water_marks SET epoch = epoch - 1`)
 	newer.reaches(s.put(paid, 2)).stop()
 
-	s.start(second(), on(paid)).waitsBefore(s.put(refunded, 3))
+	s.start(options(), on(paid)).waitsBefore(s.put(refunded, 3))
 }
 
-func TestWithoutTheTableAViewOnlyWarns(t *testing.T) {
-	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
-		s := newSite(t, newDatabase(t, system))
-		s.start(applier.Options{NoKinds: true}, on(paid)).stop()
-		o := second()
-		o.Migrate = applier.MigrateCheck
-		s.put(refunded, 1)
-
-		in := s.start(o, on(paid)).reaches(s.put(paid, 2))
-
-		in.says(tableWarning)
-		in.waitsBefore(s.put(refunded, 3, account))
-	})
-}
-
-func TestWithoutGrantsAViewOnlyWarns(t *testing.T) {
+func TestWithoutGrantsAViewIsToldTheCommand(t *testing.T) {
 	withUsers := slices.DeleteFunc(dbtest.Systems(), func(system string) bool { return system == "sqlite" })
 	onSystems(t, withUsers, func(t *testing.T, system string) {
 		owner := newSite(t, newDatabase(t, system))
 		owner.start(applier.Options{}, on(paid)).stop()
 		limited, user := owner.newUser(system)
-		for _, table := range []string{"entries", "waltz_high_water_marks", "waltz_keys", "waltz_dead_letters", "waltz_schema_version"} {
+		for _, table := range []string{"entries", "waltz_high_water_marks", "waltz_keys", "waltz_dead_letters", "waltz_heartbeats", "waltz_migrations"} {
 			owner.exec("GRANT SELECT, INSERT, UPDATE, DELETE ON " + table + " TO " + user)
 		}
-		skips := func(h waltz.Header) string {
-			in := limited.start(applier.Options{}, on(paid))
-			in.reaches(owner.append(waltz.Transaction{Header: h})).stop()
-			return in.output.String()
-		}
 
-		for i, privileges := range []string{"SELECT", "INSERT", "UPDATE, DELETE"} {
-			require.Regexp(t, tableWarning, skips(waltz.Header(i)), "without "+privileges)
-			owner.exec("GRANT " + privileges + " ON waltz_view_kinds TO " + user)
-		}
+		_, err := limited.open(applier.Options{}, on(paid))
+		require.ErrorContains(t, err, "waltz migrate grants")
 
-		require.NotRegexp(t, tableWarning, skips(7))
+		owner.exec("GRANT SELECT, INSERT, UPDATE, DELETE ON waltz_view_kinds TO " + user)
+		limited.start(applier.Options{}, on(paid)).reaches(owner.append(waltz.Transaction{Header: 7})).stop()
 		require.Equal(t, []int{7}, column[int](owner, `SELECT header FROM waltz_view_kinds WHERE fact = 'skipped'`))
 	})
 }
@@ -150,33 +123,6 @@ func (s *site) newUser(system string) (_ *site, user string) {
 	limited := *s
 	limited.db = address.String()
 	return &limited, user
-}
-
-func TestEditionOneLogsThatItHasSkippedAHandledKind(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, newSQLite(t))
-	old := s.start(applier.Options{}, on(paid)).reaches(s.put(waltz.NewKind[entry]("of another team"), 1, account))
-	s.start(applier.Options{}, on(paid), on(refunded)).stop()
-	old.reaches(s.put(paid, 2, account))
-	require.Empty(t, old.output.String())
-
-	old.reaches(s.put(refunded, 3, account))
-
-	require.Equal(t, []int{2}, s.amounts())
-	old.says(missedError)
-	s.start(applier.Options{}, on(paid), on(refunded)).says(missedError)
-}
-
-// The view does not ask for the data of such a kind, so only OmitNone shows it the header.
-func TestEditionOneRemembersAKindThatNoReleaseHandlesYet(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, newSQLite(t))
-	s.start(applier.Options{}, on(paid)).reaches(s.put(refunded, 1, account)).stop()
-
-	_, err := s.open(second(), on(paid), on(refunded))
-	require.ErrorIs(t, err, applier.ErrLateHandler)
-
-	s.start(applier.Options{}, on(paid), on(refunded)).says(missedError)
 }
 
 func TestOmitNoneSendsEveryHeader(t *testing.T) {
@@ -223,6 +169,5 @@ func TestLooseTextKeysAreAWarningOnMySQL(t *testing.T) {
 		return regexp.MustCompile(`column=\S+`).FindAllString(in.output.String(), -1)
 	}
 
-	require.Empty(t, named(applier.Options{}))
-	require.Equal(t, []string{"column=items.padded", "column=items.sku"}, named(second()))
+	require.Equal(t, []string{"column=items.padded", "column=items.sku"}, named(options()))
 }

@@ -18,8 +18,6 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func (s site) withRules() site { return s.with(func(o *service.Options) { o.Edition = 2 }) }
-
 // planText returns a plan in one line.
 func (s site) planText(events ...service.Event) string {
 	s.t.Helper()
@@ -50,9 +48,9 @@ func TestADecisionOnAReportNeedsTheLockOfAParent(t *testing.T) {
 	require.NotContains(t, s.planText(events...), message)
 	require.NoError(t, r.do(reserve(r.Service, false, true)))
 	require.Contains(t, r.logged(), message)
-	require.Contains(t, s.withRules().planText(events...), message)
+	require.Contains(t, s.planText(events...), message)
 
-	r = s.withRules().start(events...)
+	r = s.start(events...)
 	require.ErrorContains(t, r.do(reserve(r.Service, false, true)), message)
 	require.Equal(t, service.CodeDeclined, r.CodeOf(r.do(reserve(r.Service, false, false))))
 	require.NoError(t, r.do(reserve(r.Service, true, true)))
@@ -63,7 +61,6 @@ func TestADecisionOnAReportNeedsTheLockOfAParent(t *testing.T) {
 	require.Len(t, s.log.All(0), 3)
 
 	box := service.NewSandbox(events...)
-	box.Edition = 2
 	_, err := box.When(reserve(nil, false, true))
 	require.ErrorContains(t, err, message)
 	_, err = box.When(reserve(nil, true, true))
@@ -74,7 +71,7 @@ func TestADecisionOnAnUnlockedGetFails(t *testing.T) {
 	t.Parallel()
 	byOwner := service.NewTable[string, wallet]("wallets").PartitionBy(func(owner string) string { return owner })
 	onFunded := service.Apply("funded", func(w *service.Writes, f funded) { byOwner.Put(w, f.Wallet, wallet{f.Amount}) }, byOwner)
-	s := onSQLite(t, 2).withRules()
+	s := onSQLite(t, 2)
 	r := s.start(onFunded)
 	other := s.emptied().named("other").start(onFunded)
 	after := func(get func(d *service.Decision)) error {
@@ -99,14 +96,13 @@ func TestASecondPutFailsWithOwnSQL(t *testing.T) {
 	box := service.NewSandbox(fundedInSQL)
 	_, err := box.When(twice)
 	require.NoError(t, err)
-	box.Edition = 2
 	_, err = box.When(twice)
 	require.ErrorContains(t, err, "Put twice")
 }
 
 func TestDecideRefusesTheKeyOfAnotherService(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).withRules()
+	s := onSQLite(t, 1)
 	post := s.start(onParcelSent)
 	require.False(t, post.importParcel("", "17"))
 	require.True(t, post.importParcel("", "17"))
@@ -116,7 +112,7 @@ func TestDecideRefusesTheKeyOfAnotherService(t *testing.T) {
 
 func TestASetDoesNotDeclineWhatAnotherSetMayHaveDone(t *testing.T) {
 	t.Parallel()
-	r := onSQLite(t, 2).only(1).withRules().start(onParcelSent)
+	r := onSQLite(t, 2).only(1).start(onParcelSent)
 	_, _, err := service.Do(t.Context(), r.Service, service.Request{Key: "a"}, func(*service.Decision) (parcelSent, error) { return parcelSent{}, errNo })
 	require.Equal(t, service.CodeUnknown, r.CodeOf(err))
 	require.ErrorContains(t, err, "read a row first")
@@ -131,7 +127,7 @@ func TestAnUntaggedSecretIsRefusedBeforeTheTakeover(t *testing.T) {
 		Cards         []struct{ CVV string }
 		Next          *login
 	}
-	s := onSQLite(t, 1).withRules().fenced(1)
+	s := onSQLite(t, 1).fenced(1)
 	opened, err := service.Open(t.Context(), s.Options, bank...)
 	require.NoError(t, err)
 	service.Handle(opened, func(*service.Decision, login) error { return errNo })
@@ -152,15 +148,15 @@ func TestAnUntaggedNullTypeIsRefusedAndCanKeepItsColumn(t *testing.T) {
 	old := service.Apply("funded", func(w *service.Writes, f funded) { before.Put(w, f.Wallet, untagged{}) }, before)
 	s := onSQLite(t, 1)
 	s.after([]service.Event{old}, funded{"a", 1})
-	s.withRules().refuses(`waltz:"notnull"`, old)
-	r := s.withRules().start(service.Apply("funded", func(w *service.Writes, f funded) { after.Put(w, f.Wallet, tagged{}) }, after))
+	s.refuses(`waltz:"notnull"`, old)
+	r := s.start(service.Apply("funded", func(w *service.Writes, f funded) { after.Put(w, f.Wallet, tagged{}) }, after))
 	require.Equal(t, []string{"a"}, r.rows(1, `SELECT id FROM bills`))
 }
 
 func TestOwnSQLMustNotDependOnTheZoneOfTheServer(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
-	s := newSite(t, "postgresql", 1).withRules()
+	s := newSite(t, "postgresql", 1)
 	alter := fmt.Sprintf(`ALTER DATABASE %q SET timezone = 'Asia/Tokyo'`, s.sql(`SELECT current_database()`)[0])
 	require.NoError(t, sqldb.Exec(t.Context(), s.address, alter))
 	s.refuses("or timezone=Asia/Tokyo", fundedInSQL)
@@ -170,7 +166,7 @@ func TestOwnSQLMustNotDependOnTheZoneOfTheServer(t *testing.T) {
 
 func TestTheLocksOfWaltzsOwnToolsBlockNothing(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1).withRules()
+	s := onSQLite(t, 1)
 	r := s.start(bank...)
 	s.raw(0, "visited", "{}", waltz.LockName("waltz import x").ID(0), waltz.LockName(txn.BookkeepingLock).ID(0))
 	require.NoError(t, r.Log().DeclareKinds(t.Context(), "waltz.capture.shop.commit"))
@@ -184,7 +180,6 @@ func TestAKindThatIsSkippedLaterRefusesNoRestart(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
 	old := s.start(bank...)
-	s = s.withRules()
 	s.after(bank)
 	s.raw(0, "held", "{}", waltz.LockName("wallets").Text("a"))
 	old.put(funded{"b", 1})
@@ -192,7 +187,7 @@ func TestAKindThatIsSkippedLaterRefusesNoRestart(t *testing.T) {
 	require.Contains(t, s.findingsAt("warning", bank...), "have skipped")
 }
 
-func TestEditionTwoAsksAboutSkippedKindsOnce(t *testing.T) {
+func TestAStartAsksAboutSkippedKindsOnce(t *testing.T) {
 	t.Parallel()
 	onAnySystem(t, 2, func(t *testing.T, s site) {
 		row := waltz.LockName("wallets").Text("a")
@@ -203,7 +198,6 @@ func TestEditionTwoAsksAboutSkippedKindsOnce(t *testing.T) {
 		r.put(funded{"a", 1})
 		require.NoError(t, r.stop())
 		require.Contains(t, s.planText(bank...), `Ignore("held")`)
-		s = s.withRules()
 		s.refuses(`Ignore("held")`, bank...)
 		s.version(2).refuses(`Ignore("held")`, bank...)
 

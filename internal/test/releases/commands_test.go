@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"context"
@@ -114,8 +114,8 @@ func TestForgettingAHandlerEndsTheWaitForIt(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
-	s.start(second(), on(paid), on(refunded)).stop()
-	old := s.start(second(), on(paid))
+	s.start(options(), on(paid), on(refunded)).stop()
+	old := s.start(options(), on(paid))
 	refund := s.put(refunded, 1)
 
 	s.succeeds(s.status().Turns(runbook.DeadLetters, `only another release handles the kind "refunded"`).Command)
@@ -146,7 +146,7 @@ func TestTheStatusPrintsTheVoidForAStoppedView(t *testing.T) {
 func TestTheStatusPrintsTheDiscardOrTheVoidForAWaitingView(t *testing.T) {
 	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newServedSite(t, newDatabase(t, system))
-		in := s.start(second(), on(paid))
+		in := s.start(options(), on(paid))
 		s.put(refunded, 1, account)
 		s.putJSON(paid, `{"amount":1,"note":"x"}`)
 		last := s.put(paid, 2)
@@ -178,7 +178,7 @@ func TestOnlyTheTransactionAtWhichAViewStandsIsDiscarded(t *testing.T) {
 	require.Empty(t, column[int](s, `SELECT transaction_id FROM waltz_dead_letters`))
 }
 
-func TestAServiceWithItsOwnSQLIgnoresTheEditionAndHonoursADiscard(t *testing.T) {
+func TestAServiceWithItsOwnSQLHonoursADiscard(t *testing.T) {
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
 	s.put(refunded, 1, account)
@@ -186,10 +186,9 @@ func TestAServiceWithItsOwnSQLIgnoresTheEditionAndHonoursADiscard(t *testing.T) 
 	s.put(paid, 3)
 	catchUp := func() error {
 		o := service.Options{Name: "books", Log: s.log, Database: sqlite.At(s.db), Logger: slog.New(slog.DiscardHandler)}
-		o.Tune = func(o *applier.Options) { o.Edition = 2 }
 		books, err := service.Open(patient(t), o, service.On("paid", func(ctx context.Context, tx service.Tx, e entry) error {
 			return tx.Exec(ctx, `INSERT INTO entries VALUES ($1)`, e.Amount)
-		}, service.ChangesNothing[entry]()))
+		}, service.ChangesNothing[entry]()), service.Ignore("refunded"))
 		if err != nil {
 			return err
 		}
@@ -208,10 +207,9 @@ func TestAServiceWithItsOwnSQLIgnoresTheEditionAndHonoursADiscard(t *testing.T) 
 
 	require.NoError(t, catchUp())
 	require.Equal(t, []int{3}, s.amounts())
-	require.Empty(t, s.tablesOfKinds())
 }
 
-func TestASinkIgnoresTheEditionAndHonoursADiscard(t *testing.T) {
+func TestASinkHonoursADiscard(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
@@ -224,7 +222,7 @@ views: [{ table: payments, key: { amount: d.amount }, count: times }]`
 	start := func() *instance {
 		sink, err := sinks.Parse("report.yaml", []byte(file), sinks.Options{DB: s.db})
 		require.NoError(t, err)
-		v, err := sink.Open(t.Context(), s.client, second())
+		v, err := sink.Open(t.Context(), s.client, options())
 		require.NoError(t, err)
 		in := &instance{view: v, t: t, output: &output{}}
 		t.Cleanup(in.stop)
@@ -236,15 +234,14 @@ views: [{ table: payments, key: { amount: d.amount }, count: times }]`
 
 	start().reaches(last)
 	require.Equal(t, []int{3}, column[int](s, `SELECT amount FROM payments`))
-	require.Empty(t, s.tablesOfKinds())
 }
 
 func TestASecondVersionNeedsItsOwnTables(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	first := s.put(paid, 1)
-	s.start(second(), on(paid)).reaches(first)
-	o := second()
+	s.start(options(), on(paid)).reaches(first)
+	o := options()
 	o.Version = 2
 
 	_, err := s.open(o, on(paid))
@@ -269,7 +266,7 @@ func TestTheStatusIsGreenAfterAnAbandonedVersionIsDropped(t *testing.T) {
 	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
 		s := newServedSite(t, newDatabase(t, system))
 		s.append(waltz.Transaction{Header: 7, Key: "a key"})
-		kept := s.start(second(), on(paid))
+		kept := s.start(options(), on(paid))
 		require.Contains(t, s.fails(`waltz view drop books --version 1 --idle 0s --db "$DB"`), "it is the only version")
 		o := applier.Options{Version: 2, OwnTables: true}
 		abandoned := s.start(o, on(refunded))
@@ -304,7 +301,7 @@ func withDiscard(t *testing.T) (_ *site, last waltz.ID) {
 	s.put(paid, 1, account)
 	refund := s.put(refunded, 2, account)
 	last = s.put(paid, 3, account)
-	in := s.start(second(), on(paid))
+	in := s.start(options(), on(paid))
 	s.discardWhenNoted(in, refund)
 	in.reaches(last).stop()
 	return s, last
@@ -317,8 +314,8 @@ func TestARebuildSkipsCopiedDiscards(t *testing.T) {
 		rebuild := s.beside(newDatabase(t, system))
 		copying := fmt.Sprintf(`waltz dead copy --view books --db '%s' --to-db "$DB"`, s.db)
 		require.Contains(t, rebuild.fails(copying), "the migrations must have run")
-		rebuild.succeeds(`waltz migrate up --db "$DB" && waltz migrate up --kinds --db "$DB"`)
-		o := second()
+		rebuild.succeeds(`waltz migrate up --db "$DB"`)
+		o := options()
 		o.Migrate = applier.MigrateCheck
 
 		rebuild.succeeds(copying)
@@ -327,7 +324,6 @@ func TestARebuildSkipsCopiedDiscards(t *testing.T) {
 
 		require.Equal(t, []int{1, 3}, rebuild.amounts())
 		require.Len(t, in.discards(), 1)
-		require.NotRegexp(t, tableWarning, in.output.String())
 	})
 }
 
@@ -336,7 +332,7 @@ func TestACopyOfAnAppliedDiscardIsTooLate(t *testing.T) {
 	t.Parallel()
 	s, last := withDiscard(t)
 	rebuild := s.beside(newSQLite(t))
-	in := rebuild.start(second(), on(paid), on(refunded)).reaches(last)
+	in := rebuild.start(options(), on(paid), on(refunded)).reaches(last)
 
 	out := rebuild.fails(fmt.Sprintf(`waltz dead copy --view books --db '%s' --to-db "$DB"`, s.db))
 
@@ -349,7 +345,7 @@ func TestASecondVersionInheritsDiscards(t *testing.T) {
 	t.Parallel()
 	s, last := withDiscard(t)
 	s.exec(`DELETE FROM entries`)
-	o := second()
+	o := options()
 	o.Version = 2
 	o.OwnTables = true
 
@@ -369,7 +365,7 @@ func TestARebuildSkipsTheDiscardsOfAnotherService(t *testing.T) {
 	out := other.succeeds(fmt.Sprintf(`waltz dead copy --view books --db '%s' --to-view audit --to-db "$DB"`, s.db))
 	require.Contains(t, out, "has no view audit yet")
 
-	view, err := sqlite.Open(t.Context(), s.client, other.db, applier.Options{Name: "audit", Edition: 2}, on(paid).sqlite, on(refunded).sqlite)
+	view, err := sqlite.Open(t.Context(), s.client, other.db, applier.Options{Name: "audit"}, on(paid).sqlite, on(refunded).sqlite)
 	require.NoError(t, err)
 	in := &instance{view: view, t: t, output: &output{}}
 	in.run().reaches(last).stop()

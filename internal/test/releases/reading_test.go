@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"context"
@@ -42,7 +42,7 @@ func TestAWaitingInstanceGivesNoSnapshot(t *testing.T) {
 	s := newSite(t, newSQLite(t))
 	s.put(paid, 1, account)
 	refund := s.put(refunded, 2, account)
-	old := s.start(second(), on(paid))
+	old := s.start(options(), on(paid))
 	old.waitsBefore(refund)
 
 	_, err := old.sum(brief(t))
@@ -50,7 +50,7 @@ func TestAWaitingInstanceGivesNoSnapshot(t *testing.T) {
 	require.ErrorAs(t, err, &outdated)
 	require.Equal(t, refund, outdated.ID)
 
-	s.start(second(), on(paid), on(refunded))
+	s.start(options(), on(paid), on(refunded))
 	sum, err := old.sum(patient(t))
 	require.NoError(t, err)
 	require.Equal(t, 3, sum)
@@ -95,7 +95,7 @@ func TestMemoryNeverServesWithoutAnUnknownTransaction(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t, newSQLite(t))
 			first := s.put(paid, 1, account)
-			read := s.cacheSum(s.start(second(), on(paid)).reaches(first))
+			read := s.cacheSum(s.start(options(), on(paid)).reaches(first))
 			sum, err := read(patient(t), first)
 			require.NoError(t, err)
 			require.Equal(t, 1, sum)
@@ -104,7 +104,7 @@ func TestMemoryNeverServesWithoutAnUnknownTransaction(t *testing.T) {
 			_, err = read(brief(t), unknown)
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 
-			s.start(second(), on(waltz.NewKind[withFee]("paid")), on(refunded))
+			s.start(options(), on(waltz.NewKind[withFee]("paid")), on(refunded))
 			sum, err = read(patient(t), unknown)
 			require.NoError(t, err)
 			require.Equal(t, 3, sum)
@@ -112,25 +112,22 @@ func TestMemoryNeverServesWithoutAnUnknownTransaction(t *testing.T) {
 	}
 }
 
-func TestMemoryRefusesAWrapperThatHidesEditionTwo(t *testing.T) {
+func TestMemoryRefusesAWrapperThatHidesWhatTheViewUnderstands(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	wrapped := func(o applier.Options) error {
-		in, err := s.open(o, on(paid))
-		require.NoError(t, err)
-		tables := struct{ memory.Tables[sqlite.Snapshot] }{in.view.(*sqlite.View)}
-		_, err = memory.New(applier.FromClient(s.client), tables, memory.Options{Changes: func(waltz.Committed) ([]memory.Change, error) { return nil, nil }})
-		return err
-	}
+	in, err := s.open(options(), on(paid))
+	require.NoError(t, err)
+	tables := struct{ memory.Tables[sqlite.Snapshot] }{in.view.(*sqlite.View)}
 
-	require.NoError(t, wrapped(applier.Options{}))
-	require.ErrorContains(t, wrapped(second()), "Understands")
+	_, err = memory.New(applier.FromClient(s.client), tables, memory.Options{Changes: func(waltz.Committed) ([]memory.Change, error) { return nil, nil }})
+
+	require.ErrorContains(t, err, "Understands")
 }
 
 func TestMemoryKeepsNoValueOfALoadThatHasIgnoredATimeout(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	in := s.start(second(), on(paid)).reaches(s.put(paid, 1, account))
+	in := s.start(options(), on(paid)).reaches(s.put(paid, 1, account))
 	total := memory.NewEntity("total", func(ctx context.Context, s sqlite.Snapshot, _ []int) (map[int]int, error) {
 		late, cancel := context.WithDeadline(ctx, time.Time{})
 		defer cancel()

@@ -1,4 +1,4 @@
-package editions
+package releases
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -26,10 +27,10 @@ func (s *site) fillAs(name string, o applier.Options) waltz.ID {
 func TestARenamedViewNeverBegins(t *testing.T) {
 	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
 		s := newSite(t, newDatabase(t, system))
-		s.fillAs("former", second())
+		s.fillAs("former", options())
 
 		for range 2 {
-			in := s.start(second(), on(paid), on(refunded))
+			in := s.start(options(), on(paid), on(refunded))
 			in.says(overlapWarning)
 			require.Equal(t, applier.StateIdle, in.Status()[0].State)
 			in.stop()
@@ -43,9 +44,9 @@ func TestTheStatusSaysHowToUndoARefusedRename(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
-	s.fillAs("former", second())
+	s.fillAs("former", options())
 
-	err := <-s.start(second(), on(paid)).ended
+	err := <-s.start(options(), on(paid)).ended
 
 	require.ErrorIs(t, err, applier.ErrSecondView)
 	require.ErrorContains(t, err, `keep Options.Name "former"`)
@@ -54,7 +55,7 @@ func TestTheStatusSaysHowToUndoARefusedRename(t *testing.T) {
 	require.NotContains(t, status, "dead discard")
 
 	s.succeeds(`waltz view drop books --version 1 --idle 0s --db "$DB"`)
-	s.start(applier.Options{Name: "former", Edition: 2}, on(paid)).reaches(s.put(paid, 2))
+	s.start(applier.Options{Name: "former"}, on(paid)).reaches(s.put(paid, 2))
 	s.status().TurnsGreen()
 	require.Equal(t, []int{1, 2}, s.amounts())
 }
@@ -63,9 +64,9 @@ func TestStartAfterLetsAViewBeginOnlyBeyondItsFormerName(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	early := s.put(refunded, 5)
-	last := s.fillAs("former", second())
+	last := s.fillAs("former", options())
 	startAfter := func(name string, mark waltz.ID) *instance {
-		in, err := s.open(applier.Options{Name: name, Edition: 2}, on(paid))
+		in, err := s.open(applier.Options{Name: name}, on(paid))
 		require.NoError(t, err)
 		starter := in.view.(interface {
 			StartAfter(context.Context, waltz.Partition, waltz.ID) error
@@ -88,11 +89,11 @@ func TestStartAfterLetsAViewBeginOnlyBeyondItsFormerName(t *testing.T) {
 func TestOneProcessMayRunANewViewBeforeItOpensTheOldOne(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	last := s.fillAs("old", second())
-	added := s.start(second(), on(paid))
+	last := s.fillAs("old", options())
+	added := s.start(options(), on(paid))
 	added.says(overlapWarning)
 
-	s.start(applier.Options{Name: "old", Edition: 2}, on(paid))
+	s.start(applier.Options{Name: "old"}, on(paid))
 
 	added.reaches(last)
 }
@@ -101,9 +102,9 @@ func TestOneProcessMayOpenItsViewsInTurn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	last := s.put(paid, 1)
-	s.start(applier.Options{Name: "first", Edition: 2}, on(paid)).reaches(last).stop()
+	s.start(applier.Options{Name: "first"}, on(paid)).reaches(last).stop()
 
-	in := s.start(second(), on(paid)).reaches(last)
+	in := s.start(options(), on(paid)).reaches(last)
 
 	require.Empty(t, in.output.String())
 }
@@ -111,25 +112,24 @@ func TestOneProcessMayOpenItsViewsInTurn(t *testing.T) {
 func TestOtherViewsMayBeginBesideAView(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
-	last := s.fillAs("former", second())
+	last := s.fillAs("former", options())
 
-	s.start(applier.Options{Name: "own", Edition: 2, OwnTables: true}, on(paid)).reaches(last)
-	s.start(applier.Options{Name: "other_kind", Edition: 2}, on(refunded)).reaches(last)
-	s.start(applier.Options{Name: "hosted", Edition: 2}.Hosted(), on(paid)).reaches(last)
-	s.start(applier.Options{Name: "first_edition"}, on(paid)).reaches(last).says(overlapWarning)
+	s.start(applier.Options{Name: "own", OwnTables: true}, on(paid)).reaches(last)
+	s.start(applier.Options{Name: "other_kind"}, on(refunded)).reaches(last)
+	s.start(applier.Options{Name: "hosted", Internal: viewtuning.Options{Hosted: true}}, on(paid)).reaches(last)
 
 	otherLog := *s
 	otherLog.client = newServedSite(t, newSQLite(t)).client
-	otherLog.start(second(), on(paid)).reaches(otherLog.put(paid, 2))
+	otherLog.start(options(), on(paid)).reaches(otherLog.put(paid, 2))
 }
 
 func TestAViewMayBeginBesideAServiceOrSink(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, newSQLite(t))
 	s.start(applier.Options{Name: "creates_tables"}, on(refunded)).stop()
-	last := s.fillAs("sink", second().Hosted())
+	last := s.fillAs("sink", applier.Options{Internal: viewtuning.Options{Hosted: true}})
 
-	in := s.start(second(), on(paid)).reaches(last)
+	in := s.start(options(), on(paid)).reaches(last)
 
 	require.Empty(t, in.output.String())
 }
@@ -137,18 +137,18 @@ func TestAViewMayBeginBesideAServiceOrSink(t *testing.T) {
 func TestAnExistingPairOnlyWarns(t *testing.T) {
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
-	s.start(second(), on(paid)).stop()
-	last := s.fillAs("other", second())
+	s.start(options(), on(paid)).stop()
+	last := s.fillAs("other", options())
 
-	s.start(second(), on(paid)).reaches(last).says(overlapWarning)
+	s.start(options(), on(paid)).reaches(last).says(overlapWarning)
 }
 
 func TestTheStatusNamesTheViewThatHasPassedAFormerName(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
-	s.fillAs("former", second())
-	s.start(applier.Options{}, on(paid)).reaches(s.put(paid, 2))
+	s.fillAs("former", options())
+	s.start(applier.Options{OwnTables: true}, on(paid)).reaches(s.put(paid, 2))
 	s.exec(`UPDATE waltz_high_water_marks SET updated_at = updated_at - 3600000 WHERE name = 'former'`)
 
 	status, _ := s.shell(`waltz status --log "$LOG" --db "$DB"`)
@@ -160,8 +160,8 @@ func TestTheStatusNamesTheViewThatHasPassedAFormerName(t *testing.T) {
 func TestADroppedVersionNeverAppliesTheLogAgain(t *testing.T) {
 	onSystems(t, dbtest.Systems(), func(t *testing.T, system string) {
 		s := newServedSite(t, newDatabase(t, system))
-		s.start(second(), on(refunded))
-		o := applier.Options{Edition: 2, Version: 2, OwnTables: true}
+		s.start(options(), on(refunded))
+		o := applier.Options{Version: 2, OwnTables: true}
 		last := s.put(paid, 1)
 		running := s.start(o, on(paid)).reaches(last)
 
@@ -184,10 +184,10 @@ func TestADroppedVersionNeverAppliesTheLogAgain(t *testing.T) {
 func TestDroppingAFormerNameLetsNoOtherNameBegin(t *testing.T) {
 	t.Parallel()
 	s := newServedSite(t, newSQLite(t))
-	last := s.fillAs("former", second())
+	last := s.fillAs("former", options())
 	s.succeeds(`waltz view drop former --version 1 --force --db "$DB"`)
 
-	for _, o := range []applier.Options{second(), {Name: "former", Version: 2, Edition: 2}} {
+	for _, o := range []applier.Options{options(), {Name: "former", Version: 2}} {
 		in := s.start(o, on(paid))
 		in.says(overlapWarning)
 		require.Equal(t, applier.StateIdle, in.Status()[0].State)
@@ -196,7 +196,7 @@ func TestDroppingAFormerNameLetsNoOtherNameBegin(t *testing.T) {
 
 	s.exec(`DELETE FROM entries`)
 	s.succeeds(`waltz view drop former --version 1 --tables-empty --db "$DB"`)
-	s.start(second(), on(paid)).reaches(last)
+	s.start(options(), on(paid)).reaches(last)
 	require.Equal(t, []int{1}, s.amounts())
 }
 
@@ -205,20 +205,20 @@ func TestTheStatusSaysHowToBeginAfterADrop(t *testing.T) {
 	t.Parallel()
 	const remedy = "waltz view drop former --version 1 --tables-empty"
 	s := newServedSite(t, newSQLite(t))
-	last := s.fillAs("former", second())
+	last := s.fillAs("former", options())
 	s.succeeds(`waltz view drop former --version 1 --force --db "$DB"`)
 
 	status := s.fails(`waltz status --log "$LOG" --db "$DB" --timeout 2m`)
 	require.Contains(t, status, remedy)
 	require.NotContains(t, status, "Is the address right?")
 
-	require.ErrorIs(t, <-s.start(second(), on(paid)).ended, applier.ErrSecondView)
+	require.ErrorIs(t, <-s.start(options(), on(paid)).ended, applier.ErrSecondView)
 	status = s.fails(`waltz status --log "$LOG" --db "$DB" --timeout 2m`)
 	require.Contains(t, status, remedy)
 	require.NotContains(t, status, "former name")
 
 	s.exec(`DELETE FROM entries`)
 	s.succeeds(remedy + ` --db "$DB"`)
-	s.start(second(), on(paid)).reaches(last)
+	s.start(options(), on(paid)).reaches(last)
 	s.status().TurnsGreen()
 }

@@ -89,9 +89,6 @@ func beside(ctx context.Context, configure func() (pgdial.Config, error), suffix
 	path := pgx.Identifier{name}.Sanitize()
 	if err == nil && !found {
 		err = sqlcatalog.On(sqltable.Standard(db), sqldialect.PostgreSQL).Create(ctx, "CREATE SCHEMA IF NOT EXISTS "+path)
-		if err != nil && db.QueryRowContext(ctx, look, name).Scan(&found) == nil && found {
-			err = nil // an earlier release, which takes no turns, was faster
-		}
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("create the schema %s: %w", name, err)

@@ -65,7 +65,7 @@ func drifted(t *testing.T, test func(t *testing.T, ours, theirs site, we, they *
 		require.Zero(t, ours.tally().Missed)
 
 		they.put(funded{"a", unlucky})
-		require.Regexp(t, `"ours" \(Version 1.* values of wallets.balance;.*2000-01-01T00:01:00Z.*compare --record`, ours.statusAt(health.Bad))
+		require.Regexp(t, `"ours" \(Version 1.* values of wallets.balance;.*2000-01-01T00:01:00Z.*compare`, ours.statusAt(health.Bad))
 		test(t, ours, theirs, we, they)
 	})
 }

@@ -30,6 +30,6 @@ func (c candidate) noteDroppedTables(ctx context.Context) {
 	}
 	err = c.editMetadata(ctx, db, func(r *registry.Record) { r.Damaged = time.Now().UTC() })
 	if err != nil {
-		c.logger.Warn("the loss of a table can't be recorded: after its repair, run verify --record", "tables", dropped, "error", err)
+		c.logger.Warn("the loss of a table can't be recorded: after its repair, run verify", "tables", dropped, "error", err)
 	}
 }

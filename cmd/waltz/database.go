@@ -135,12 +135,12 @@ func blameSchema(ctx context.Context, addr string, err error) error {
 	if err == nil || usage.Is(err) {
 		return err
 	}
-	var has, known int64
+	var has int64
 	failed := viewdb.With(addr, func(db viewdb.DB) (err error) {
-		has, known, err = db.Schema(ctx)
+		has, _, err = db.Schema(ctx)
 		return err
 	})
-	if failed == nil && has > 0 && has < known {
+	if failed == nil && has > 0 && has < migrations.Inspectable {
 		return fmt.Errorf("%w; Waltz's tables are those of an earlier release: stop its programs, and run waltz migrate up", err)
 	}
 	return err

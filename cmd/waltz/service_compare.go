@@ -76,6 +76,7 @@ func (flags *serviceCompareFlags) run(ctx context.Context, cmd *invocation, name
 		return flags.compare(ctx, cmd)
 	}
 	cmd.readsLog = !flags.record
+	cmd.mayRead = !cmd.given("record")
 	return onLog(ctx, cmd, func(c *waltz.Client) error {
 		limited, cancel := cmd.withTimeout(ctx)
 		defer cancel()

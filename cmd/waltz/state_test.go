@@ -191,7 +191,7 @@ func TestDiscardsThroughOperations(t *testing.T) {
 		commandSays(t, 0, "", "dead", "discard", "--db", db, "--view", "asked", "--partition", "0", "--id", id, "--reason", "a mistake")
 	}
 	for range 2 {
-		commandSays(t, 0, "", "log", "append", "--log", log.address, "--partition", "0", "--header", "asked", "not JSON")
+		commandSays(t, 0, "", "log", "append", "--log", log.address, "--partition", "0", "--kind", "asked", "not JSON")
 	}
 	commandSays(t, 0, "", "sink", "rebuild", askedSink(t, log.address, db))
 	discard("0")

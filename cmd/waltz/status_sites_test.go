@@ -170,9 +170,9 @@ func TestSitesThatStartTogetherUnderLoadAreComparedAtOnce(t *testing.T) {
 		v := m.status()
 		require.True(m, v.Well, "%s", health.Printed{Verdict: v})
 		require.Contains(m, v.Findings()[0].Text, "not compared: 0 of the last 2 windows with changes")
-		require.Contains(m, v.Findings()[0].Text, "older rows need waltz service compare --record")
+		require.Contains(m, v.Findings()[0].Text, "older rows need waltz service compare")
 
-		m.must(`waltz service compare --record --db "$FIRST_DB" --db "$SECOND_DB" --log "$LOG"`)
+		m.must(`waltz service compare --db "$FIRST_DB" --db "$SECOND_DB" --log "$LOG"`)
 		require.NotContains(m, m.status().Findings()[0].Text, "older rows")
 	})
 }

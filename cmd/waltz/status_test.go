@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/lab/torture/tcplink"
 	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -79,7 +80,6 @@ func TestStatusOfALogInOneProcess(t *testing.T) {
 
 	says(2, "status")
 	says(2, "status", "--log", "nonsense")
-	says(2, "status", "--log", log, "--dropped-reactions", "charge")
 }
 
 func TestStatusPrefersTheLogOfASinkFileToTheVariable(t *testing.T) {
@@ -113,8 +113,9 @@ func TestMigrateStatusChecksOnlyOnRequest(t *testing.T) {
 	db := sqliteFile(t)
 	commandSays(t, 0, "", "migrate", "up", "--db", db)
 	commandSays(t, 0, `"verdict":{"well":true`, "migrate", "status", "--db", db, "--check", "-o", "json")
-	commandSays(t, 0, "waltz migrate up --db "+db+" --sinks", "migrate", "status", "--db", db, "--sinks")
-	commandSays(t, 1, "1 problem", "migrate", "status", "--db", db, "--sinks", "--check")
+	require.NoError(t, sqldb.Exec(t.Context(), db, "DROP TABLE waltz_sinks"))
+	commandSays(t, 0, "waltz migrate up --db "+db, "migrate", "status", "--db", db)
+	commandSays(t, 1, "1 problem", "migrate", "status", "--db", db, "--check")
 }
 
 func TestTheMetricsOfTheStatusFollowALogThatStartsLate(t *testing.T) {

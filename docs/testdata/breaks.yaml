@@ -14,4 +14,22 @@
 # replace  may use the groups of find, as ${1}.
 #
 # The README and the tutorial run the program that the page shows, so an edit of that program names the page, too.
-[]
+- step: Delete `Edition`, `StableEffectKeys`, `BlockUnknownKinds` and `--edition 2`.
+  edits:
+    - { files: ["*.md"], find: ' --edition 2\b', replace: '' }
+    - { files: ["*.go", "*.md"], find: ', Edition: 2\b|\bEdition: +2, ?|\to\.Edition = 2\n', replace: '' }
+    - { files: ["examples/ledger/service/service.go"], find: 'Edition: o\.Edition, ', replace: '' }
+    - { files: ["examples/ledger/view/*.go"], find: '\bo\.Edition\b|v\.Status\(\)\[0\]\.Edition', replace: '2' }
+- step: Delete the flags `--services`, `--sinks`, `--heartbeats` and `--kinds` of `waltz migrate`
+  edits:
+    - { files: ["*.md"], find: '(waltz migrate .*) --(services|sinks|heartbeats|kinds)\b', replace: '${1}' }
+- step: Delete `Heartbeat`, `PipelineExec` and `NoKinds` from `applier.Options`, and `Record` from the options of a verification.
+  edits:
+    - { files: ["*.go", "*.md"], find: '(?m)^\t(options\.Heartbeat =|o\.Heartbeat =|Heartbeat \*applier).*\n|, Heartbeat: o\.Heartbeat', replace: '' }
+    - { files: ["examples/ledger/view/database.go"], find: '(?s)// Heartbeat returns.*?\n}\n', replace: '' }
+    - { files: ["examples/stock/main.go"], find: '\t"database/sql"\n', replace: '' }
+    - { files: ["*.go", "*.md"], find: ', Record: true', replace: '' }
+- step: Replace `app.NewSandbox` with `service.NewSandbox`
+  edits:
+    - { files: ["*.go", "*.md"], find: 'app\.NewSandbox', replace: 'service.NewSandbox' }
+    - { files: ["billing_test.go"], find: '\t"[^"]+/waltz/app"\n', replace: '' }

@@ -20,7 +20,7 @@ const listenTicks = 5
 // tick is how often the checker looks for work.
 func (o *Options) tick() time.Duration { return min(o.Interval, time.Second) }
 
-// AskServers returns what the servers know of a log's archives, or nil if their release tells nothing.
+// AskServers returns what the servers know of a log's archives, or nil if no server has reported.
 func AskServers(ctx context.Context, c *waltz.Client, brief bool) (r *archive.Report, err error) {
 	data, err := c.ArchiveReport(ctx, brief)
 	if len(data) > 0 {

@@ -327,10 +327,10 @@ paths:
         "404": { $ref: "#/components/responses/NoReport" }
         "409":
           description: |
-            `not-for-decisions`: the sink has dead letters, or the view is incomplete or broken. In edition 2, also: the sink has
+            `not-for-decisions`: the sink has dead letters, or the view is incomplete or broken. Also: the sink has
             skipped a kind with locks, or the gateway has another file than the active version's. `stopped`: an error has stopped
             the view before the position of `after`. `diverged`: the view was made from another log.
-            `broken`, in edition 2: the view has no result, as when its SELECT fails.
+            `broken`: the view has no result, as when its SELECT fails.
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "413":
           description: "`too-large`: a row does not fit into a page."
@@ -659,7 +659,7 @@ components:
       items: { type: integer, format: int64, minimum: -1, nullable: true }
     ReportState:
       type: string
-      description: An incomplete view lacks transactions, or is stopped or paused. A broken one has no rows, and in edition 2 a read of it gets 409.
+      description: An incomplete view lacks transactions, or is stopped or paused. A broken one has no rows, and a read of it gets 409.
       enum: [complete, incomplete, broken]
     ReportStatus:
       type: object

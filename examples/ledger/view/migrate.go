@@ -29,9 +29,5 @@ func (k *kind) migrate(ctx context.Context, db *sql.DB) error {
 		return nil
 	}
 
-	err := program.Up(ctx, db)
-	if err != nil && program.Check(ctx, db) == nil { // a ledger of 0.8.0 or earlier takes no lock, and was faster
-		return nil
-	}
-	return wrap(err, "migrate the ledger's tables")
+	return wrap(program.Up(ctx, db), "migrate the ledger's tables")
 }

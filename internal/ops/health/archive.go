@@ -46,7 +46,7 @@ func (m *Monitor) checkArchive(ctx context.Context) (a archiveState, err error) 
 		return a, err
 	}
 	if a.report == nil {
-		return a, m.tryArchive(ctx, &a)
+		return a, errors.New("no server has reported on the archive")
 	}
 	if a.report.Conflict != "" { // the remedies of other findings would write to the archive
 		text := fmt.Sprintf("New transactions are not archived: %s.", a.report.Conflict)
@@ -102,24 +102,6 @@ func (a *archiveState) unreadable(why string) {
 	a.findings = append(a.findings, Finding{Level: Bad, Text: text, Command: verifyCommand(address)})
 }
 
-// tryArchive reads one archived transaction through servers that give no report.
-func (m *Monitor) tryArchive(ctx context.Context, a *archiveState) error {
-	a.findings = []Finding{{Level: Note, Text: "A server of an earlier release tells neither known damage nor the last recovery point. To check those, name the archive with --backup."}}
-	for p := range waltz.Partition(min(m.o.Client.Partitions(), partitionsTried)) {
-		b, err := m.o.Client.Bounds(ctx, p)
-		if err != nil {
-			return err
-		}
-		if b.LocalStart > b.First {
-			if err := m.readArchived(ctx, p, b.LocalStart-1); err != nil {
-				a.unreadable(err.Error())
-			}
-			break
-		}
-	}
-	return nil
-}
-
 // summary names all places that have a part of the history.
 func (a *archiveState) summary() string {
 	text := cmp.Or(safeurl.Show(a.Archive), "none for new transactions")
@@ -130,22 +112,6 @@ func (a *archiveState) summary() string {
 		text += "; older transactions are in " + safeurl.Show(e.Address)
 	}
 	return text
-}
-
-// readArchived makes a server read a transaction from the archive's store. The server may answer a fetch
-// from its cache, as after the last check, but never a search by time.
-func (m *Monitor) readArchived(ctx context.Context, p waltz.Partition, id waltz.ID) error {
-	ctx, cancel := context.WithTimeout(ctx, m.o.Timeout/2)
-	defer cancel()
-	fetched, err := m.o.Client.Fetch(ctx, p, []waltz.ID{id})
-	if err != nil {
-		return err
-	}
-	_, err = m.o.Client.At(ctx, p, fetched[0].Time)
-	if errors.Is(err, waltz.ErrTrimmed) { // the store has answered, and earlier transactions were given up
-		return nil
-	}
-	return err
 }
 
 func (m *Monitor) archivePart(log result[*Log], r result[archiveState]) Part {
@@ -202,9 +168,6 @@ func (m *Monitor) trimming(log result[*Log], a *archiveState, details string) (a
 	for _, reason := range slices.Sorted(maps.Keys(waiting)) {
 		f := Finding{Level: Warn, About: "archive", Text: fmt.Sprintf("Trimming waits in %s: %s.", counted(len(waiting[reason]), "partition"), waiting[reason][0]), Command: details}
 		switch reason {
-		case "":
-			f.Level = Unknown
-			f.Text += " A server of an earlier release does not tell whether that is normal."
 		case "archive_unreachable", "archive_damaged", "archive_differs":
 			f.Level = Bad
 			f.Text += " The disks fill meanwhile."

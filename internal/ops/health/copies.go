@@ -37,7 +37,7 @@ func differenceFindings(differences []contract.Difference) []Finding {
 
 // gapFindings names the copies whose first changes nobody has compared.
 func gapFindings(tallies []contract.Tally) (all []Finding) {
-	const text = "The copies %s and %s were not compared when they met, until %s, and rows have changed in that time. Compare their rows once, with waltz service compare --record."
+	const text = "The copies %s and %s were not compared when they met, until %s, and rows have changed in that time. Compare their rows once, with waltz service compare."
 	for _, t := range tallies {
 		if !t.Gap.IsZero() {
 			all = append(all, Finding{
@@ -50,7 +50,7 @@ func gapFindings(tallies []contract.Tally) (all []Finding) {
 }
 
 func compareCommand(copies [2]contract.Copy) string {
-	const command = `waltz service compare %s %s --record --db "$FIRST_DB" --db "$SECOND_DB" ` + unknownLog
+	const command = `waltz service compare %s %s --db "$FIRST_DB" --db "$SECOND_DB" ` + unknownLog
 	return fmt.Sprintf(command, shell.Quote(copies[0].Service), shell.Quote(copies[1].Service))
 }
 
@@ -73,7 +73,7 @@ func coverage(t contract.Tally) string {
 		text += fmt.Sprintf("; not compared: %d of the last %s with changes", t.Missed, counted(total, "window"))
 	}
 	if t.Checked.IsZero() {
-		text += "; older rows need waltz service compare --record"
+		text += "; older rows need waltz service compare"
 	}
 	if t.Partial {
 		text += "; never compared: own SQL, and Follow with several partitions"

@@ -72,9 +72,6 @@ func (l *Log) addOwners(o owners, servers []admin.ServerStatus, answers map[walt
 		servers[i].Partitions += silent[e.Name]
 		servers[i].Protocol = e.Protocol
 		servers[i].Release = cmp.Or(e.Release, servers[i].Release)
-		if silent[e.Name] > 0 && e.Release == "" {
-			l.add(Note, admin.Finding{About: "server " + e.Name, Problem: "It is of an earlier release, which tells its trouble with commits, trimming and the archive only to a gateway's console."})
-		}
 	}
 }
 

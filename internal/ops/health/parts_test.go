@@ -260,7 +260,7 @@ func TestArchiveThatIsGone(t *testing.T) {
 func TestWaitingForTheNextPackIsNormal(t *testing.T) {
 	m := NewMonitor(Options{Client: new(waltz.Client)})
 	defer m.Close()
-	for trouble, want := range map[string]Level{status.NoTrouble: OK, "archive_behind": Warn, "upgrade": Warn, "archive_damaged": Bad, "": Unknown} {
+	for trouble, want := range map[string]Level{status.NoTrouble: OK, "archive_behind": Warn, "archive_damaged": Bad} {
 		l := &Log{Sight: WholeCluster}
 		l.States = []admin.PartitionState{{Leader: &admin.Leader{TrimWaitsFor: "a reason", TrimTrouble: trouble}}}
 		a := archiveState{Retention: waltz.Retention{Bytes: 1 << 30, Archive: "/mnt/archive"}}

@@ -124,9 +124,6 @@ func (c *overdueCheck) judgeTasks(r *Reaction, l *backlog.State) {
 		r.stalled = max(r.stalled, min(overdue, millis(pace.IdleMS)))
 	case overdue > millis(pace.TimeoutMS):
 		r.late = max(r.late, overdue)
-		if l.Claim.Owner != "" && pace.TimeoutMS == 0 {
-			r.add(Note, "Tasks are waiting, and the earlier release that runs them does not tell whether it makes progress.", r.listOpen(c.o))
-		}
 	}
 }
 

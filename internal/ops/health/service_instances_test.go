@@ -13,9 +13,9 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/base/retry"
-	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/sqldb"
 )
 
 func TestInstancesOnSQLite(t *testing.T) {
@@ -46,9 +46,7 @@ func checkInstances(t *testing.T, db string, at service.Database) {
 	w.await(PartServices, Bad, "\nwaltz service fence shop --to 0 --db")
 	fenced.stop()
 
-	found, err := servicedb.Find(t.Context(), db)
-	require.NoError(t, err)
-	require.NoError(t, servicedb.ForgetInstances(t.Context(), found.Versions))
+	require.NoError(t, sqldb.Exec(t.Context(), db, "DELETE FROM waltz_heartbeats"))
 	w.await(PartServices, Absent, "No instance has reported")
 }
 

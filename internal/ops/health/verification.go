@@ -51,10 +51,10 @@ func (in *inspector) addDifferences(v *View, checks []string) {
 	switch v.kind {
 	case "sink":
 		text += "This lists them with their repair, and ends the alarm if they are gone:"
-		command = in.source.Command("verify") + " --record"
+		command = in.source.Command("verify")
 	case "service":
 		text += "Deploy a higher Version, or repair the rows and verify again. A table of own SQL also needs --scratch:"
-		command = strings.TrimSpace("PROGRAM verify --record " + in.source.dbFlag() + " " + in.o.LogFlags)
+		command = strings.TrimSpace("PROGRAM verify " + in.source.dbFlag() + " " + in.o.LogFlags)
 	default:
 		text += "Its decisions may be wrong. Repair the rows, and record a verification that passes. " +
 			"Or rebuild it in a new schema or database. If it has discards, record them in the log first:"

@@ -236,11 +236,10 @@ func grantedTables(ctx context.Context, db viewdb.DB, o GrantOptions) (map[strin
 	for _, s := range services {
 		owned = append(owned, s.Relations...)
 	}
-	hasSinks := slices.Contains(existing, sqlcatalog.Relation{Name: viewstate.SinksTable})
 	tables := map[string][]string{}
 	for _, r := range existing {
 		privileges, known := privilegesOn(r.Name, o)
-		if !known && (slices.Contains(owned, r) || hasSinks && viewstate.IsSinkTable(r.Name)) {
+		if !known && (slices.Contains(owned, r) || viewstate.IsSinkTable(r.Name)) {
 			privileges = write
 		}
 		if privileges != "" {

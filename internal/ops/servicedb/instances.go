@@ -35,16 +35,6 @@ func InstancesOf(ctx context.Context, versions []Version) (all Instances, _ erro
 	return all, err
 }
 
-// ForgetInstances deletes the heartbeats of some versions.
-func ForgetInstances(ctx context.Context, versions []Version) error {
-	return inPlaces(versions, func(db viewdb.DB, v *Version) error {
-		if _, err := has(ctx, db, heartbeat.Table); err != nil {
-			return err
-		}
-		return heartbeat.Forget(ctx, sqltable.Standard(db.Pool), db.Dialect, v.subject())
-	})
-}
-
 func inPlaces(versions []Version, do func(viewdb.DB, *Version) error) error {
 	for _, v := range versions {
 		if v.Place.Address == "" {

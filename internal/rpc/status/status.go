@@ -53,7 +53,7 @@ type Leader struct {
 	// for it. It is empty if nothing holds it back.
 	TrimWaitsFor string `json:"trim_waits_for,omitempty"`
 	// TrimTrouble is the label of that reason in the metrics if it needs an operator, and otherwise
-	// [NoTrouble]. It is empty if the server's release does not tell it.
+	// [NoTrouble].
 	TrimTrouble string `json:"-"`
 	// ClockAhead is how far the last transaction's time is ahead of the server's clock.
 	ClockAhead time.Duration `json:"-"`

@@ -46,7 +46,7 @@ func (d Difference) Text() string {
 }
 
 // RecordDifference is the command that finds the rows, and updates the recorded differences.
-const RecordDifference = "waltz service compare --record --log LOG --db FIRST --db SECOND"
+const RecordDifference = "waltz service compare --log LOG --db FIRST --db SECOND"
 
 // Remedy says how to end the difference.
 func (d Difference) Remedy() string {

@@ -50,7 +50,7 @@ func TestLifeOfARow(t *testing.T) {
 		w := start("ready", false)
 		defer w.Stop(nil)
 		require.Empty(t, later())
-		require.Equal(t, 1, strings.Count(output.String(), "waltz migrate up --heartbeats"))
+		require.Equal(t, 1, strings.Count(output.String(), "waltz migrate up"))
 		m, err := migrations.New(db, migrations.SQLite, migrations.Options{})
 		require.NoError(t, err)
 		for range 2 {

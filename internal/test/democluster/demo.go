@@ -59,9 +59,9 @@ func (d *demo) close() (err error) {
 	return err
 }
 
-// ledgerCommand returns a command of the ledger. Flags for all of its commands belong here.
+// ledgerCommand returns a command of the ledger.
 func (d *demo) ledgerCommand(args ...string) *exec.Cmd {
-	return exec.Command(filepath.Join(d.bin, "ledger"), append(args, "--edition", "2")...)
+	return exec.Command(filepath.Join(d.bin, "ledger"), args...)
 }
 
 // waltzCommand returns a command of waltz, with the variables that the sink files read.

@@ -177,7 +177,7 @@ The ledger also checks that no money was made or lost, and that no idempotency k
 	// A failed check does not stop the others, because their results help to find the cause.
 	for _, l := range d.ledgers {
 		d.say("ledger check, for the %s:", l.name)
-		cmd := d.ledgerCommand("check", "--log", d.cluster.Address, "--db", l.db.address, "--record")
+		cmd := d.ledgerCommand("check", "--log", d.cluster.Address, "--db", l.db.address)
 		err = errors.Join(err, d.check(ctx, cmd))
 	}
 	for _, s := range sinks {

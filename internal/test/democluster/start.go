@@ -29,7 +29,7 @@ ZooKeeper records which server that is.`)
 
 	d.say("Starting ZooKeeper, 3 storage nodes and 2 servers.")
 	d.cluster, err = localcluster.New(localcluster.Options{
-		Dir: d.dir, Waltz: filepath.Join(d.bin, "waltz"), Flags: []string{"--edition=2"},
+		Dir: d.dir, Waltz: filepath.Join(d.bin, "waltz"),
 		Storages: 3, Replicas: 3, Servers: 2, Partitions: partitions, Temporary: true,
 	})
 	if err != nil {

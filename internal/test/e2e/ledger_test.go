@@ -248,7 +248,7 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 	log := newServer(t, 1)
 	db := "sqlite://" + filepath.Join(t.TempDir(), "view.db")
 	waltz := command(t, "./cmd/waltz")
-	_, stderr, code := output(t, waltz, "log", "append", "--log", log.url(), "--header", "10", "garbage")
+	_, stderr, code := output(t, waltz, "log", "append", "--log", log.url(), "--kind", "10", "garbage")
 	require.Zero(t, code, stderr)
 	_, stderr, code = output(t, command(t, "./examples/ledger"), "serve", "--log", log.url(), "--db", db, "--listen", dbtest.FreeAddress(t))
 	require.Equal(t, 1, code)

@@ -19,7 +19,7 @@ func MainJob() []string {
 		"applier/postgres.TestGuarantees",
 		"applier/mysql.TestGuarantees",
 
-		// Migrations, and Verify of a view with edition 2.
+		// Migrations, and Verify of a view.
 		"migrations.TestUpFromEmpty",
 		"migrations.TestAProgramStartsAfterItsMigrationsAndAfterARollback",
 		"migrations.TestSeveralProcessesMigrateAProgramAtOnce",

@@ -158,17 +158,6 @@ func (t *translator) need(values ...value) {
 	}
 }
 
-// shared are calls that PostgreSQL and a target both have, in more forms than the table. Any other call that a
-// target runs, and that has no row, shows that its SELECT is not written for PostgreSQL.
-var shared = strings.Fields(`& | << >> ~ -> ->> % ^ || acos ascii asin atan atan2 bit_and bit_length bit_or bit_xor btrim
-	character_length chr concat concat_ws cos cot cume_dist degrees exp extract greatest lag lead least left like like_escape ln log log10
-	lpad ltrim md5 mod not_like nth_value octet_length percent_rank pi position pow power radians random regexp_instr regexp_like regexp_replace
-	regexp_substr repeat reverse right rpad rtrim sign sin sqrt stddev stddev_pop stddev_samp string_agg substr substring tan to_char
-	var_pop var_samp variance ::int ::bigint ::numeric ::real ::float ::text ::date ::time ::timestamp`)
-
-// onStrings are those among them to which only a target gives a time or a number.
-var onStrings = strings.Fields("left right like not_like lpad rpad md5 substr substring")
-
 // unlisted reports a call that has no row.
 func (t *translator) unlisted(n *ast.Node, name string, args []value) value {
 	rules := table[name]

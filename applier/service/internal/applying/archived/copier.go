@@ -126,7 +126,7 @@ func (u *update) run(ctx context.Context, tables *store.Store) error {
 	err = tables.Aside(ctx, true, u.write)
 	if fault, is := tables.Fault(err); is && !fault.Class.Transient() && ctx.Err() == nil {
 		const text = "a start may need the log's archive, because the service can't write the table " + viewstate.CopiesTable +
-			": run waltz migrate up --services, and grant SELECT, INSERT and DELETE on the table"
+			": " + viewstate.OwnerRemedy
 		u.logger.Once("copies", "", text, "error", err)
 		u.logger.Risk(text)
 		return nil

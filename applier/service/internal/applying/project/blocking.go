@@ -160,10 +160,6 @@ func (d *Decoder) blockUnknown(t *model.Transaction) {
 	t.Failed = &failure{err, applier.CodeNoHandler, kind + ": " + errUnknownKind.Error()}
 }
 
-// unknownLettersMax is how many dead letters a partition may have before one more of an unknown kind
-// stops the instance. So a busy kind of another service does not fill the database.
-const unknownLettersMax = 1000
-
 // Superseded returns why an instance must not apply a transaction of a release with a higher Fence and the same tables.
 func Superseded(c *waltz.Committed, fence int) *model.Stop {
 	return model.Outdated(c, "it was committed under fence %d, by a release that has the same Version and may apply it in another way: start that release; "+

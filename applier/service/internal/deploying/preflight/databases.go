@@ -102,7 +102,7 @@ func (f *inspection) addDatabases(plan *Result) {
 	for _, b := range s.Builds {
 		for instance := range b.Instances {
 			if s.DatabaseOf(instance) == nil {
-				const text = "an instance of build %.12s was killed, or runs on an unknown database, as with Waltz 0.6.0, and nothing waits for it"
+				const text = "an instance of build %.12s was killed, or runs on an unknown database, and nothing waits for it"
 				plan.Databases = xslices.AppendNew(plan.Databases, fmt.Sprintf(text, b.ID))
 			}
 		}

@@ -43,7 +43,7 @@ def navigation() -> tuple[list[str], list[Path]]:
                 pages.append(page)
 
     for page in Path("docs").rglob("*.md"):
-        if page not in pages and "\nThis page has moved to " not in page.read_text("utf-8"):
+        if page not in pages:
             sys.exit(f"{INDEX} lacks {page}: add a list item that begins with a link to it")
     return lines, pages
 

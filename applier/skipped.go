@@ -25,7 +25,7 @@ func (a *engine) checkSkipped(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("view %s: %w", a.o.Name, err)
 	}
-	if !facts.Has(0, viewstate.Unverified) {
+	if !facts.AwaitsVerification() {
 		return nil
 	}
 
@@ -40,13 +40,17 @@ func (a *engine) checkSkipped(ctx context.Context) error {
 
 // checkSkippedKind judges the transaction that the view has noted for a kind, if the log still has it.
 func (a *engine) checkSkippedKind(ctx context.Context, facts viewstate.KindFacts, h waltz.Header) error {
+	r := a.newReading(facts)
+	if r.ignoresKind(h) {
+		return nil
+	}
+
 	p, id := facts.SkippedAt(h)
 	c, found, err := a.fetch(ctx, p, id)
 	if err != nil {
 		return fmt.Errorf("view %s: read the skipped transaction %d:%d: %w", a.o.Name, p, id, err)
 	}
 
-	r := a.newReading(facts)
 	if !found || c.Header != h || r.maySkip(&c) || a.learnKind(ctx, h) {
 		return nil
 	}

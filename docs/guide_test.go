@@ -190,12 +190,8 @@ func TestTableOfPages(t *testing.T) {
 	}
 
 	for _, page := range append(pages(t), untested...) {
-		want := 1
-		if strings.Contains(readFile(t, page), "\nThis page has moved to ") {
-			want = 0
-		}
-		if listed[page] != want && !strings.HasPrefix(page, "../") {
-			t.Errorf("docs/%s has %d list items that begin with a link to %s: want %d", index, listed[page], page, want)
+		if listed[page] != 1 && !strings.HasPrefix(page, "../") {
+			t.Errorf("docs/%s has %d list items that begin with a link to %s: want 1", index, listed[page], page)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // GoMigrations says what a [Program] does with the migrations in goose's global registry.
@@ -24,8 +25,8 @@ const (
 	SkipRegistered
 )
 
-// programsTable has the version table of each program whose pending migrations in Go are known to be new.
-const programsTable = "waltz_programs"
+// ProgramsTable has the version table of each program whose pending migrations in Go are known to be new.
+const ProgramsTable = "waltz_programs"
 
 // checkLeftOut refuses a pending migration in Go, unless the database is new or has passed this check before.
 func (p Program) checkLeftOut(ctx context.Context, db *sql.DB, own *goose.Provider) error {
@@ -35,9 +36,9 @@ func (p Program) checkLeftOut(ctx context.Context, db *sql.DB, own *goose.Provid
 
 	d := sqldialect.Of(p.Dialect)
 	var checked int
-	query := d.Placeholders("SELECT count(*) FROM " + programsTable + " WHERE version_table = ?")
+	query := d.Placeholders("SELECT count(*) FROM " + ProgramsTable + " WHERE version_table = ?")
 	if err := db.QueryRowContext(ctx, query, p.versionTable()).Scan(&checked); err != nil {
-		return fmt.Errorf("migrations: read %s: %w", programsTable, err)
+		return fmt.Errorf("migrations: read %s: %w; if a privilege is missing: %s", ProgramsTable, err, viewstate.OwnerRemedy)
 	}
 	if checked > 0 {
 		return nil
@@ -48,8 +49,8 @@ func (p Program) checkLeftOut(ctx context.Context, db *sql.DB, own *goose.Provid
 			return err
 		}
 	}
-	if _, err := db.ExecContext(ctx, d.Placeholders("INSERT INTO "+programsTable+" VALUES (?)"), p.versionTable()); err != nil {
-		return fmt.Errorf("migrations: write %s: %w", programsTable, err)
+	if _, err := db.ExecContext(ctx, d.Placeholders("INSERT INTO "+ProgramsTable+" VALUES (?)"), p.versionTable()); err != nil {
+		return fmt.Errorf("migrations: write %s: %w", ProgramsTable, err)
 	}
 	return nil
 }

@@ -140,6 +140,6 @@ func (m *Migrator) hasTables(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("migrations: %w", err)
 	}
 	missing := func(table string) bool { return !slices.Contains(existing, sqlcatalog.Relation{Name: table}) }
-	all := append(viewstate.ServiceTables(), viewstate.ViewKindsTable, heartbeat.Table, viewstate.CopiesTable, viewstate.SinksTable, programsTable)
+	all := append(viewstate.ServiceTables(), viewstate.ViewKindsTable, heartbeat.Table, viewstate.CopiesTable, viewstate.SinksTable, ProgramsTable)
 	return !slices.ContainsFunc(all, missing), nil
 }

@@ -1,6 +1,6 @@
 // Package appliertest has the tests that every database of package applier must pass. [Run] runs
-// them. Their names say what an applier guarantees. It is for authors of database drivers. Most
-// programs start with package [txcontext], [sinks] or [applier/service].
+// them. Their names say what an applier guarantees. It is for Waltz's own drivers.
+// Programs start with package [txcontext], [sinks] or [applier/service].
 //
 // The appliers get their transactions from a log in memory, which can also do things
 // that a real log never does. If an error must come from the database, the tests wrap

@@ -24,6 +24,9 @@ type Audit struct {
 	View    applier.Options // only Name, Version and Logger are used
 	// VersionTable is goose's table of the program's migrations. Without it, the status notes no migration.
 	VersionTable string
+	// Replays says that the check reads every event with the program's codecs, and compares all rows. Only then does
+	// it vouch for tables that an earlier release of Waltz has filled.
+	Replays bool
 }
 
 // Record calls check, and stores its verdict as a verification does. If check fails, nothing is stored. If the user may
@@ -50,7 +53,7 @@ func (a Audit) Record(ctx context.Context, check func() (differs bool, err error
 		return err
 	}
 	recording.Add("check "+a.Name, differs)
-	if err := recording.Store(ctx, a.DB); err != nil || differs {
+	if err := recording.Store(ctx, a.DB); err != nil || differs || !a.Replays {
 		return err
 	}
 	return viewstate.On(sqltable.Standard(a.DB), dialect).MarkVerified(ctx, view)

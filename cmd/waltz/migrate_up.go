@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -17,6 +18,7 @@ func newMigrateUp() *command {
 the same time, and you can stop them at any time. If a migration fails, remove the cause
 and run the command again.
 
+It also migrates the schemas or databases of a service's later versions.
 The database user needs the privilege to create tables. An applier can run as another
 user, which needs only what waltz migrate grants prints.`,
 		Example: `  waltz migrate up --db postgres://ddl@localhost/app
@@ -33,6 +35,9 @@ func runMigrateUp(ctx context.Context, cmd *invocation, _ []string) error {
 		applied, err := m.Up(ctx)
 		if err != nil && len(applied) == 0 {
 			return err
+		}
+		if err == nil {
+			err = servicedb.MigrateVersions(ctx, cmd.db)
 		}
 		return errors.Join(err, printMigrations(ctx, cmd, m, applied, nil))
 	})

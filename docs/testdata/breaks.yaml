@@ -29,6 +29,9 @@
     - { files: ["examples/ledger/view/database.go"], find: '(?s)// Heartbeat returns.*?\n}\n', replace: '' }
     - { files: ["examples/stock/main.go"], find: '\t"database/sql"\n', replace: '' }
     - { files: ["*.go", "*.md"], find: ', Record: true', replace: '' }
+- step: a backup now makes [packs](docs/operating/backup.md#packs)
+  edits:
+    - { files: ["docs/operating/backup.md"], find: 'deleted_objects  2', replace: 'deleted_objects  1' }
 - step: Replace `app.NewSandbox` with `service.NewSandbox`
   edits:
     - { files: ["*.go", "*.md"], find: 'app\.NewSandbox', replace: 'service.NewSandbox' }

@@ -101,13 +101,5 @@ CREATE TABLE IF NOT EXISTS waltz_programs (
 -- +goose StatementEnd
 
 -- +goose Down
+-- The other tables may be older than this migration, so the first one drops them.
 DROP TABLE IF EXISTS waltz_programs;
-DROP TABLE IF EXISTS waltz_reaction_errors;
-DROP TABLE IF EXISTS waltz_service_names;
-DROP TABLE IF EXISTS waltz_service_kinds;
-DROP TABLE IF EXISTS waltz_service_tables;
-DROP TABLE IF EXISTS waltz_service_records;
-DROP TABLE IF EXISTS waltz_sinks;
-DROP TABLE IF EXISTS waltz_service_copies;
-DROP TABLE IF EXISTS waltz_heartbeats;
-DROP TABLE IF EXISTS waltz_view_kinds;

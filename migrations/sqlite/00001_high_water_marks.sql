@@ -25,4 +25,13 @@ CREATE TABLE waltz_high_water_marks (
 -- +goose StatementEnd
 
 -- +goose Down
+DROP TABLE IF EXISTS waltz_reaction_errors;
+DROP TABLE IF EXISTS waltz_service_names;
+DROP TABLE IF EXISTS waltz_service_kinds;
+DROP TABLE IF EXISTS waltz_service_tables;
+DROP TABLE IF EXISTS waltz_service_records;
+DROP TABLE IF EXISTS waltz_sinks;
+DROP TABLE IF EXISTS waltz_service_copies;
+DROP TABLE IF EXISTS waltz_heartbeats;
+DROP TABLE IF EXISTS waltz_view_kinds;
 DROP TABLE waltz_high_water_marks;

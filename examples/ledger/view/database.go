@@ -128,7 +128,7 @@ func (d Database) Record(ctx context.Context, check func() (differs bool, err er
 		return err
 	}
 
-	audit := verify.Audit{Name: "ledger", DB: db, Dialect: d.kind.framework, View: applier.Options{Name: Name}, VersionTable: VersionTable}
+	audit := verify.Audit{Name: "ledger", DB: db, Dialect: d.kind.framework, View: applier.Options{Name: Name}, VersionTable: VersionTable, Replays: true}
 	err = audit.Record(ctx, check)
 	return errors.Join(err, db.Close())
 }

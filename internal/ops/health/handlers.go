@@ -118,9 +118,9 @@ func (in *inspector) judgeKinds(ctx context.Context, v *View, db viewdb.DB) erro
 		v.addWith(runbook.ViewMisfit, Bad, text, in.forgetCommand(v, facts, h))
 	}
 
-	if facts.Has(0, viewstate.Unverified) {
+	if facts.AwaitsVerification() {
 		const text = "An earlier release of Waltz has filled its tables, and may have dropped fields that the handlers did not know. " +
-			"When no instance of that release runs, verify the view with the function Verify of its database's package. " +
+			"Replace all instances of that release, and then verify the view with the function Verify of its database's package. " +
 			"Only if no verification can pass, as on a trimmed log, accept the tables as they are:"
 		v.addWith(runbook.ViewMisfit, Bad, text, in.viewCommand(v, "accept")+` --reason "${WHY:?}"`)
 	}

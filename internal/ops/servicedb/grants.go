@@ -53,7 +53,7 @@ func privilegesOn(table string, o GrantOptions) (privileges string, known bool) 
 		return write, true
 	case migrations.VersionTable, migrations.FormerVersionTable, viewstate.StatementsTable, viewstate.KindsTable:
 		return read, true
-	case viewstate.MetadataTable, viewstate.SinksTable:
+	case viewstate.MetadataTable, viewstate.SinksTable, migrations.ProgramsTable:
 		return change, true
 	case viewstate.NamesTable:
 		if o.FixedNames {

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/migrations"
 )
 
 // Instances is what a database knows of the processes of some versions.
@@ -33,6 +35,24 @@ func InstancesOf(ctx context.Context, versions []Version) (all Instances, _ erro
 	})
 	slices.SortStableFunc(all.Beats, func(a, b heartbeat.Beat) int { return cmp.Compare(a.Age, b.Age) })
 	return all, err
+}
+
+// MigrateVersions updates Waltz's tables in the places of all versions of a database's services.
+func MigrateVersions(ctx context.Context, address string) error {
+	survey, err := Find(ctx, address)
+	if err != nil {
+		return err
+	}
+	return inPlaces(survey.Versions, func(db viewdb.DB, v *Version) error {
+		m, err := migrations.New(db.Pool, migrations.Dialect(db.Dialect.ID()), migrations.Options{})
+		if err == nil {
+			_, err = m.Up(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("version %d of service %s: %w", v.Version, v.Service, err)
+		}
+		return nil
+	})
 }
 
 func inPlaces(versions []Version, do func(viewdb.DB, *Version) error) error {

@@ -148,7 +148,8 @@ func Accept(ctx context.Context, db viewdb.DB, v viewstate.View, by, reason stri
 	detail := fmt.Sprintf("by %s at %s, because %q", by, time.Now().UTC().Format(time.RFC3339), reason)
 	err = sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
 		return viewstate.On(tx, db.Dialect).EditKindFacts(ctx, v, func(facts viewstate.KindFacts, _ []viewstate.Mark) {
-			if found = facts.Has(0, viewstate.Unverified); found {
+			if found = facts.AwaitsVerification(); found {
+				delete(facts, viewstate.KindFact{Fact: viewstate.Lenient})
 				delete(facts, viewstate.KindFact{Fact: viewstate.Unverified})
 				facts[viewstate.KindFact{Fact: viewstate.Accepted}] = detail
 			}

@@ -44,7 +44,10 @@ const (
 	Applied Fact = "applied"
 	// Unverified means that an earlier release of Waltz has filled the tables, and may have dropped fields and skipped
 	// kinds with locks. A verification ends it. Its header is 0, and means nothing.
-	Unverified Fact = "edition 1"
+	Unverified Fact = "unverified"
+	// Lenient is what an instance of 0.9.0 stores at its start if it drops fields. The next start of a later release
+	// turns it into [Unverified]. A verification does not end it, because such an instance may be the one that runs.
+	Lenient Fact = "edition 1"
 	// Accepted means that an operator has ended [Unverified] without a verification. The detail says who, when and why.
 	Accepted Fact = "accepted"
 )
@@ -76,6 +79,9 @@ func (k KindFacts) Has(h txn.Header, f Fact) bool {
 	_, has := k[KindFact{h, f}]
 	return has
 }
+
+// AwaitsVerification reports whether the view has the fact [Unverified] or [Lenient].
+func (k KindFacts) AwaitsVerification() bool { return k.Has(0, Unverified) || k.Has(0, Lenient) }
 
 // EverHandled reports whether a release has, or has had, a handler for a kind.
 func (k KindFacts) EverHandled(h txn.Header) bool { return k.Has(h, Handled) || k.Has(h, Former) }

@@ -193,6 +193,9 @@ func (r *Reactor) causeOf(ctx context.Context, t reaction.Task) (*waltz.Committe
 		}
 	}
 	all, err := r.Log.Fetch(ctx, t.Partition, []waltz.ID{t.ID})
+	if errors.Is(err, waltz.ErrTrimmed) { // it lies in a hole
+		return nil, nil
+	}
 	if err != nil || all[0].Stamp != t.Stamp {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package applier
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"slices"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/guard"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -274,6 +276,11 @@ func (m *memory) ReadView(ctx context.Context, _ driver.Identity, known []driver
 	return rows, nil
 }
 
+func (m *memory) Aside(context.Context, bool, func(context.Context, *memoryTx) error) error {
+	return errors.ErrUnsupported
+}
+
+func (m *memory) Pool() (db *sql.DB, d sqldialect.Dialect)                     { return nil, d }
 func (m *memory) Discards(context.Context, string) ([]Letter, error)           { return nil, nil }
 func (m *memory) LoadingDump(context.Context) (bool, error)                    { return false, nil }
 func (m *memory) LogHas(context.Context, driver.Row) (bool, error)             { return false, nil }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/maphash"
-	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -74,11 +73,7 @@ func decodeKeys(text string) ([]string, error) {
 // keysChanged returns the keys that an item changes, in the form that they have after
 // they were stored in the database: valid UTF-8, sorted, and each only once.
 func (b *batch) keysChanged(item int) (keys []string, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = &PanicError{v, debug.Stack()}
-		}
-	}()
+	defer recoverInto(&err)
 	for _, c := range b.calls[b.items[item].calls:b.callsFrom(item+1)] {
 		if named := b.handlers[c.handler].keys; named != nil {
 			keys = append(keys, named(b.buckets[c.handler], int(c.record))...)

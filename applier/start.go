@@ -19,6 +19,9 @@ func (a *engine) StartAfter(ctx context.Context, p waltz.Partition, mark waltz.I
 		return err
 	}
 	part.start = mark
+	if a.guards != nil && mark != waltz.None {
+		a.guards.tables.Adopt()
+	}
 	if !part.beforeStart(part.lastRow) {
 		return nil
 	}

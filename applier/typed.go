@@ -37,7 +37,11 @@ func Open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o 
 		return db.Apply(ctx, &driver.Step[Tx]{Change: s.Change, Work: func(ctx context.Context, tx Tx) error { return s.Work(ctx, tx) }})
 	}
 
-	e, err := open(ctx, log, db, applyStep, o, untyped)
+	aside := func(ctx context.Context, work func(context.Context, any) error) error {
+		return db.Aside(ctx, false, func(ctx context.Context, tx Tx) error { return work(ctx, tx) })
+	}
+
+	e, err := open(ctx, log, db, applyStep, aside, o, untyped)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}

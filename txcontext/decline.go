@@ -57,8 +57,8 @@ func exceeds(mark, end waltz.End) bool {
 // stampsDiffer is false if a stamp is not known.
 func stampsDiffer(a, b waltz.End) bool { return a.Stamp != 0 && b.Stamp != 0 && a.Stamp != b.Stamp }
 
-// endLog is the log of package service, which wraps a client.
-type endLog interface {
+// serviceLog is the log of package service, which wraps a client.
+type serviceLog interface {
 	EndForDecline(ctx context.Context, p waltz.Partition) (waltz.End, error)
 }
 
@@ -72,7 +72,7 @@ func (w *run[S]) logEnd(ctx context.Context) (waltz.End, error) {
 			return waltz.End{}, err
 		}
 		return ends[0], nil
-	case endLog:
+	case serviceLog:
 		return log.EndForDecline(ctx, w.work.Partition)
 	default:
 		id, err := log.HighWaterMark(ctx, w.work.Partition)

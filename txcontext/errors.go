@@ -16,6 +16,19 @@ var (
 	ErrAttempts = errors.New("no attempts left")
 	// ErrNothingPut means that Execute returned nil but did not call [Builder.Put].
 	ErrNothingPut = errors.New("execute returned without a transaction: call Put, or return Decline(reason)")
+	// ErrNoLock means that Execute has made a query, and has taken no lock for read or write. See [Unguarded].
+	ErrNoLock = errors.New("a lock is missing")
+	// ErrKeyReused means that nothing was committed, because the idempotency key belongs to another request, or to
+	// another program.
+	ErrKeyReused = errors.New("this Idempotency-Key was used for a request with another body")
+	// ErrVoid means that the request has committed a transaction before, which was then declared void or discarded.
+	// To commit the request again, use a new key.
+	ErrVoid = errors.New("the transaction of this Idempotency-Key is void")
+	// ErrUnfit means that nothing was committed, because a column of the view refuses a value of the event.
+	ErrUnfit = errors.New("it does not fit the tables")
+
+	errSecondPut = errors.New("execute has called Put twice, but a context commits one transaction: put one event that has both changes")
+
 	// ErrSchemaChanged is the error of a snapshot if a migration has changed a table that it has read. The results of
 	// its queries may be wrong, so read again. A run does that by itself.
 	ErrSchemaChanged = errors.New("a migration has changed a table while it was in use")
@@ -89,15 +102,20 @@ func (e *DeclinedError) Unwrap() error { return e.Reason }
 
 // IncompleteError means that the view lacks transactions of the log, because they are
 // dead letters or wait behind one. A decision on such a view could be wrong, so
-// Execute was not called and nothing was committed. Contexts of other partitions go
-// on.
+// nothing was committed. Contexts of other partitions go on.
 type IncompleteError struct {
 	Partition waltz.Partition
 	Mark      waltz.ID // high-water mark of the snapshot
 	Open      int      // number of missing transactions up to Mark
+	// AppliedVoid means that the view instead has a transaction too many: it has applied transaction Mark, which has
+	// become void since. A rebuild or a passing verification ends that.
+	AppliedVoid bool
 }
 
 func (e *IncompleteError) Error() string {
+	if e.AppliedVoid {
+		return fmt.Sprintf("the view has applied transaction %d of partition %d, which is void now, so a decision on it could be wrong: rebuild the view, or repair its rows and verify it", e.Mark, e.Partition)
+	}
 	return fmt.Sprintf("the view lacks %d transactions of partition %d up to transaction %d, so a decision on it could be wrong; find them with \"waltz dead list\", correct the handler, and retry them with \"waltz dead retry\" (or discard them)",
 		e.Open, e.Partition, e.Mark)
 }

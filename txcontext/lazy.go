@@ -38,11 +38,11 @@ func (w *run[S]) executeLazily(ctx context.Context) (counts bool, _ error) {
 		return nil
 	}
 
-	var b Builder
+	b := w.newBuilder()
 	var took time.Duration
 	err := w.lazy(ctx, w.work.Partition, w.work.Key, accept, func(ctx context.Context, s S) error {
 		began := time.Now()
-		err := w.work.Execute(ctx, s, &b)
+		err := w.work.Execute(ctx, s, b)
 		took = time.Since(began)
 		return err
 	})
@@ -55,5 +55,5 @@ func (w *run[S]) executeLazily(ctx context.Context) (counts bool, _ error) {
 	if err != nil {
 		return true, err
 	}
-	return true, w.build(&b, at)
+	return true, w.build(b, at)
 }

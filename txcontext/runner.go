@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/decision"
 	"github.com/waltz-log/waltz/txcontext/internal/turns"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -18,6 +19,9 @@ type Runner[S any] struct {
 	view View[S]
 	lazy lazySnapshot[S] // nil unless the options ask for it and the view has it
 	o    Options
+
+	guard  decision.Guard
+	hosted bool // a service runs it, which compares repeated requests itself
 
 	reservers map[waltz.Partition]*reserver // never changes
 	lines     turns.Lines
@@ -40,7 +44,8 @@ func NewRunner[S any](log Log, view View[S], o Options) (*Runner[S], error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Runner[S]{log: log, view: view, o: o, reservers: newReservers(log)}
+	r := &Runner[S]{log: log, view: view, o: o, reservers: newReservers(log), guard: decision.GuardOf(view)}
+	_, r.hosted = log.(serviceLog)
 	if o.LazySnapshot {
 		r.lazy = lazySnapshotOf(view)
 	}
@@ -59,6 +64,8 @@ func NewRunner[S any](log Log, view View[S], o Options) (*Runner[S], error) {
 //
 //   - [*DeclinedError]: Execute declined.
 //   - [*ExpiredError]: time or attempts were used up. Nothing was committed.
+//   - [ErrKeyReused], [ErrVoid]: the key can't commit this request.
+//   - [ErrUnfit]: a column refuses a value. Nothing was committed.
 //   - [*IncompleteError]: the view lacks transactions. Nothing was committed.
 //   - [*NotAppliedError]: the transaction is committed, but the view does not show it
 //     yet.
@@ -70,6 +77,9 @@ func (r *Runner[S]) Run(ctx context.Context, w Work[S], opts ...Option) (Result,
 	defer cancel(nil)
 	one := r.newRun(w, opts)
 	one.cancel = cancel
+	if err := one.identify(); err != nil {
+		return one.res, err
+	}
 	if err := r.enter(ctx, one); err != nil {
 		return Result{Partition: w.Partition, ID: waltz.None, Mark: waltz.None}, refused(w.Partition, err)
 	}

@@ -9,6 +9,7 @@ import (
 var (
 	ErrAddress      = errors.New("address is malformed")
 	ErrTooLarge     = errors.New("transaction is too large")
+	ErrNotUTF8      = errors.New("a text is not UTF-8") // see JSON
 	ErrTooManyLocks = errors.New("transaction has too many locks")
 	ErrInvalid      = errors.New("request is malformed")
 	ErrNoPartition  = errors.New("partition is out of range")

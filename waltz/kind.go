@@ -1,12 +1,16 @@
 package waltz
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"reflect"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/jsontype"
+	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -16,23 +20,32 @@ type Codec[T any] interface {
 	Decode(data []byte, v *T) error
 }
 
-// JSON returns a codec that uses encoding/json. It refuses a type with a tag whose meaning has changed
-// with Go 1.27: a name with a symbol or a combining mark, such as price€, and the options embed and format.
+// JSON returns a codec that uses encoding/json. It encodes nothing that would lose data: a type with an unexported
+// field, unless that has the tag `json:"-"`; a struct that has its JSON only from an embedded field, such as a
+// time.Time; and a text that is not UTF-8, which gives [ErrNotUTF8]. It also refuses a type with a tag whose meaning
+// has changed with Go 1.27: a name with a symbol or a combining mark, such as price€, and the options embed and format.
 func JSON[T any]() Codec[T] { return jsonCodec[T]{} }
 
 type jsonCodec[T any] struct{}
 
 func (jsonCodec[T]) Encode(v T) ([]byte, error) {
-	if err := jsontype.CheckTags(reflect.TypeFor[T]()); err != nil {
+	t := reflect.TypeFor[T]()
+	if t.Kind() == reflect.Interface {
+		t = cmp.Or(reflect.TypeOf(v), t)
+	}
+	if err := shape.CheckLossless(t); err != nil {
 		return nil, err
 	}
 
-	var data bytes.Buffer
-	encoder := json.NewEncoder(&data)
-	encoder.SetEscapeHTML(false) // the escapes can triple the size of HTML
-	err := encoder.Encode(v)
-	return bytes.TrimSuffix(data.Bytes(), []byte("\n")), err
+	data, err := jsonv2.Marshal(v, encoding)
+	if err != nil && strings.Contains(err.Error(), "invalid UTF-8") { // that error has no type
+		return nil, fmt.Errorf("%w: %w", ErrNotUTF8, err)
+	}
+	return data, err
 }
+
+// encoding has the options of json.Marshal, without the replacement of invalid bytes. Escapes can triple the size of HTML.
+var encoding = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false), jsontext.EscapeForHTML(false))
 
 func (jsonCodec[T]) Decode(data []byte, v *T) error {
 	if err := jsontype.CheckTags(reflect.TypeFor[T]()); err != nil {

@@ -2,9 +2,11 @@ package driver
 
 import (
 	"context"
+	"database/sql"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -47,6 +49,10 @@ type Database[Tx, S any] interface {
 	// others. If a database sends statements before it has the answers to the earlier ones,
 	// it must wait for the answer to the compare-and-set before it sends COMMIT.
 	Apply(ctx context.Context, s *Step[Tx]) error
+
+	// Aside calls work in an SQL transaction that is no step, and moves no mark. Without keep, it is always rolled
+	// back, and waits only briefly for locks.
+	Aside(ctx context.Context, keep bool, work func(context.Context, Tx) error) error
 
 	// Snapshot calls read once, with a handle on one consistent, read-only state. at
 	// describes the row in this state. If key is not "", at.Done is the transaction that
@@ -135,6 +141,8 @@ type Marks interface {
 	// view is never ahead of the log, in any state to which the database can go back.
 	LogHas(ctx context.Context, row Row) (bool, error)
 
+	// Pool returns connections for other work than steps and snapshots.
+	Pool() (*sql.DB, sqldialect.Dialect)
 	// ReadState calls read outside of an SQL transaction.
 	ReadState(ctx context.Context, read func(viewstate.Store) error) error
 	// EditState calls edit in an SQL transaction, and again if that has to be repeated.

@@ -8,8 +8,7 @@ const (
 	restoreLockWait = "SET SESSION innodb_lock_wait_timeout = @waltz_lock_wait"
 )
 
-// Aside calls work in an SQL transaction that is no step, and moves no mark. Without keep, it is
-// always rolled back, and waits only briefly for locks. Package service checks decisions with it.
+// Aside implements driver.Database.
 func (d *database) Aside(ctx context.Context, keep bool, work func(context.Context, *Tx) error) error {
 	c, err := connect(ctx, d.writes)
 	if err != nil {
@@ -29,7 +28,7 @@ func (d *database) Aside(ctx context.Context, keep bool, work func(context.Conte
 	if err := c.begin(ctx, "START TRANSACTION"); err != nil {
 		return err
 	}
-	tx := d.tx(c, nil)
+	tx := d.tx(ctx, c, nil)
 	if err := tx.h.End(work(ctx, tx)); err != nil || !keep {
 		return err
 	}

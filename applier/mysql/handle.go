@@ -27,8 +27,8 @@ type Tx struct {
 	texts *multi.Cache
 }
 
-func (d *database) tx(c *conn, told func()) *Tx {
-	h := d.handle(c, told)
+func (d *database) tx(ctx context.Context, c *conn, told func()) *Tx {
+	h := d.handle(ctx, c, told)
 	h.Flush = c.flush
 	return &Tx{h: h, c: c, facts: c.facts, texts: &d.texts}
 }
@@ -124,12 +124,12 @@ func (s *Snapshot) PrepareContext(ctx context.Context, query string) (*sql.Stmt,
 }
 
 // handle returns the handle for a handler or reader.
-func (d *database) handle(c *conn, told func()) *guard.Handle {
+func (d *database) handle(ctx context.Context, c *conn, told func()) *guard.Handle {
 	verb := func(query string) error {
 		if err := d.CheckWrite(query); err != nil {
 			return err
 		}
 		return guard.Verb(sqldialect.MySQL, query)
 	}
-	return guard.NewHandle(c.ctx, c.Conn, &guard.Guard{Text: verb, Told: told, One: true, Watched: true})
+	return guard.NewHandle(c.ctx, c.Conn, &guard.Guard{Watcher: guard.WatcherOf(ctx), Text: verb, Told: told, One: true, Watched: true})
 }

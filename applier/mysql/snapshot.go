@@ -113,7 +113,7 @@ func (d *database) withReader(ctx context.Context, use func(*Snapshot) error) er
 	}
 	defer d.readers.give(r)
 
-	h := d.handle(r.conn, nil)
+	h := d.handle(ctx, r.conn, nil)
 	defer func() { r.failed = h.End(nil) != nil }()
 	return use(&Snapshot{h: h, server: r.facts.server, c: r.conn, texts: &d.texts})
 }

@@ -60,7 +60,7 @@ func (d *database) perform(ctx context.Context, c *conn, step *driver.Step[*Tx])
 		return err
 	}
 	reached(step, driver.StageMarked)
-	tx := d.tx(c, func() { reached(step, driver.StageStatement) })
+	tx := d.tx(ctx, c, func() { reached(step, driver.StageStatement) })
 	err := tx.h.End(step.Work(ctx, tx))
 	if c.pipe.failed != nil { // the handler that has got this error may have classified what was another one's
 		return c.pipe.failed

@@ -25,8 +25,7 @@ SELECT concat(table_name, '.', column_name), data_type, coalesce(collation_name,
 WHERE table_schema = database() AND table_name LIKE 'waltz\_%'`
 
 // checkTables returns an error if one of Waltz's own tables is not transactional or has a
-// wrong collation. If another table is not transactional, it only logs a warning, because
-// handlers may not use that table.
+// wrong collation. If another table is not transactional, it logs a warning, unless log is nil.
 func checkTables(ctx context.Context, db *sql.DB, log *slog.Logger) error {
 	tables, err := sqlcatalog.On(sqltable.Standard(db), sqldialect.MySQL).NonTransactional(ctx)
 	if err != nil {
@@ -53,26 +52,4 @@ func checkTables(ctx context.Context, db *sql.DB, log *slog.Logger) error {
 		}
 	})
 	return errors.Join(append(wrong, err)...)
-}
-
-// listTextKeys finds the text columns of unique keys in the application's tables.
-const listTextKeys = `
-SELECT DISTINCT concat(c.table_name, '.', c.column_name), c.collation_name
-FROM information_schema.columns c JOIN information_schema.statistics k ON k.table_name = c.table_name AND k.column_name = c.column_name
-WHERE c.table_schema = database() AND k.table_schema = database() AND k.non_unique = 0
-	AND c.collation_name IS NOT NULL AND c.data_type NOT IN ('enum', 'set') AND c.table_name NOT LIKE 'waltz\_%' ORDER BY 1`
-
-// warnOfLooseKeys warns of keys that the database compares more loosely than locks do. Two decisions could then
-// take different locks for one row. The program may normalize such keys, so they are not refused.
-func warnOfLooseKeys(ctx context.Context, db *sql.DB, log *slog.Logger) {
-	var column, collation string
-	err := sqltable.Each(ctx, sqltable.Standard(db), listTextKeys, nil, []any{&column, &collation}, func() {
-		if !sqldialect.ComparesBytes(collation) {
-			log.Warn("a text key ignores case, accents or trailing spaces, but locks don't, so two decisions on one row can both commit: "+
-				"give the column the collation utf8mb4_0900_bin on MySQL, or utf8mb4_nopad_bin on MariaDB", "column", column, "collation", collation)
-		}
-	})
-	if err != nil {
-		log.Warn("the collations of text keys can't be checked", "error", err)
-	}
 }

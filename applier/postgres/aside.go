@@ -3,10 +3,11 @@ package postgres
 import (
 	"context"
 	"errors"
+
+	"github.com/waltz-log/waltz/applier/internal/guard"
 )
 
-// Aside calls work in an SQL transaction that is no step, and moves no mark. Without keep, it is
-// always rolled back, and waits only briefly for locks. Package service checks decisions with it.
+// Aside implements driver.Database.
 func (d *database) Aside(ctx context.Context, keep bool, work func(context.Context, *Tx) error) error {
 	c, err := d.writers.Acquire(ctx)
 	if err != nil {
@@ -20,6 +21,7 @@ func (d *database) Aside(ctx context.Context, keep bool, work func(context.Conte
 	}
 	if err == nil {
 		h := &handle{s: s, ctx: ctx}
+		h.g.Watcher = guard.WatcherOf(ctx)
 		err = h.end(work(ctx, &Tx{h}))
 		if err == nil {
 			err = s.sendWriteChecks(ctx)

@@ -83,6 +83,7 @@ func (s *session) state() txcontext.State {
 // trusted, that is the error instead, whatever use has made of them.
 func (s *session) read(ctx context.Context, use func(*Snapshot) error) error {
 	h := &handle{s: s}
+	h.g.Watcher = guard.WatcherOf(ctx)
 	defer h.end(nil) //nolint:errcheck // only for a panic
 
 	err := use(&Snapshot{h})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"strings"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/txcontext"
@@ -53,6 +54,15 @@ func (a Answers) Status(err error) (status int, text string) {
 	case has[*waltz.UnknownError](err):
 		// Proxies and HTTP clients repeat a request after a 503, and without a key it might then commit twice.
 		return http.StatusInternalServerError, "it is not known whether this was done: send it again only if it has an Idempotency-Key"
+	case errors.Is(err, txcontext.ErrKeyReused):
+		return http.StatusUnprocessableEntity, "this Idempotency-Key was used for another request: use a new key for each request"
+	case errors.Is(err, txcontext.ErrVoid):
+		return http.StatusGone, "what this Idempotency-Key has done was declared void: to do it again, use a new key"
+	case errors.Is(err, txcontext.ErrUnfit):
+		_, why, _ := strings.Cut(err.Error(), txcontext.ErrUnfit.Error())
+		return http.StatusBadRequest, txcontext.ErrUnfit.Error() + why
+	case errors.Is(err, waltz.ErrNotUTF8):
+		return http.StatusBadRequest, waltz.ErrNotUTF8.Error()
 	case has[*txcontext.IncompleteError](err):
 		return unavailable, "this attempt did nothing: some transactions could not be applied, and an operator must repair this"
 	case errors.Is(err, applier.ErrOutdated):

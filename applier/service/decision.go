@@ -3,14 +3,13 @@ package service
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
@@ -56,16 +55,7 @@ func (d *Decision) NewID() uuid.UUID {
 	return newID(d.seed, d.ids-1)
 }
 
-func newID(seed string, n uint64) uuid.UUID {
-	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(make([]byte, 0, 128), n), seed...))
-	return asUUID(sum[:])
-}
-
-func asUUID(sum []byte) uuid.UUID {
-	id := uuid.UUID(sum[:16])
-	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // version 8 of RFC 9562
-	return id
-}
+func newID(seed string, n uint64) uuid.UUID { return fingerprint.NewID(seed, n) }
 
 // Caller returns who has asked, as [WithCaller] says, or "".
 func (d *Decision) Caller() string { return d.caller }

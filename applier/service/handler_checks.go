@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/patterns"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 

@@ -11,6 +11,7 @@ import (
 	"os"
 	"reflect"
 	"time"
+	"unicode/utf8"
 
 	"github.com/waltz-log/waltz/admission"
 	"github.com/waltz-log/waltz/internal/base/shape"
@@ -61,9 +62,14 @@ func readBody[T any](s *Service, w http.ResponseWriter, r *http.Request, from *c
 	return body, err
 }
 
-// decodeBody refuses strings with the character U+0000, which PostgreSQL can't store.
+// decodeBody refuses text that is not UTF-8, and strings with the character U+0000, which PostgreSQL can't store.
 func decodeBody[T any](text []byte) (requestBody[T], error) {
 	b := requestBody[T]{text: []byte("{}"), decoded: new(T)}
+	if !utf8.Valid(text) {
+		b.refusal = invalidBody(errors.New("it is not UTF-8"))
+		return b, b.refusal
+	}
+
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	err := decoder.Decode(b.decoded)

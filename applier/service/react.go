@@ -9,7 +9,10 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/expiry"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -158,14 +161,14 @@ func (t *task) key(ctx context.Context) (string, error) {
 		err = reactor.Final(errors.New("a restore has lost the transaction from which the idempotency key of this effect followed: " +
 			"ask the provider whether it was done, and then discard the task, or retry it with a new key"))
 	}
-	return asUUID(id.Sum[:]).String(), err
+	return uuid.UUID(fingerprint.AsUUID(id.Sum[:])).String(), err
 }
 
 // effectKey returns the key of a task that has no stable one. The cause's stamp and time tell it
 // from those of other logs, and stay the same if a restore keeps the cause.
 func effectKey(task string, committed time.Time) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s:%d", task, committed.UnixMicro()))
-	return asUUID(sum[:]).String()
+	return uuid.UUID(fingerprint.AsUUID(sum[:])).String()
 }
 
 func (t *task) newCall(ctx context.Context) *call {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -10,7 +10,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -62,7 +65,7 @@ func stableKey(ctx context.Context, a *reactor.Attempt, event *waltz.Committed) 
 	if err != nil {
 		return "", fmt.Errorf("read the causes of the event %d:%d: %w", event.Partition, event.ID, err)
 	}
-	return asUUID(sum[:]).String(), nil
+	return uuid.UUID(fingerprint.AsUUID(sum[:])).String(), nil
 }
 
 // Subscribe declares a subscription: deliver gets the events of some kinds in each partition's order, at least once, on one

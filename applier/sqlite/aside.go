@@ -2,8 +2,7 @@ package sqlite
 
 import "context"
 
-// Aside calls work in an SQL transaction that is no step, and moves no mark. Without keep, it is
-// always rolled back. Package service checks decisions with it.
+// Aside implements driver.Database.
 func (d *database) Aside(ctx context.Context, keep bool, work func(context.Context, Tx) error) (err error) {
 	var s *session
 	select {

@@ -88,7 +88,7 @@ func (s *session) Close() error {
 
 // handle returns the handle for a handler or a reader.
 func (s *session) handle(ctx context.Context, told func()) *guard.Handle {
-	h := guard.NewHandle(ctx, s.pooled, &guard.Guard{Text: s.allowed, Told: told})
+	h := guard.NewHandle(ctx, s.pooled, &guard.Guard{Watcher: guard.WatcherOf(ctx), Text: s.allowed, Told: told})
 	h.Direct = s.run
 	return h
 }

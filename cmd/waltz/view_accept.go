@@ -21,11 +21,12 @@ func newViewAccept() *command {
 	var flags viewAcceptFlags
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "accept NAME",
-		Short: "Accept the tables of an applier's view that can't be verified",
-		Long: `Accept tables that an earlier release of Waltz has filled, although they may lack fields
-that its handlers did not know. The status is bad until a verification has passed. Use
-this command only where none can pass, as on a trimmed log. It repairs nothing. The view
-records who has accepted the tables, when and why, and waltz status shows that.`,
+		Short: "Accept the tables of an applier's view as they are, and end its alarms",
+		Long: `End the alarm of a missing lock or of an unsafe table, after you have corrected the
+program. The command also accepts tables that an earlier release of Waltz has filled, which
+may lack fields. Verify those instead, unless no verification can pass, as on a trimmed log.
+It repairs nothing. The view records who has accepted the tables, when and why, and waltz
+status shows that.`,
 		Example: `  waltz view accept stock --reason "the log is trimmed; compared with the warehouse" --db postgres://app@localhost/stock`,
 		Args:    cobra.ExactArgs(1),
 	})
@@ -64,7 +65,7 @@ func (flags *viewAcceptFlags) run(ctx context.Context, cmd *invocation, args []s
 		return err
 	}
 	if !found {
-		return fmt.Errorf("version %d of view %s awaits no verification: copy the command that waltz status prints", view.Version, view.Name)
+		return fmt.Errorf("version %d of view %s has no alarm, and awaits no verification: copy the command that waltz status prints", view.Version, view.Name)
 	}
 	return printObject(cmd, viewAcceptResult{view.Name, view.Version, by})
 }

@@ -53,6 +53,7 @@ func (s *Stock) Receive(ctx context.Context, key string, d Delivery, opts ...txc
 	return s.runner.Run(ctx, txcontext.Work[Snapshot]{
 		Partition: s.partitionOf(d.Item),
 		Key:       key,
+		Request:   d,
 		Execute: func(_ context.Context, _ Snapshot, b *txcontext.Builder) error {
 			b.Append(itemLock.ID(uint64(d.Item)))
 			return received.Put(b, d)
@@ -65,6 +66,7 @@ func (s *Stock) Order(ctx context.Context, key string, o Order, opts ...txcontex
 	return s.runner.Run(ctx, txcontext.Work[Snapshot]{
 		Partition: s.partitionOf(o.Item),
 		Key:       key,
+		Request:   o,
 		Execute: func(ctx context.Context, view Snapshot, b *txcontext.Builder) error {
 			quantity, err := quantityOf(ctx, view, o.Item)
 			if err != nil {

@@ -1,28 +1,17 @@
 package main
 
-import (
-	"errors"
-	"strings"
-	"unicode/utf8"
-)
+import "errors"
 
-// A committed transaction can't be taken back, and one that the tables refuse stops the view. So these
-// limits keep out every value that a column can't hold, on any of the databases.
-const (
-	quantityMax = 1_000_000_000 // far below what could make a sum overflow
-	customerMax = 100           // in characters
-)
+// These are rules of the business. Waltz itself refuses a value that a column can't hold.
+const quantityMax = 1_000_000_000
 
-// Validate returns an error if the tables could not take the delivery.
+// Validate returns an error if the delivery makes no sense.
 func (d Delivery) Validate() error { return validateQuantity(d.Quantity) }
 
-// Validate returns an error if the tables could not take the order.
+// Validate returns an error if the order makes no sense.
 func (o Order) Validate() error {
-	if o.Customer == "" || utf8.RuneCountInString(o.Customer) > customerMax {
-		return errors.New("the customer must have 1 to 100 characters")
-	}
-	if strings.ContainsRune(o.Customer, 0) { // PostgreSQL refuses it in a text
-		return errors.New("the customer must not contain the character U+0000")
+	if o.Customer == "" {
+		return errors.New("the order needs a customer")
 	}
 	return validateQuantity(o.Quantity)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// TakesLocks reports whether a transaction has other locks than those of its idempotency key and its trace context.
+// TakesLocks reports whether a transaction has other locks than those of its idempotency key, its request and its trace context.
 // The locks with which Waltz's tools keep their place, as in an import, don't count.
 func TakesLocks(c *waltz.Committed) bool {
 	if c.Took(waltz.LockName(txn.BookkeepingLock).ID(0)) {
@@ -22,10 +22,14 @@ func TakesLocks(c *waltz.Committed) bool {
 	}
 	key := uint64(txn.HashKey([]byte(c.Key)))
 	locks := slices.DeleteFunc(c.LockHashes(), func(hash uint64) bool { return hash == key })
+	harmless := 0
 	if trace, has := c.TraceContext(); has {
-		return len(locks) > len(trace.Locks())
+		harmless += len(trace.Locks())
 	}
-	return len(locks) > 0
+	if c.Took(waltz.LockName(txn.FingerprintLock).ID(0)) {
+		harmless += 2
+	}
+	return len(locks) > harmless
 }
 
 // SharesNothing reports whether a service has marked a transaction as changing nothing that others read.

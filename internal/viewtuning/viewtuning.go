@@ -11,6 +11,8 @@ type Options struct {
 	// Hosted says that a service or a sink runs the applier. Such a host checks kinds and versions itself, and
 	// writes the heartbeats.
 	Hosted bool
+	// NoGuards lets a view use any table, and checks no decision. The replay of a verification needs that.
+	NoGuards bool
 	// Quarantines reports whether an *applier.TransactionError that data has caused is treated like one of
 	// applier.Quarantine. It also gets the errors that no handler sees, such as that of a deferred constraint.
 	// Partitions may call it concurrently. Default: the policy decides.

@@ -40,6 +40,9 @@ type Log struct {
 }
 
 // New starts an empty log with a number of partitions. It is closed when the test ends.
+//
+// If a transaction context lacks a lock, the test fails, without a race. For that, the views on this log repeat the
+// queries of recent decisions after each commit, and a run waits for its tables.
 func New(t testing.TB, partitions int) *Log {
 	t.Helper()
 	l := &Log{t: t, faults: newFaults(), memory: memnet.Listen("waltztest")}
@@ -80,12 +83,22 @@ func (l *Log) Advance(d time.Duration) { l.ahead.Add(int64(max(0, d))) }
 
 // Scheme makes waltz.Dial connect to this log at [Address].
 func (l *Log) Scheme() waltz.Scheme {
-	return scheme(func(ctx context.Context, _ string) (net.Conn, error) { return l.memory.Dial(ctx) })
+	return l.scheme(func(ctx context.Context, _ string) (net.Conn, error) { return l.memory.Dial(ctx) })
 }
 
-func scheme(dial func(context.Context, string) (net.Conn, error)) waltz.Scheme {
+// test implements decision.Test. Through it, a view finds the missing locks of each transaction context.
+type test struct{ l *Log }
+
+func (t test) Fail(text string) { t.l.t.Errorf("waltztest: %s", text) }
+func (t test) FeedRuns() bool   { return t.l.faults.runs() }
+
+func (l *Log) scheme(dial func(context.Context, string) (net.Conn, error)) waltz.Scheme {
 	return waltz.Scheme{Name: "waltztest", Open: func(context.Context, *url.URL) (waltz.Transport, error) {
-		return waltz.Transport{Addresses: []string{"log"}, Dial: dial}, nil
+		transport := waltz.Transport{Addresses: []string{"log"}, Dial: dial}
+		if _, isBenchmark := l.t.(*testing.B); !isBenchmark {
+			transport.Extension = test{l}
+		}
+		return transport, nil
 	}}
 }
 
@@ -100,7 +113,7 @@ func (l *Log) dial(way func(context.Context, string) (net.Conn, error)) *waltz.C
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), setupMax)
 	defer cancel()
-	c, err := waltz.Dial(ctx, Address, waltz.Options{Schemes: []waltz.Scheme{scheme(way)}})
+	c, err := waltz.Dial(ctx, Address, waltz.Options{Schemes: []waltz.Scheme{l.scheme(way)}})
 	if err != nil {
 		l.t.Fatalf("waltztest: %v", err)
 	}

@@ -43,16 +43,11 @@ type View struct {
 	Fault      func(err error) (applier.Fault, bool)
 	Snapshot   func(ctx context.Context, p waltz.Partition, key string, read Reader) error
 	Announce   func(ctx context.Context) (lookup.Observer, error)
+	Aside      func(ctx context.Context, keep bool, work Work) error
 
 	// Each of these is nil if the driver can't do it.
 	LookUp       lookup.Func
 	OpenSnapshot func(ctx context.Context, o lookup.Opening[SQL], read Work) error
-	Aside        func(ctx context.Context, keep bool, work Work) error
-}
-
-// asider is a driver with SQL transactions that move no mark. Without keep, they are rolled back.
-type asider[W any] interface {
-	Aside(ctx context.Context, keep bool, work func(context.Context, W) error) error
 }
 
 func (d Driver[W, R]) openView(ctx context.Context, log applier.Log, o applier.Options, h Handler) (*View, error) {
@@ -71,10 +66,8 @@ func (d Driver[W, R]) openView(ctx context.Context, log applier.Log, o applier.O
 			return db.OpenSnapshot(ctx, opening[R]{o, d.Read}, func(ctx context.Context, r R) error { return read(ctx, d.Read(r)) })
 		}
 	}
-	if db, can := a.Database().(asider[W]); can {
-		v.Aside = func(ctx context.Context, keep bool, work Work) error {
-			return db.Aside(ctx, keep, func(ctx context.Context, tx W) error { return work(ctx, d.Write(tx)) })
-		}
+	v.Aside = func(ctx context.Context, keep bool, work Work) error {
+		return a.Database().Aside(ctx, keep, func(ctx context.Context, tx W) error { return work(ctx, d.Write(tx)) })
 	}
 	return v, nil
 }

@@ -45,6 +45,8 @@ var ErrEscape = errors.New("a handler has used its handle in a way that is not a
 // A handler must not use its handle in several goroutines, because that would break the
 // order of the log.
 type Guard struct {
+	Watcher Watcher // may be nil
+
 	// These fields are only for connections of database/sql.
 	Text func(query string) error // returns an error for a text that is not allowed, such as [Verb] or [Statement]
 	Told func()                   // called after each statement that is not a query; may be nil

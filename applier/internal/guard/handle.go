@@ -42,8 +42,11 @@ func (h *Handle) contextFor(ctx context.Context) context.Context {
 }
 
 // usable returns an error if a statement can't be executed now.
-func (h *Handle) usable(ctx context.Context) error {
-	if err := h.alive(ctx); err != nil || h.Flush == nil {
+func (h *Handle) usable(ctx context.Context, query string, args []any) error {
+	if err := h.alive(ctx); err != nil {
+		return err
+	}
+	if err := h.Show(ctx, query, args); err != nil || h.Flush == nil {
 		return err
 	}
 	return h.Wait()
@@ -65,6 +68,9 @@ func (h *Handle) Admit(ctx context.Context, query string) error {
 	if err := h.alive(ctx); err != nil {
 		return err
 	}
+	if err := h.Show(ctx, query, nil); err != nil {
+		return err
+	}
 	return h.begin(query)
 }
 
@@ -82,7 +88,7 @@ func (h *Handle) alive(ctx context.Context) error {
 
 // ExecContext executes a statement.
 func (h *Handle) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
-	if err := h.usable(ctx); err != nil {
+	if err := h.usable(ctx, query, args); err != nil {
 		return nil, err
 	}
 	if h.Direct != nil {
@@ -101,7 +107,7 @@ func (h *Handle) ExecContext(ctx context.Context, query string, args ...any) (sq
 
 // QueryContext executes a query.
 func (h *Handle) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	if err := h.usable(ctx); err != nil {
+	if err := h.usable(ctx, query, args); err != nil {
 		return nil, err
 	}
 	r, err := h.conn.QueryContext(h.contextFor(ctx), query, args...)
@@ -114,7 +120,7 @@ func (h *Handle) QueryContext(ctx context.Context, query string, args ...any) (*
 
 // QueryRowContext executes a query for one row.
 func (h *Handle) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
-	_ = h.usable(ctx) // the query below fails with the same error, so Scan returns it
+	_ = h.usable(ctx, query, args) // the query below fails with the same error, so Scan returns it
 	r := h.conn.QueryRowContext(h.contextFor(ctx), query, args...)
 	if err := r.Err(); err != nil {
 		_ = h.Fail(err)
@@ -126,7 +132,7 @@ func (h *Handle) QueryRowContext(ctx context.Context, query string, args ...any)
 
 // PrepareContext prepares a statement. It is closed together with the handle.
 func (h *Handle) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
-	if err := h.usable(ctx); err != nil {
+	if err := h.usable(ctx, query, nil); err != nil {
 		return nil, err
 	}
 	s, err := h.conn.PrepareContext(h.contextFor(ctx), query)

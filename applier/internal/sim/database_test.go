@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -276,6 +278,7 @@ func (d *database) DeadSince(context.Context, driver.Identity, time.Duration) (i
 }
 
 func (d *database) Note(context.Context, driver.Ref, int64, string, string) error { return nil }
+func (d *database) Pool() (db *sql.DB, dialect sqldialect.Dialect)                { return nil, dialect }
 func (d *database) Discards(context.Context, string) ([]driver.Letter, error)     { return nil, nil }
 func (d *database) LoadingDump(context.Context) (bool, error)                     { return false, nil }
 func (d *database) LogHas(context.Context, driver.Row) (bool, error)              { return false, nil }

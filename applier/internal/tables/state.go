@@ -2,12 +2,17 @@ package tables
 
 import (
 	"context"
+	"database/sql"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
+
+// Pool implements [driver.Database].
+func (t *Tables) Pool() (*sql.DB, sqldialect.Dialect) { return t.DB, t.Dialect }
 
 // ReadState implements [driver.Database].
 func (t *Tables) ReadState(_ context.Context, read func(viewstate.Store) error) error {

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
@@ -84,7 +84,7 @@ func (v *Vault) opens(id string) bool {
 
 // conceal keeps a reader of the log from testing guesses against the hash of a request, or comparing two requests.
 func (v *Vault) conceal(scopedKey string, lock waltz.LockID) waltz.LockID {
-	return model.RequestLock.Text(v.realm.mac("request", scopedKey, fmt.Sprintf("%016x", lock.Hash())))
+	return fingerprint.RequestLock.Text(v.realm.mac("request", scopedKey, fmt.Sprintf("%016x", lock.Hash())))
 }
 
 // erasedBy returns the rows of the people whom a transaction erases.

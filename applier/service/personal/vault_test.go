@@ -13,7 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -216,8 +216,8 @@ func TestTheLogConfirmsNoGuessOfARequest(t *testing.T) {
 
 	all := log.All(after.Partition)
 	for _, guess := range []string{`{"Name":"Ann","Unset":""}`, `{"Name":"Ann"}`} {
-		require.True(t, all[before.ID].Took(model.RequestLock.Text(guess)))
-		require.False(t, all[after.ID].Took(model.RequestLock.Text(guess)))
+		require.True(t, all[before.ID].Took(fingerprint.RequestLock.Text(guess)))
+		require.False(t, all[after.ID].Took(fingerprint.RequestLock.Text(guess)))
 	}
 	for _, key := range []string{"before", "after"} {
 		res, err := do(s, key, "Ann")

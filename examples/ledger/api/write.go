@@ -96,9 +96,11 @@ func (a *API) transfer(w http.ResponseWriter, r *http.Request) error {
 		return a.refusal(err)
 	}
 	if res.AlreadyDone {
-		if err := a.sameAs(r.Context(), res, &o); err != nil {
+		first, err := a.booked(r.Context(), res.Partition, res.ID)
+		if err != nil {
 			return err
 		}
+		o.BookedOn = first.BookedOn
 	}
 	return a.transferred(w, o, res)
 }
@@ -128,21 +130,6 @@ func (a *API) transferred(w http.ResponseWriter, o ledger.Order, res txcontext.R
 	replayed(w, res)
 	w.Header().Set("Location", "/v1/transfers/"+at+"?at_least="+at) // the view may be behind
 	return answer(w, code, transfer{at, int64(o.From), int64(o.To), o.AmountMinor, o.Type, string(o.BookedOn), status, ""})
-}
-
-// sameAs returns a problem if the order's key was used for a different order. Otherwise it sets
-// the booking date of the order to that of the first request.
-func (a *API) sameAs(ctx context.Context, res txcontext.Result, o *ledger.Order) error {
-	first, err := a.booked(ctx, res.Partition, res.ID)
-	if err != nil {
-		return err
-	}
-	if first.From != o.From || first.To != o.To || first.AmountMinor != o.AmountMinor || first.Type != o.Type {
-		return keyReused.because("account %d has used it for transfer %s of %d to account %d: use a new key for each transfer",
-			first.From, position(res.Partition, res.ID), first.AmountMinor, first.To)
-	}
-	o.BookedOn = first.BookedOn
-	return nil
 }
 
 // booked reads the entry that the first of several equal requests has made. It reads from the
@@ -225,6 +212,9 @@ var reasons = []struct {
 func (a *API) refusal(err error) error {
 	if _, is := errors.AsType[*txcontext.DeclinedError](err); is {
 		return decline(err)
+	}
+	if errors.Is(err, txcontext.ErrKeyReused) || errors.Is(err, txcontext.ErrVoid) {
+		return keyReused.because("the account has used it for another transfer, or for one that is void: use a new key for each transfer")
 	}
 	if _, is := errors.AsType[*waltz.UnknownError](err); is {
 		return logUnavailable.because("it is not known whether this was done: send the same request again to find out").dueTo(err)

@@ -203,7 +203,7 @@ func (c *Crossing) arrival(there waltz.Partition, tx *txcontext.Builder) error {
 // because a committed transaction never changes (I2).
 func (l *Ledger[S]) back(c Crossing) txcontext.Work[S] {
 	return l.context(c.Partition, "return:"+c.Origin.String(), func(ctx context.Context, b Books, tx *txcontext.Builder) error {
-		seen, _, err := b.Crossing(ctx, c.Origin)
+		seen, _, err := b.Crossing(txcontext.Unguarded(ctx), c.Origin)
 		if err != nil {
 			return err
 		}

@@ -104,7 +104,8 @@ func (l *Transfers[S]) transfer(o Order) txcontext.Work[S] {
 	if here != there {
 		e.Kind, e.Postings = KindOut, pair(o.From, Transit(here), o.AmountMinor)
 	}
-	return l.work(here, o.Key, func(ctx context.Context, b Accounts, tx *txcontext.Builder) error {
+	request := []any{o.From, o.To, o.AmountMinor, o.Type} // a repeat may come on another day
+	return l.work(here, o.Key, request, func(ctx context.Context, b Accounts, tx *txcontext.Builder) error {
 		if err := o.check(); err != nil {
 			return txcontext.Decline(err)
 		}
@@ -184,15 +185,15 @@ func (o *Order) takesPart(s Standing, a, other Account) error {
 }
 
 // work returns a transaction context that calls execute with the accounts.
-func (l *Transfers[S]) work(p waltz.Partition, key string, execute func(context.Context, Accounts, *txcontext.Builder) error) txcontext.Work[S] {
-	return txcontext.Work[S]{Partition: p, Key: key, Execute: func(ctx context.Context, s S, tx *txcontext.Builder) error {
+func (l *Transfers[S]) work(p waltz.Partition, key string, request any, execute func(context.Context, Accounts, *txcontext.Builder) error) txcontext.Work[S] {
+	return txcontext.Work[S]{Partition: p, Key: key, Request: request, Execute: func(ctx context.Context, s S, tx *txcontext.Builder) error {
 		return execute(ctx, l.accounts(s), tx)
 	}}
 }
 
-// context returns a transaction context that calls execute with the view's books.
+// context returns a transaction context that calls execute with the view's books. Its key says all about its request.
 func (l *Ledger[S]) context(p waltz.Partition, key string, execute func(context.Context, Books, *txcontext.Builder) error) txcontext.Work[S] {
-	return txcontext.Work[S]{Partition: p, Key: key, Execute: func(ctx context.Context, s S, tx *txcontext.Builder) error {
+	return txcontext.Work[S]{Partition: p, Key: key, Request: key, Execute: func(ctx context.Context, s S, tx *txcontext.Builder) error {
 		return execute(ctx, l.books(s), tx)
 	}}
 }

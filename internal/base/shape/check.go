@@ -49,10 +49,13 @@ func (c *checker) check(t reflect.Type, top bool) {
 	case kind == reflect.Slice, kind == reflect.Array, kind == reflect.Map:
 		c.check(t.Elem(), false)
 	case kind == reflect.Struct:
-		empty := len(members(t, true)) == 0
+		stored := members(t, true)
+		empty := len(stored) == 0
 		for f := range t.Fields() {
 			switch {
 			case leftOut(f), f.Name == "_":
+			case f.IsExported() && !f.Anonymous && !slices.ContainsFunc(stored, func(m named) bool { return m.Name == f.Name }):
+				c.lose(true, "the field %s of %s has the JSON name of another field, so neither would be stored: give each a name of its own", f.Name, t)
 			case f.IsExported(), f.Anonymous && pointee(f.Type).Kind() == reflect.Struct:
 				c.check(f.Type, false)
 			default:

@@ -4,6 +4,10 @@ package txn
 // is the hash of the service's name.
 const ServiceLock = "waltz.service"
 
+// FingerprintLock is the name of the lock with which a transaction context says that it has taken one more lock, for
+// the hash of its request. The ID of the lock is 0, and the mode of both is append.
+const FingerprintLock = "waltz.fingerprint"
+
 // BookkeepingLock is the name of the lock with which Waltz's own tools say that no lock of a
 // transaction guards a row. A service that does not know the transaction's kind may skip it. The ID of
 // the lock is 0, and its mode is append.

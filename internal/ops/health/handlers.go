@@ -124,6 +124,10 @@ func (in *inspector) judgeKinds(ctx context.Context, v *View, db viewdb.DB) erro
 			"Only if no verification can pass, as on a trimmed log, accept the tables as they are:"
 		v.addWith(runbook.ViewMisfit, Bad, text, in.viewCommand(v, "accept")+` --reason "${WHY:?}"`)
 	}
+	for _, text := range facts.Alarms() {
+		text += " Correct the program, and check the decisions that it has made. Then end this alarm:"
+		v.addWith(runbook.ViewMisfit, Bad, text, in.viewCommand(v, "accept")+` --reason "${WHY:?}"`)
+	}
 	if detail, accepted := facts[viewstate.KindFact{Fact: viewstate.Accepted}]; accepted {
 		v.notice("", "Its tables were accepted without a verification, "+detail+".")
 	}

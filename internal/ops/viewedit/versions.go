@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -137,8 +138,8 @@ func refuseRunning(ctx context.Context, db viewdb.DB, s heartbeat.Subject, idle 
 	return nil
 }
 
-// Accept ends [viewstate.Unverified] without a verification, and records who has decided that. It returns false if the
-// view awaits no verification.
+// Accept ends the alarms of a view, and [viewstate.Unverified] without a verification. It records who has decided
+// that. It returns false if the view has neither.
 func Accept(ctx context.Context, db viewdb.DB, v viewstate.View, by, reason string) (found bool, _ error) {
 	hasKinds, err := db.State().HasViewKinds(ctx)
 	if err != nil || !hasKinds {
@@ -148,7 +149,9 @@ func Accept(ctx context.Context, db viewdb.DB, v viewstate.View, by, reason stri
 	detail := fmt.Sprintf("by %s at %s, because %q", by, time.Now().UTC().Format(time.RFC3339), reason)
 	err = sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
 		return viewstate.On(tx, db.Dialect).EditKindFacts(ctx, v, func(facts viewstate.KindFacts, _ []viewstate.Mark) {
-			if found = facts.AwaitsVerification(); found {
+			found = facts.AwaitsVerification() || len(facts.Alarms()) > 0
+			maps.DeleteFunc(facts, func(f viewstate.KindFact, _ string) bool { return f.Fact.IsAlarm() })
+			if found {
 				delete(facts, viewstate.KindFact{Fact: viewstate.Lenient})
 				delete(facts, viewstate.KindFact{Fact: viewstate.Unverified})
 				facts[viewstate.KindFact{Fact: viewstate.Accepted}] = detail

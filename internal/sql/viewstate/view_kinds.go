@@ -57,9 +57,11 @@ const fieldPrefix = "."
 
 // AppliedField returns the fact that a handler has applied a transaction with some field. The detail is the field's
 // path. The fact has only a hash of the path, because its column takes 16 characters.
-func AppliedField(path string) Fact {
-	sum := sha256.Sum256([]byte(path))
-	return Fact(fieldPrefix + hex.EncodeToString(sum[:7]))
+func AppliedField(path string) Fact { return hashedFact(fieldPrefix, path) }
+
+func hashedFact(prefix, text string) Fact {
+	sum := sha256.Sum256([]byte(text))
+	return Fact(prefix + hex.EncodeToString(sum[:7]))
 }
 
 // IsField reports whether a fact is a result of [AppliedField].

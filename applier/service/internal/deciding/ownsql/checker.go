@@ -10,8 +10,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier/internal/dryrun"
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/envelope"
+	"github.com/waltz-log/waltz/applier/internal/envelope"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -27,7 +28,6 @@ type Tables interface {
 	HasAside() bool
 	Aside(ctx context.Context, keep bool, work func(context.Context, model.View) error) error
 	Fault(err error) (applier.Fault, bool)
-	Transient(err error) bool
 	Retryable(ctx context.Context, err error) error
 }
 
@@ -55,6 +55,7 @@ type Options struct {
 // concurrently.
 type Checker struct {
 	Options
+	dry        dryrun.Tables
 	collations map[waltz.LockName]*collation
 	dryRuns    map[*model.Kind]*dryRuns // nil if they are turned off
 	indexes    map[*model.Table][]sqlIndex
@@ -71,12 +72,13 @@ type Decision struct {
 // New returns a checker. If the service has its own SQL, call [Checker.Inspect] before its first use.
 func New(o Options) *Checker {
 	c := &Checker{Options: o, indexes: map[*model.Table][]sqlIndex{}}
+	c.dry = dryrun.Tables{Dialect: o.Dialect, Fault: o.Tables.Fault, LogEnd: o.Log.HighWaterMark, WaitFor: o.Tables.WaitFor}
 	if o.NoDryRuns || !o.Tables.HasAside() {
 		return c
 	}
 	c.dryRuns = map[*model.Kind]*dryRuns{}
 	for _, k := range o.Program.Kinds {
-		c.dryRuns[k] = &dryRuns{turn: make(chan struct{}, 1)}
+		c.dryRuns[k] = &dryRuns{Kind: dryrun.NewKind(k.Name)}
 	}
 
 	for _, t := range o.Program.Tables {
@@ -135,10 +137,10 @@ func (c *Checker) inspectColumns(ctx context.Context, conn sqltable.Conn) error 
 		columns := strings.Join(narrow[:min(len(narrow), 20)], ", ")
 		c.Logger.Warn("some columns can't hold all characters: use ALTER TABLE ... CONVERT TO CHARACTER SET utf8mb4", "columns", columns)
 	}
-	ordinary := ordinaryFor(all)
+	ordinary := dryrun.OrdinaryFor(all)
 	for k, r := range c.dryRuns {
 		if k.Apply != nil {
-			r.fitted = envelope.New(ordinary)
+			r.Fitted = envelope.New(ordinary)
 		}
 	}
 	return nil

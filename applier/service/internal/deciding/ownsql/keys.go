@@ -64,7 +64,7 @@ func (c *Checker) checkKeys(ctx context.Context, d Decision) error {
 	switch {
 	case errors.Is(err, spelling.ErrTaken):
 		return refusedKey(last, spelling.ErrTaken)
-	case errors.Is(err, spelling.ErrUnfit), c.misfit(err) != "":
+	case errors.Is(err, spelling.ErrUnfit), c.dry.Misfit(err) != "":
 		if !claim {
 			return nil // the decision has its own reason
 		}

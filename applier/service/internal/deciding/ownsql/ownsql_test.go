@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/envelope"
+	"github.com/waltz-log/waltz/applier/internal/envelope"
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/spelling"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/modeltest"
@@ -31,7 +31,6 @@ var errTooLong = errors.New("too long")
 func (*site) CatchUp(context.Context) ([]waltz.ID, error)              { return nil, nil }
 func (*site) WaitFor(context.Context, waltz.Partition, waltz.ID) error { return nil }
 func (*site) HasAside() bool                                           { return true }
-func (*site) Transient(error) bool                                     { return false }
 func (*site) Retryable(_ context.Context, err error) error             { return err }
 
 func (*site) HighWaterMark(context.Context, waltz.Partition) (waltz.ID, error) {
@@ -114,7 +113,7 @@ func (s *site) join(name string, reads ...*model.Subject) error {
 
 func TestOnlyNewExtremesGetADryRun(t *testing.T) {
 	s := newSite(t)
-	s.dryRuns[s.Program.Kinds[0]].fitted = envelope.New(envelope.Ordinary{TextMax: 3})
+	s.dryRuns[s.Program.Kinds[0]].Fitted = envelope.New(envelope.Ordinary{TextMax: 3})
 	for _, c := range []struct {
 		name    string
 		dryRuns int
@@ -123,7 +122,7 @@ func TestOnlyNewExtremesGetADryRun(t *testing.T) {
 		require.Equal(t, c.dryRuns, s.applied, c.name)
 	}
 	for range 2 {
-		require.ErrorContains(t, s.join("christopher"), tooLong)
+		require.ErrorContains(t, s.join("christopher"), "too long")
 	}
 }
 
@@ -136,10 +135,10 @@ func TestADryRunThatTimesOutProvesNothing(t *testing.T) {
 	for range probeBudget + 1 {
 		require.ErrorIs(t, s.join("ada", total), want)
 	}
-	s.dryRuns[s.Program.Kinds[0]].fitted = envelope.New(envelope.Ordinary{TextMax: 3})
+	s.dryRuns[s.Program.Kinds[0]].Fitted = envelope.New(envelope.Ordinary{TextMax: 3})
 	require.ErrorIs(t, s.join("christopher"), want)
 	s.Apply = apply
-	require.ErrorContains(t, s.join("christopher"), tooLong)
+	require.ErrorContains(t, s.join("christopher"), "too long")
 	require.ErrorContains(t, s.join("ada", total), `changes the entity "total"`, "an outage does not use up the probe")
 }
 

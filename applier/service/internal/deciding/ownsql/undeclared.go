@@ -39,10 +39,10 @@ func (c *Checker) checkChanges(ctx context.Context, d Decision, r *dryRuns) erro
 	if err != nil || len(open) == 0 {
 		return err
 	}
-	if err := r.lock(ctx); err != nil {
+	if err := r.Lock(ctx); err != nil {
 		return err
 	}
-	defer r.unlock()
+	defer r.Unlock()
 	if open, err = c.unnamedReads(d, r); err != nil || len(open) == 0 {
 		return err
 	}
@@ -50,7 +50,7 @@ func (c *Checker) checkChanges(ctx context.Context, d Decision, r *dryRuns) erro
 	if err == nil && len(changed) > 0 { // somebody else may have changed it at that moment
 		changed, err = c.changedBy(ctx, d, changed)
 	}
-	if err := c.checkFinished(ctx, d.Put.Kind, err); err != nil {
+	if err := c.dry.Interrupted(ctx, d.Put.Kind.Name, err); err != nil {
 		return err
 	}
 	for i, u := range open {
@@ -115,7 +115,7 @@ func (c *Checker) covered(d Decision, u *model.Use) bool {
 
 // changedBy makes a dry run of the transaction, and returns those of some entities that it changes.
 func (c *Checker) changedBy(ctx context.Context, d Decision, all []*model.Use) (changed []*model.Use, _ error) {
-	err := c.dryRun(ctx, d, farAhead, func(ctx context.Context, tx model.View, t waltz.Committed) (err error) {
+	err := c.dryRun(ctx, d, func(ctx context.Context, tx model.View, t waltz.Committed) (err error) {
 		var values [3][]any // two from before, because a function may return another value each time
 		for n := range values {
 			if n == 2 {

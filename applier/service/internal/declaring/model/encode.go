@@ -47,7 +47,7 @@ func (k *Kind) checkType() (doubts []string, _ error) {
 		return nil, nil
 	}
 	for _, loss := range shape.Losses(k.Type) {
-		if loss.Certain || k.Write != nil {
+		if loss.Certain || k.Write != nil || !k.Follows {
 			return nil, fmt.Errorf("kind %q: %s", k.Name, loss.Text)
 		}
 		doubts = append(doubts, fmt.Sprintf("kind %q: %s; if the loss is intended, give the field the tag `json:\"-\"`", k.Name, loss.Text))

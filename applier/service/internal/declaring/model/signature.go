@@ -21,11 +21,6 @@ const (
 	fieldsLock   waltz.LockName = "waltz.fields"  // with the number of fields, if the data is not JSON
 	ownFieldLock waltz.LockName = "waltz.own"     // with the path of each field that other services may skip
 	byHandLock   waltz.LockName = "waltz.by_hand" // with 0
-
-	// RequestLock is taken with the body of a request that has an idempotency key.
-	RequestLock waltz.LockName = "waltz.request"
-	// RouteLock is taken with its method, path and query.
-	RouteLock waltz.LockName = "waltz.route"
 )
 
 // NewSignature returns the signature of a version of a service.

@@ -1,18 +1,18 @@
-package ownsql
+package dryrun
 
 import (
 	"math"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/envelope"
+	"github.com/waltz-log/waltz/applier/internal/envelope"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 )
 
 // ordinaryTextMax is short enough for any index, and for a text that SQL puts together from a few.
 const ordinaryTextMax = 100
 
-// ordinaryFor returns the values that fit all of some columns.
-func ordinaryFor(all []sqlcatalog.Column) envelope.Ordinary {
+// OrdinaryFor returns the values that fit all of some columns.
+func OrdinaryFor(all []sqlcatalog.Column) envelope.Ordinary {
 	o := envelope.Ordinary{TextMax: ordinaryTextMax, NumberMax: math.MaxInt32, Unicode: true}
 	for i := range all {
 		c := &all[i]

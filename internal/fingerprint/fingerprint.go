@@ -18,9 +18,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/waltz"
+)
+
+// The names of the locks. They are in the log forever.
+const (
+	// RequestLock is taken with the body of a request that has an idempotency key.
+	RequestLock waltz.LockName = "waltz.request"
+	routeLock   waltz.LockName = "waltz.route" // with its method, path and query
 )
 
 // Request is the fingerprint of a request.
@@ -83,7 +89,7 @@ func (t Type) Of(body []byte, value any) *Request {
 	if !t.mayHaveSecret {
 		c := canonical{in: body, out: make([]byte, 0, 2*len(body))}
 		if c.value(0) {
-			lock := model.RequestLock.Text(string(c.out))
+			lock := RequestLock.Text(string(c.out))
 			return &Request{Locks: []waltz.LockID{lock}, whole: []waltz.LockID{lock}}
 		}
 	}
@@ -93,7 +99,7 @@ func (t Type) Of(body []byte, value any) *Request {
 
 func bodyLock(tree any) waltz.LockID {
 	text, _ := json.Marshal(tree) // it has come from JSON
-	return model.RequestLock.Text(string(text))
+	return RequestLock.Text(string(text))
 }
 
 // AddRoute adds the method, the path and the query of an HTTP request whose body has a type. It
@@ -103,7 +109,7 @@ func (r *Request) AddRoute(request *http.Request, stored string, body Type) {
 	path := strings.Split(request.URL.EscapedPath(), "/")
 	query := request.URL.Query()
 	lock := func() waltz.LockID {
-		return model.RouteLock.Text(request.Method + " " + strings.Join(path, "/") + "?" + query.Encode())
+		return routeLock.Text(request.Method + " " + strings.Join(path, "/") + "?" + query.Encode())
 	}
 	r.whole = append(r.whole, lock())
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/envelope"
+	"github.com/waltz-log/waltz/applier/internal/envelope"
 )
 
 func TestWhatAValueProves(t *testing.T) {

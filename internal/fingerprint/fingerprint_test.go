@@ -11,8 +11,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
-
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 )
 
 type (
@@ -80,7 +78,7 @@ func TestSecretsAreSkippedAtAnyDepth(t *testing.T) {
 		`null`:                     nil,
 	} {
 		r := of(t, value)
-		require.Equal(t, model.RequestLock.Text(want), r.Locks[0], want)
+		require.Equal(t, RequestLock.Text(want), r.Locks[0], want)
 		require.Empty(t, r.Suspects)
 	}
 }
@@ -94,8 +92,8 @@ func TestSecretsInTheRoute(t *testing.T) {
 	request.Pattern = "POST /users/{id}/resets/{token}"
 	r := of(t, reset{})
 	r.AddRoute(request, request.Pattern, NewType(reflect.TypeFor[reset]()))
-	require.Equal(t, model.RouteLock.Text("POST /users/7/resets/{token}?api_key=y&page_token=z"), r.Locks[1])
-	require.Equal(t, model.RouteLock.Text("POST /users/7/resets/abcdefgh?api_key=y&page_token=z&token=x"), r.whole[1])
+	require.Equal(t, routeLock.Text("POST /users/7/resets/{token}?api_key=y&page_token=z"), r.Locks[1])
+	require.Equal(t, routeLock.Text("POST /users/7/resets/abcdefgh?api_key=y&page_token=z&token=x"), r.whole[1])
 	require.Equal(t, []string{"api_key"}, r.Suspects)
 	require.True(t, r.Reveals("reset-abcdefgh"))
 	require.False(t, r.Reveals("x"))

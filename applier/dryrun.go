@@ -1,0 +1,140 @@
+package applier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"github.com/waltz-log/waltz/applier/internal/dryrun"
+	"github.com/waltz-log/waltz/applier/internal/envelope"
+	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/applier/internal/tableuse"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// triedKind is what an instance has learned about a kind from its dry runs.
+type triedKind struct {
+	*dryrun.Kind
+	tablesChecked atomic.Bool // its handlers have used no table that is refused
+}
+
+// checkApplies returns why the view could not apply a transaction that is about to be appended.
+func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committed) error {
+	buckets, err := g.a.decodeAlone(c)
+	if err != nil {
+		return fmt.Errorf("the handler of the kind %q could not read this transaction, and the view would stop at it: %w", kind, err)
+	}
+	if len(buckets) == 0 {
+		return nil
+	}
+	tried, err := g.triedKind(ctx, c.Header, kind)
+	if err != nil {
+		return err
+	}
+
+	err = g.dry.Try(ctx, tried.Kind, c, buckets[0].value(0), g.applyAside)
+	if err == nil && g.tables.HasProblems() && !tried.tablesChecked.Load() {
+		err = g.dry.Run(ctx, c, g.applyAside)
+		tried.tablesChecked.Store(g.dry.Interrupted(ctx, kind, err) == nil && !has[*tableuse.Error](err))
+	}
+
+	if refusal, is := errors.AsType[*tableuse.Error](err); is {
+		return refusal
+	}
+	why := g.dry.Misfit(err)
+	if why == "" {
+		return g.dry.Interrupted(ctx, kind, err)
+	}
+	if g.isFirst(kind + why) {
+		f, _ := g.a.db.Fault(err)
+		g.a.logger.Warn(dryrun.Refused, "kind", kind, "reason", why, "code", f.Code, "detail", f.Text)
+	}
+	return fmt.Errorf("%w: %s", txcontext.ErrUnfit, why)
+}
+
+func has[E error](err error) bool {
+	_, is := errors.AsType[E](err)
+	return is
+}
+
+// decodeAlone returns a bucket with one transaction for each of its handlers.
+func (a *engine) decodeAlone(c waltz.Committed) (all []bucket, err error) {
+	defer recoverInto(&err)
+	for i := range a.handlers {
+		h := &a.handlers[i]
+		if h.headers != nil && !slices.Contains(h.headers, c.Header) {
+			continue
+		}
+		if _, err := h.checkFields(c.Data); err != nil {
+			return nil, err
+		}
+		b := h.bucket()
+		if err := b.add(c); err != nil {
+			return nil, err
+		}
+		all = append(all, b)
+	}
+	return all, nil
+}
+
+func (g *guards) triedKind(ctx context.Context, h waltz.Header, name string) (*triedKind, error) {
+	if known, has := g.tried.Load(h); has {
+		return known.(*triedKind), nil
+	}
+
+	if g.ordinary.Load() == nil {
+		ordinary, err := g.readOrdinary(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("view %s: read the types of the columns: %w", g.a.o.Name, err)
+		}
+		g.ordinary.Store(&ordinary)
+	}
+	k := &triedKind{Kind: dryrun.NewKind(name)}
+	k.Fitted = envelope.New(*g.ordinary.Load())
+	first, _ := g.tried.LoadOrStore(h, k)
+	return first.(*triedKind), nil
+}
+
+// readOrdinary returns the values that need no dry run.
+func (g *guards) readOrdinary(ctx context.Context) (envelope.Ordinary, error) {
+	pool, dialect := g.a.db.Pool()
+	if dialect == sqldialect.SQLite { // its columns have no length
+		return envelope.Ordinary{TextMax: math.MaxInt, NumberMax: math.MaxInt64, Unicode: true}, nil
+	}
+	columns, err := sqlcatalog.On(sqltable.Standard(pool), dialect).AllColumns(ctx)
+	return dryrun.OrdinaryFor(columns), err
+}
+
+var errPermanent = errors.New("a rollback would not undo this statement")
+
+// applyAside applies a transaction, and rolls that back.
+func (g *guards) applyAside(ctx context.Context, c waltz.Committed) error {
+	buckets, err := g.a.decodeAlone(c)
+	if err != nil {
+		return err
+	}
+
+	ctx = guard.WithWatcher(ctx, func(_ context.Context, text string, _ []any) error {
+		undone, err := g.tables.Check(text)
+		if err == nil && !undone {
+			return errPermanent
+		}
+		return err
+	})
+	return g.a.aside(ctx, func(ctx context.Context, tx any) (err error) {
+		defer recoverInto(&err)
+		for _, b := range buckets {
+			if err := b.apply(ctx, tx, 0, 1); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,202 @@
+package applier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/internal/dryrun"
+	"github.com/waltz-log/waltz/applier/internal/envelope"
+	"github.com/waltz-log/waltz/applier/internal/tableuse"
+	"github.com/waltz-log/waltz/applier/internal/witness"
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/decision"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/void"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// guards check the tables of a view with handlers, and the decisions on it.
+type guards struct {
+	a      *engine
+	tables *tableuse.Tables
+	panel  *witness.Panel
+	test   decision.Test // nil unless the log is one of package waltztest
+	told   sync.Map      // the subjects that were logged, or that have failed the test
+
+	dry      dryrun.Tables
+	ordinary atomic.Pointer[envelope.Ordinary] // nil until the first decision
+	tried    sync.Map                          // a *triedKind for each header
+
+	discards []atomic.Pointer[discards] // for each partition of the log
+}
+
+// openGuards returns nil for a service or a sink, which has guards of its own, and for a database without SQL.
+func (a *engine) openGuards(ctx context.Context) (*guards, error) {
+	pool, dialect := a.db.Pool()
+	if a.o.Internal.Hosted || a.o.Internal.NoGuards || pool == nil {
+		return nil, nil
+	}
+
+	tables, err := tableuse.Open(ctx, tableuse.Options{DB: a.db, View: a.kinds.View, Logger: a.logger, Seeded: a.o.SeededTables, Unchecked: a.o.UncheckedTables})
+	if err != nil {
+		return nil, fmt.Errorf("view %s: %w", a.o.Name, err)
+	}
+	g := &guards{a: a, tables: tables, discards: make([]atomic.Pointer[discards], a.log.Partitions())}
+	g.dry = dryrun.Tables{Dialect: dialect, Fault: a.db.Fault, LogEnd: a.log.HighWaterMark, WaitFor: a.WaitFor}
+	if log, has := a.log.(interface{ Extension() any }); has {
+		g.test, _ = log.Extension().(decision.Test)
+	}
+
+	view := witness.View{
+		View: a.kinds.View, Pool: pool, Dialect: dialect,
+		Read: a.readLocks, HandledKind: a.handledKind, OnlyHandlersWrite: tables.OnlyHandlersWrite,
+	}
+	g.panel = witness.NewPanel(view, g.report, g.test != nil)
+	return g, nil
+}
+
+// Guard is for package txcontext.
+func (a *engine) Guard() decision.Guard {
+	if a.guards == nil {
+		return decision.GuardOf(nil)
+	}
+	return a.guards
+}
+
+// start starts the background work. The facts from Open are stored before the first batch, and those of the last batch by stop.
+func (g *guards) start(ctx context.Context) (stop func()) {
+	g.tables.Store(ctx)
+	return parallel.Start(context.WithoutCancel(ctx), g.tables.Keep, g.panel.Run, g.awaitServing)
+}
+
+// awaitServing records when the view has caught up with a log that has transactions.
+func (g *guards) awaitServing(ctx context.Context) {
+	behind := func(s PartitionStatus) bool { return s.State <= StateStarting || s.HighWaterMark < s.StartMark }
+	begun := func(s PartitionStatus) bool { return s.HighWaterMark != waltz.None }
+	for retry.Sleep(ctx, g.a.o.Internal.LettersEvery) == nil {
+		if all := g.a.Status(); slices.ContainsFunc(all, begun) && !slices.ContainsFunc(all, behind) {
+			g.tables.MarkServed()
+			return
+		}
+	}
+}
+
+// report reports a mistake in the locks.
+func (g *guards) report(subject, text string) {
+	if g.test == nil {
+		g.tables.Raise(subject, text)
+	} else if g.isFirst(subject) {
+		g.test.Fail(text)
+	}
+}
+
+func (g *guards) isFirst(subject string) bool {
+	_, told := g.told.LoadOrStore(subject, true)
+	return !told
+}
+
+// Name implements [decision.Guard].
+func (g *guards) Name() string { return g.a.o.Name }
+
+// Handles implements [decision.Guard].
+func (g *guards) Handles(h waltz.Header) bool { return g.a.handledKind(h) != "" }
+
+// handledKind returns the name of a kind, or "" if no handler applies it.
+func (a *engine) handledKind(header waltz.Header) string {
+	for i := range a.handlers {
+		if h := &a.handlers[i]; h.applies(header) {
+			return cmp.Or(h.names[header], h.kind, fmt.Sprint(header))
+		}
+	}
+	return ""
+}
+
+// readLocks returns the transactions of a partition with IDs above after, up to last, without their data.
+func (a *engine) readLocks(ctx context.Context, p waltz.Partition, after, last waltz.ID) (all []waltz.Committed, _ error) {
+	log := a.voidSource()
+	if log == nil {
+		return nil, errors.ErrUnsupported
+	}
+	feed, err := log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: []waltz.Header{void.Header}, OmitNone: true, BufferBytes: peekBytes})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = feed.Close() }() // it was only read
+
+	for mark := after; mark < last; {
+		in, err := feed.Next(ctx, int(last-mark))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, in.Transactions...)
+		mark = in.HighWaterMark
+	}
+	return all, nil
+}
+
+// discards has the transactions of a partition that are void or discarded.
+type discards struct {
+	epochs  [2]int64 // of a snapshot, and as the applier knew it
+	all     map[waltz.ID]bool
+	applied waltz.ID // the first void transaction that the tables have applied, or None
+}
+
+// discardsAt returns the discards of a snapshot. Each change of them raises the epoch.
+func (g *guards) discardsAt(ctx context.Context, p waltz.Partition, epoch int64) (*discards, error) {
+	part, err := g.a.partition(p)
+	if err != nil {
+		return nil, err
+	}
+	epochs := [2]int64{epoch, part.snapshotStatus().Epoch} // a view in memory may tell none
+	if known := g.discards[p].Load(); known != nil && known.epochs == epochs {
+		return known, nil
+	}
+
+	d := &discards{epochs: epochs, all: map[waltz.ID]bool{}, applied: waltz.None}
+	for q := (LetterQuery{Limit: 1000, Discarded: true}); ; {
+		letters, err := g.a.db.List(ctx, part.ref, q)
+		if err != nil {
+			return nil, fmt.Errorf("view %s: read the void transactions: %w", g.a.o.Name, err)
+		}
+		for _, l := range letters {
+			d.all[l.ID] = l.State == LetterDiscarded
+			if l.Code == viewstate.CodeVoidApplied && d.applied == waltz.None {
+				d.applied = l.ID
+			}
+			q.From = l.ID + 1
+		}
+		if len(letters) < q.Limit {
+			g.discards[p].Store(d)
+			return d, nil
+		}
+	}
+}
+
+// IsVoid implements [decision.Guard].
+func (g *guards) IsVoid(ctx context.Context, p waltz.Partition, epoch int64, id waltz.ID) (bool, error) {
+	d, err := g.discardsAt(ctx, p, epoch)
+	return err == nil && d.all[id], err
+}
+
+// testWaitMax limits how long a decision in a test waits for the tables, so that its witnesses can be checked.
+const testWaitMax = 2 * time.Second
+
+// examineAfter checks the witnesses in a test, once the tables have a transaction.
+func (g *guards) examineAfter(ctx context.Context, p waltz.Partition, id waltz.ID) {
+	if g.panel.IsEmpty() || !g.test.FeedRuns() || g.a.idleReason() != nil {
+		return
+	}
+
+	waiting, cancel := context.WithTimeout(ctx, testWaitMax)
+	defer cancel()
+	if g.a.WaitFor(waiting, p, id) == nil {
+		g.panel.Examine(ctx)
+	}
+}

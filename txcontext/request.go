@@ -1,0 +1,107 @@
+package txcontext
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/base/shape"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/fingerprint"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// A transaction with a key takes two more locks for append. One says that it has a fingerprint, because those of
+// earlier releases have none. The other is the hash of the view's name and of the request.
+var hasFingerprint = waltz.LockName(txn.FingerprintLock).ID(0)
+
+var errNoRequest = errors.New("Work.Key is set, but not Work.Request: set it to what the caller has asked for, so that another request with this key is refused")
+
+// identify computes the fingerprint of a request with a key.
+func (w *run[S]) identify() error {
+	if w.work.Key == "" || w.hosted {
+		return nil
+	}
+	if w.work.Request == nil {
+		return errNoRequest
+	}
+	body, err := json.Marshal(w.work.Request)
+	if err != nil {
+		return fmt.Errorf("write Work.Request as JSON: %w", err)
+	}
+	if err := shape.CheckLossless(reflect.TypeOf(w.work.Request)); err != nil {
+		return fmt.Errorf("different values of Work.Request would seem the same: %w", err)
+	}
+
+	w.request = fingerprint.Of(body, w.work.Request)
+	w.request.Conceal(func(lock waltz.LockID) waltz.LockID {
+		return fingerprint.RequestLock.Text(fmt.Sprint(w.guard.Name(), " ", lock.ID))
+	})
+	return nil
+}
+
+// seed returns what the IDs of [Builder.NewID] follow from, or "" without a key.
+func (w *run[S]) seed() string {
+	if w.work.Key == "" {
+		return ""
+	}
+	return fmt.Sprintf("%q %d %q", w.guard.Name(), w.work.Partition, w.work.Key)
+}
+
+// sign adds the fingerprint to a transaction.
+func (w *run[S]) sign(b *Builder) {
+	if w.request != nil {
+		b.Append(hasFingerprint, slices.Concat(w.request.Sparse, w.request.Locks)[0])
+	}
+}
+
+// repeat ends a run whose key is done. It returns an error unless the same request has committed that transaction.
+func (w *run[S]) repeat(ctx context.Context) error {
+	if w.hosted {
+		return nil
+	}
+
+	first, err := w.first(ctx)
+	if err != nil {
+		w.res.ID, w.res.AlreadyDone = waltz.None, false
+		return err
+	}
+	w.res.Event = first
+	return nil
+}
+
+func (w *run[S]) first(ctx context.Context) (*waltz.Committed, error) {
+	p, id := w.work.Partition, w.res.ID
+	first := &waltz.Committed{Partition: p, ID: id, Key: w.work.Key, Skipped: true}
+	found, err := w.log.Fetch(ctx, p, []waltz.ID{id})
+	switch {
+	case errors.Is(err, waltz.ErrTrimmed): // nothing can be compared
+	case err != nil:
+		return nil, &waltz.UnknownError{Partition: p, Err: err}
+	case found[0].Key != w.work.Key:
+		return nil, waltz.ErrDiverged
+	case !w.isSameRequest(&found[0]):
+		return nil, fmt.Errorf("%w: it belongs to transaction %d", ErrKeyReused, id)
+	default:
+		first = &found[0]
+	}
+
+	void, err := w.guard.IsVoid(ctx, p, w.epoch, id)
+	if err != nil {
+		return nil, &waltz.UnknownError{Partition: p, Err: err}
+	}
+	if void {
+		return nil, fmt.Errorf("%w: it was transaction %d", ErrVoid, id)
+	}
+	return first, nil
+}
+
+func (w *run[S]) isSameRequest(first *waltz.Committed) bool {
+	if first.Took(hasFingerprint) {
+		return w.request.SameBody(first)
+	}
+	return w.guard.Handles(first.Header)
+}

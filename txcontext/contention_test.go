@@ -50,6 +50,7 @@ func (o order) context() txcontext.Work[snapshot] {
 		c = withdraw(o.account, -o.amount)
 	}
 	c.Key = o.key
+	c.Request = c.Key
 	return c
 }
 

@@ -77,7 +77,7 @@ func Example() {
 	for _, user := range []int64{1, 2, 1} {
 		claim := Claim{Name: "gopher", User: user}
 		key := fmt.Sprintf("claim:%d", user)
-		result, err := runner.Run(ctx, txcontext.Work[sqlite.Snapshot]{Key: key, Execute: claim.decide})
+		result, err := runner.Run(ctx, txcontext.Work[sqlite.Snapshot]{Key: key, Request: claim, Execute: claim.decide})
 		fmt.Printf("user %d: %s, already done: %t\n", user, txcontext.OutcomeOf(err), result.AlreadyDone)
 	}
 	// Output:

@@ -20,7 +20,8 @@ func ExampleRunner_Run() {
 	defer func() { _ = runner.Close() }()
 
 	withdraw := txcontext.Work[snapshot]{
-		Key: "withdrawal:4711",
+		Key:     "withdrawal:4711",
+		Request: move{1: -50},
 		Execute: func(_ context.Context, v snapshot, b *txcontext.Builder) error {
 			if v.balance(1) < 50 {
 				return txcontext.Decline(errOverdraft)

@@ -129,6 +129,14 @@ func (w *world) HighWaterMark(context.Context, waltz.Partition) (waltz.ID, error
 	return waltz.ID(len(w.mu.log)) - 1, nil
 }
 
+// Fetch returns transactions without their locks, so each counts as one without a fingerprint.
+func (w *world) Fetch(_ context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	tx := w.mu.log[ids[0]]
+	return []waltz.Committed{{Partition: p, ID: ids[0], Header: tx.Header, Key: tx.Key, Data: tx.Data}}, nil
+}
+
 // commit appends a transaction as another process would.
 func (w *world) commit(t testing.TB, m move, locks ...waltz.Lock) waltz.ID {
 	data, err := json.Marshal(m)

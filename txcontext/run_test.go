@@ -23,12 +23,15 @@ func TestRunCommitsWhatExecuteBuilt(t *testing.T) {
 	r := w.runner(t, txcontext.Options{})
 	c := deposit(1, 100)
 	c.Key = "k"
+	c.Request = c.Key
 	res, err := r.Run(t.Context(), c)
 	require.NoError(t, err)
-	require.Equal(t, txcontext.Result{ID: 0, Attempts: 1, Mark: waltz.None}, res)
-	require.Equal(t, waltz.Transaction{
-		Header: 7, Data: []byte(`{"1":100}`), Key: "k", Locks: []waltz.Lock{{LockID: account.ID(1), Mode: waltz.LockAppend}},
-	}, w.mu.log[0])
+	event := &waltz.Committed{Header: 7, Data: []byte(`{"1":100}`), DataLen: 9, Key: "k"}
+	require.Equal(t, txcontext.Result{ID: 0, Event: event, Attempts: 1, Mark: waltz.None}, res)
+	appended := w.mu.log[0]
+	require.Equal(t, account.ID(1).Append(), appended.Locks[0])
+	appended.Locks = nil
+	require.Equal(t, waltz.Transaction{Header: 7, Data: event.Data, Key: "k"}, appended)
 }
 
 // Another transaction wins and changes the decision. So Execute must run again, on a
@@ -64,11 +67,13 @@ func TestKeyCommitsOnce(t *testing.T) {
 	r := w.runner(t, txcontext.Options{})
 	c := deposit(1, 100)
 	c.Key = "row 1"
+	c.Request = c.Key
 	first, err := r.Run(t.Context(), c)
 	require.NoError(t, err)
 	again, err := r.Run(t.Context(), c)
 	require.NoError(t, err)
-	require.Equal(t, txcontext.Result{ID: first.ID, AlreadyDone: true, Mark: 0}, again)
+	require.Equal(t, txcontext.Result{ID: first.ID, AlreadyDone: true, Event: again.Event, Mark: 0}, again)
+	require.Equal(t, first.Event.Data, again.Event.Data)
 	require.Len(t, w.mu.log, 1)
 }
 
@@ -81,6 +86,7 @@ func TestKeyCommitsOnceThoughViewIsBehind(t *testing.T) {
 		w.suspend()
 		c := deposit(1, 100)
 		c.Key = "row 1"
+		c.Request = c.Key
 		first, err := r.Run(t.Context(), c)
 		require.NoError(t, err)
 		timer := time.AfterFunc(time.Millisecond, func() { w.show(first.ID) })

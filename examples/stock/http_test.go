@@ -112,15 +112,27 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	require.Eventually(t, ready, 10*time.Second, 10*time.Millisecond)
 }
 
-func TestARequestThatTheTablesWouldRefuseIsNotCommitted(t *testing.T) {
+func TestAnotherOrderWithAUsedKeyIsRefused(t *testing.T) {
+	s := start(t, waltztest.New(t, 1), newDatabase(t), applier.Options{}, handlers()...)
+	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
+	require.NoError(t, err)
+	order := func(customer string) int {
+		status, _ := send(t, routes(s.Stock, s.view), "POST", "/orders", "o-1", `{"item":17,"quantity":1,"customer":"`+customer+`"}`)
+		return status
+	}
+
+	require.Equal(t, http.StatusOK, order("c17"))
+	require.Equal(t, http.StatusOK, order("c17"))
+	require.Equal(t, http.StatusUnprocessableEntity, order("c18"))
+}
+
+func TestARequestThatMakesNoSenseIsNotCommitted(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
 	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
 	require.NoError(t, err)
 
 	for _, bad := range []struct{ path, key, body string }{
-		{"/orders", "", `{"item":17,"quantity":1,"customer":"a\u0000b"}`},
-		{"/orders", "", `{"item":17,"quantity":1,"customer":"` + strings.Repeat("é", customerMax+1) + `"}`},
 		{"/orders", "\xff", `{"item":17,"quantity":1,"customer":"c17"}`},
 		{"/deliveries", "", `{"item":17,"quantity":9223372036854775807}`},
 	} {

@@ -73,6 +73,13 @@ func conflicts(earlier, tx waltz.Transaction) bool {
 	})
 }
 
+func (m *memory) Fetch(_ context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	tx := m.logs[p][ids[0]]
+	return []waltz.Committed{{Partition: p, ID: ids[0], Header: tx.Header, Key: tx.Key, Data: tx.Data}}, nil
+}
+
 func (m *memory) Resolve(context.Context, *waltz.UnknownError) (waltz.ID, error) {
 	panic("nothing is unknown here")
 }

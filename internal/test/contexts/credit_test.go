@@ -218,7 +218,7 @@ func newSeller[S any](s *shop, b build, view txcontext.View[S], spent func(conte
 
 	buy := func(ctx context.Context, o order) (txcontext.Result, error) {
 		return runner.Run(ctx, txcontext.Work[S]{
-			Partition: waltz.Partition(o.Customer % int64(s.client.Partitions())), Key: fmt.Sprint("request-", o.Request),
+			Partition: waltz.Partition(o.Customer % int64(s.client.Partitions())), Key: fmt.Sprint("request-", o.Request), Request: o,
 			Execute: func(ctx context.Context, snapshot S, tx *txcontext.Builder) error {
 				seen, err := spent(ctx, snapshot, o.Customer)
 				if err != nil {

@@ -129,7 +129,7 @@ func (p withContexts[Tx, S]) openCounters(t *testing.T, client *waltz.Client, ad
 
 // draw repeats a request until it is committed. It returns false if ctx ends first.
 func (p withContexts[Tx, S]) draw(ctx context.Context, runner *txcontext.Runner[S], key string, counter int64) bool {
-	work := txcontext.Work[S]{Key: key, Execute: func(ctx context.Context, s S, b *txcontext.Builder) error {
+	work := txcontext.Work[S]{Key: key, Request: counter, Execute: func(ctx context.Context, s S, b *txcontext.Builder) error {
 		n, err := p.number(ctx, s, "SELECT n FROM counters WHERE id = ?", counter)
 		if err != nil {
 			return err

@@ -110,7 +110,7 @@ func (m *mover) run(ctx context.Context, n int) error {
 // for write. A deposit locks it only for append.
 func (m *mover) move(ctx context.Context, p waltz.Partition, v movement, key string, opts ...txcontext.Option) (txcontext.Result, error) {
 	return m.runner.Run(ctx, txcontext.Work[sqlite.Snapshot]{
-		Partition: p, Key: key,
+		Partition: p, Key: key, Request: v,
 		Execute: func(ctx context.Context, s sqlite.Snapshot, b *txcontext.Builder) error {
 			if v.From != outside {
 				if err := covered(ctx, s, p, v); err != nil {

@@ -30,7 +30,7 @@ func (d Database[Tx, S]) LazyContexts(t *testing.T) {
 	run := func(lazy bool, key, query string, before func()) (res txcontext.Result, seen []int64) {
 		runner, err := txcontext.NewRunner(client, view, txcontext.Options{LazySnapshot: lazy})
 		require.NoError(t, err)
-		res, err = runner.Run(t.Context(), txcontext.Work[S]{Key: key, Execute: func(ctx context.Context, s S, b *txcontext.Builder) error {
+		res, err = runner.Run(t.Context(), txcontext.Work[S]{Key: key, Request: "a piece", Execute: func(ctx context.Context, s S, b *txcontext.Builder) error {
 			if before != nil && seen == nil {
 				before()
 			}
@@ -43,6 +43,7 @@ func (d Database[Tx, S]) LazyContexts(t *testing.T) {
 			return took.Put(b, taken{Pieces: 1})
 		}}, txcontext.WaitApplied())
 		require.NoError(t, errors.Join(err, runner.Close()))
+		res.Event = nil
 		return res, seen
 	}
 	const count = "SELECT pieces FROM shelves"

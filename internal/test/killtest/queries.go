@@ -50,6 +50,7 @@ func (d Database[Tx, S]) FailedQueries(t *testing.T, own map[string]FailedQuery[
 				defer func() { require.NoError(t, runner.Close()) }()
 				run := func(decide func(*txcontext.Builder, error) error) error {
 					_, err := runner.Run(t.Context(), txcontext.Work[S]{Execute: func(ctx context.Context, s S, b *txcontext.Builder) error {
+						b.Read(shelf.ID(0))
 						failed := q.Make(ctx, s)
 						require.Error(t, failed)
 						return decide(b, failed)

@@ -84,7 +84,7 @@ func (d Database[Tx, S]) ContextsOnTheRealLog(t *testing.T) {
 
 func (d Database[Tx, S]) buy(p waltz.Partition, key string) txcontext.Work[S] {
 	return txcontext.Work[S]{
-		Partition: p, Key: key,
+		Partition: p, Key: key, Request: "a piece",
 		Execute: func(ctx context.Context, s S, b *txcontext.Builder) error {
 			var pieces int64
 			if err := d.Scan(ctx, s, fmt.Sprintf("SELECT pieces FROM shelves WHERE id = %d", p), &pieces); err != nil {

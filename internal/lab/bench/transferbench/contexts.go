@@ -145,7 +145,7 @@ func (a *contextApp[Tx, S]) pay(ctx context.Context, key string, t transfer) err
 		b.Append(a.bank.accounts.ID(uint64(t.Payee)))
 		return a.bank.paid.Put(b, t)
 	}
-	_, err := a.runner.Run(ctx, txcontext.Work[S]{Key: key, Execute: execute})
+	_, err := a.runner.Run(ctx, txcontext.Work[S]{Key: key, Request: t, Execute: execute})
 	return err
 }
 

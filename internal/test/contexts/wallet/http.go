@@ -56,7 +56,7 @@ func serveWallets[Tx, T, S any](ctx context.Context, address string, client *wal
 
 		kind := r.PathValue("kind")
 		result, err := runner.Run(r.Context(), txcontext.Work[S]{
-			Partition: waltz.Partition(e.Wallet % int64(client.Partitions())), Key: fmt.Sprint("request-", e.Request),
+			Partition: waltz.Partition(e.Wallet % int64(client.Partitions())), Key: fmt.Sprint("request-", e.Request), Request: e,
 			Execute: func(ctx context.Context, s S, b *txcontext.Builder) error { return decide(ctx, s, b, kind, e) },
 		})
 		if kind == "inquiry" && txcontext.OutcomeOf(err) == txcontext.Declined { // so that the caller can read the tables next

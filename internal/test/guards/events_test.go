@@ -1,0 +1,73 @@
+package guards
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func puttingAs[T any](value T) execute {
+	return func(_ context.Context, _ query, b *txcontext.Builder) error {
+		return waltz.NewKind[T]("charged").Put(b, value)
+	}
+}
+
+func TestAnEventThatWouldLoseDataIsNotCommitted(t *testing.T) {
+	t.Parallel()
+	type money struct{ cents int64 }
+	type lowerCase struct{ Card, dollars int64 }
+	type stamped struct {
+		time.Time
+		Card int64
+	}
+	type later struct{ Card, Fee int64 }
+	twice := func(_ context.Context, _ query, b *txcontext.Builder) error {
+		_ = charged.Put(b, seven) // the second call has the same result
+		return fined.Put(b, seven)
+	}
+	s := newSite(t, "sqlite", 1)
+	in := s.start(applier.Options{})
+
+	for want, e := range map[string]execute{
+		"the field dollars":           puttingAs(lowerCase{7, 10}),
+		"the field cents":             puttingAs(struct{ Dollars money }{money{10}}),
+		"only the embedded time.Time": puttingAs(stamped{time.Now(), 7}),
+		"not UTF-8":                   puttingAs(charge{Note: "M\xfcller"}),
+		"Put twice":                   twice,
+		"could not read":              puttingAs(later{7, 1}),
+	} {
+		require.ErrorContains(t, in.try(e), want)
+	}
+
+	require.Equal(t, http.StatusBadRequest, statusOf(in.try(puttingAs(charge{Note: "\xff"}))))
+	require.Equal(t, waltz.None, s.end())
+	in.commit(puttingAs(charge{Note: "\ufffd <b>"}))
+}
+
+func TestAValueThatAColumnRefusesIsNotCommitted(t *testing.T) {
+	onSystems(t, []string{"postgresql", "mariadb"}, func(t *testing.T, s *site) {
+		in := s.start(applier.Options{})
+		in.commit(putting(charged, charge{Note: strings.Repeat("é", 10)}))
+
+		err := in.try(putting(charged, charge{Note: strings.Repeat("é", 11)}))
+
+		require.ErrorIs(t, err, txcontext.ErrUnfit)
+		require.ErrorContains(t, err, "a text is too long")
+		require.Equal(t, http.StatusBadRequest, statusOf(err))
+		require.EqualValues(t, 0, s.end())
+		in.commit(func(ctx context.Context, q query, b *txcontext.Builder) error {
+			rows, err := q(txcontext.Unguarded(ctx), `SELECT count(*) FROM charges`)
+			require.EqualValues(t, 1, rows, "the dry runs were rolled back")
+			return errors.Join(err, charged.Put(b, seven))
+		})
+	})
+}

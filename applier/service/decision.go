@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/expiry"
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"

@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
 	"github.com/waltz-log/waltz/internal/base/txn"

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/fingerprint"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"

@@ -1,7 +1,7 @@
 // Package postgres applies a Waltz log to your tables in PostgreSQL, exactly once. [Open] opens a view
 // with your handlers, whose snapshots transaction contexts can read. [Verify] compares its tables
-// with the log. The package uses pgx, without database/sql. A program with package [applier/service]
-// needs only [At] from here.
+// with the log. The package uses pgx. For GORM and Bun, [Tx] and [Snapshot] also have the methods of
+// database/sql. A program with package [applier/service] needs only [At] from here.
 //
 // The package's example migrates a database, decides on it, and verifies it. Package applier has the
 // rules for handlers.

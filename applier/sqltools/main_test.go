@@ -11,6 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/mysql"
+	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -47,6 +50,20 @@ type warehouse[Tx, S any] struct {
 }
 
 func file(t *testing.T) string { return filepath.Join(t.TempDir(), "items.db") }
+
+func onSQLite(t *testing.T) warehouse[sqlite.Tx, sqlite.Snapshot] {
+	return warehouse[sqlite.Tx, sqlite.Snapshot]{address: file(t), openDB: sqlite.OpenDB, open: sqlite.Open}
+}
+
+func onPostgreSQL(t *testing.T) warehouse[*postgres.Tx, *postgres.Snapshot] {
+	address := servers.PostgreSQL(t).NewDatabase(t)
+	return warehouse[*postgres.Tx, *postgres.Snapshot]{address: address, openDB: postgres.OpenDB, open: postgres.Open}
+}
+
+func onMariaDB(t *testing.T) warehouse[*mysql.Tx, *mysql.Snapshot] {
+	address := servers.MariaDB(t).NewDatabase(t)
+	return warehouse[*mysql.Tx, *mysql.Snapshot]{address: address, openDB: mysql.OpenDB, open: mysql.Open}
+}
 
 // test brings goods in and sells them, through a log and the real applier.
 func (w warehouse[Tx, S]) test(t *testing.T) {
@@ -102,6 +119,19 @@ func (w warehouse[Tx, S]) test(t *testing.T) {
 	require.NoError(t, receive(Goods{18, 1}))
 	require.NoError(t, sell(Goods{17, 3}))
 	require.ErrorIs(t, sell(Goods{17, 8}), errSoldOut)
+
+	// The guards see the tool's queries, and its context.
+	sellWithoutLock := func(queries func(context.Context) context.Context) error {
+		return run(func(ctx context.Context, view S, b *txcontext.Builder) error {
+			if _, err := w.quantity(queries(ctx), view, 19); err != nil {
+				return err
+			}
+			return sold.Put(b, Goods{Item: 19})
+		})
+	}
+	require.ErrorIs(t, sellWithoutLock(func(ctx context.Context) context.Context { return ctx }), txcontext.ErrNoLock)
+	require.NoError(t, sellWithoutLock(txcontext.Unguarded))
+
 	err = view.Snapshot(t.Context(), 0, "", func(ctx context.Context, s S, _ txcontext.State) error {
 		all, err := w.all(ctx, s)
 		require.Equal(t, []Goods{{17, 7}, {18, 1}}, all)

@@ -8,8 +8,6 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/mysql"
-	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -20,9 +18,9 @@ type handle interface {
 }
 
 // write executes a query whose arguments are named after the columns of Goods.
-func write[Tx handle](query string) func(ctx context.Context, tx Tx, r waltz.Record[Goods]) error {
+func write[Tx handle](placeholders int, query string) func(ctx context.Context, tx Tx, r waltz.Record[Goods]) error {
 	return func(ctx context.Context, tx Tx, r waltz.Record[Goods]) error {
-		query, args, err := sqlx.Named(query, r.Value)
+		query, args, err := sqlx.BindNamed(placeholders, query, r.Value)
 		if err != nil {
 			return err
 		}
@@ -42,13 +40,13 @@ func read(ctx context.Context, view handle, query string, args ...any) (all []Go
 	return all, err
 }
 
-func newSqlx[Tx, S handle](w warehouse[Tx, S], upsert string) warehouse[Tx, S] {
+func newSqlx[Tx, S handle](w warehouse[Tx, S], placeholders int, upsert string) warehouse[Tx, S] {
 	w.handlers = []applier.Handler[Tx]{
-		applier.On(received, write[Tx]("INSERT INTO items (item, quantity) VALUES (:item, :quantity) "+upsert)),
-		applier.On(sold, write[Tx]("UPDATE items SET quantity = quantity - :quantity WHERE item = :item")),
+		applier.On(received, write[Tx](placeholders, "INSERT INTO items (item, quantity) VALUES (:item, :quantity) "+upsert)),
+		applier.On(sold, write[Tx](placeholders, "UPDATE items SET quantity = quantity - :quantity WHERE item = :item")),
 	}
 	w.quantity = func(ctx context.Context, view S, item int64) (int64, error) {
-		found, err := read(ctx, view, "SELECT * FROM items WHERE item = ?", item)
+		found, err := read(ctx, view, sqlx.Rebind(placeholders, "SELECT * FROM items WHERE item = ?"), item)
 		if err != nil || len(found) == 0 {
 			return 0, err
 		}
@@ -61,11 +59,13 @@ func newSqlx[Tx, S handle](w warehouse[Tx, S], upsert string) warehouse[Tx, S] {
 }
 
 func TestSqlxOnSQLite(t *testing.T) {
-	newSqlx(warehouse[sqlite.Tx, sqlite.Snapshot]{address: file(t), openDB: sqlite.OpenDB, open: sqlite.Open},
-		"ON CONFLICT (item) DO UPDATE SET quantity = quantity + excluded.quantity").test(t)
+	newSqlx(onSQLite(t), sqlx.QUESTION, "ON CONFLICT (item) DO UPDATE SET quantity = quantity + excluded.quantity").test(t)
+}
+
+func TestSqlxOnPostgreSQL(t *testing.T) {
+	newSqlx(onPostgreSQL(t), sqlx.DOLLAR, "ON CONFLICT (item) DO UPDATE SET quantity = items.quantity + excluded.quantity").test(t)
 }
 
 func TestSqlxOnMariaDB(t *testing.T) {
-	newSqlx(warehouse[*mysql.Tx, *mysql.Snapshot]{address: servers.MariaDB(t).NewDatabase(t), openDB: mysql.OpenDB, open: mysql.Open},
-		"ON DUPLICATE KEY UPDATE quantity = quantity + VALUES(quantity)").test(t)
+	newSqlx(onMariaDB(t), sqlx.QUESTION, "ON DUPLICATE KEY UPDATE quantity = quantity + VALUES(quantity)").test(t)
 }

@@ -1,0 +1,36 @@
+package main
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/waltz/waltztest"
+)
+
+const createCharges = "CREATE TABLE charges (card INTEGER, dollars INTEGER)"
+
+// newDatabase returns a new file in which some statements were executed.
+func newDatabase(t *testing.T, statements string) string {
+	file := filepath.Join(t.TempDir(), "credit.db")
+	db, err := sqlite.OpenDB(file)
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.ExecContext(t.Context(), statements)
+	require.NoError(t, err)
+	return file
+}
+
+func TestAChargeMustFitTheLimit(t *testing.T) {
+	log, file := waltztest.New(t, 1), newDatabase(t, createCharges)
+	view, err := sqlite.Open(t.Context(), log.Client(), file, applier.Options{Name: "credit"}, applier.On(charged, insert))
+	require.NoError(t, err)
+	s := waltztest.NewScenario(log, view)
+
+	s.Given(charged, Charge{Card: 7, Dollars: 60})
+	require.Equal(t, Charge{Card: 7, Dollars: 40}, s.Commits(Charge{Card: 7, Dollars: 40}.decide, charged))
+	require.EqualError(t, s.Declines(Charge{Card: 7, Dollars: 1}.decide), "over the limit")
+}

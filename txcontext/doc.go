@@ -7,7 +7,8 @@
 // transaction or declines. A [Runner] executes it:
 //
 //	res, err := runner.Run(ctx, txcontext.Work[sqlite.Snapshot]{
-//		Key: "order:4711", // so that this order is committed only once
+//		Key:     "order:4711", // so that this order is committed only once
+//		Request: order,        // so that another order with this key is refused
 //		Execute: func(ctx context.Context, view sqlite.Snapshot, b *txcontext.Builder) error {
 //			var quantity int64
 //			row := view.QueryRowContext(ctx, "SELECT quantity FROM stock WHERE item = 17")
@@ -18,7 +19,7 @@
 //				return txcontext.Decline(ErrSoldOut)
 //			}
 //			b.Write(itemLock.ID(17)) // the decision depends on item 17
-//			return ordered.Put(b, Order{Item: 17, Quantity: 1})
+//			return ordered.Put(b, order)
 //		},
 //	})
 //
@@ -77,8 +78,8 @@
 //
 // Locks guard only their own partition. Execute may read data of other partitions,
 // but nothing protects that data. It may be of another moment, and may change before
-// the append commits. A change in several partitions needs several transactions.
-// examples/ledger shows one way to do it.
+// the append commits, so pass [Unguarded] to such a query. A change in several
+// partitions needs several transactions. examples/ledger shows one way to do it.
 //
 // [tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service

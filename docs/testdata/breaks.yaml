@@ -36,3 +36,12 @@
   edits:
     - { files: ["*.go", "*.md"], find: 'app\.NewSandbox', replace: 'service.NewSandbox' }
     - { files: ["billing_test.go"], find: '\t"[^"]+/waltz/app"\n', replace: '' }
+- step: Set `Work.Request` wherever you set `Work.Key`
+  edits:
+    - { files: ["examples/stock/stock.go"], find: 'partitionOf\((\w)\.Item\),\n\t\tKey: +key,', replace: '${0} Request: ${1},' }
+    - { files: ["examples/ledger/ledger/transfer.go"], find: 'Key: key, Execute:', replace: 'Key: key, Request: key, Execute:' } # the ledger compares the orders itself
+- step: Pass `txcontext.Unguarded(ctx)` to each query whose result may be stale
+  edits:
+    - files: ["examples/ledger/ledger/lifecycle.go", "examples/ledger/ledger/relay.go", "examples/ledger/ledger/transfer.go"]
+      find: '\bb\.(Parties|Crossing)\(ctx,'
+      replace: 'b.${1}(txcontext.Unguarded(ctx),'

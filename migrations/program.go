@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/verdicts"
 )
 
 // Program has all migrations of a program with its own handlers: those of Waltz, and its own files for goose.
@@ -34,7 +35,7 @@ type Program struct {
 }
 
 // Up creates or updates Waltz's tables, and then the program's.
-// Several processes may call it at the same time.
+// Several processes may call it at the same time. It notes a rollback as [Program.Check] does.
 func (p Program) Up(ctx context.Context, db *sql.DB) error {
 	own, err := p.provider(db)
 	if err != nil {
@@ -49,7 +50,7 @@ func (p Program) Up(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 
-	return m.While(ctx, func(ctx context.Context) error {
+	err = m.While(ctx, func(ctx context.Context) error {
 		if p.Dialect == MySQL {
 			versions := Migrator{db: db, dialect: p.Dialect, table: p.versionTable()}
 			if err := versions.createVersionTable(ctx); err != nil {
@@ -67,6 +68,23 @@ func (p Program) Up(ctx context.Context, db *sql.DB) error {
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	p.noteRollback(ctx, db, own)
+	return nil
+}
+
+// noteRollback records that a release starts which lacks the database's latest migration. Its handlers don't write the
+// later tables and columns, so an earlier verification no longer holds. The release starts even if it may not write.
+func (p Program) noteRollback(ctx context.Context, db *sql.DB, own *goose.Provider) {
+	current, last, err := own.GetVersions(ctx)
+	if err == nil && current > last {
+		err = verdicts.NoteEarlierRelease(ctx, sqltable.Standard(db), sqldialect.Of(p.Dialect), p.versionTable(), last)
+	}
+	if err != nil {
+		cmp.Or(p.Logger, slog.Default()).Warn("waltz status will not know whether this release lacks migrations of the database: verify the view after a rollback", "error", err)
+	}
 }
 
 // ErrPending means that a program has migrations that the database lacks.
@@ -75,14 +93,15 @@ var ErrPending = errors.New("the program's tables are not up to date: run its mi
 var plainName = regexp.MustCompile(`^[a-z0-9_]+$`)
 
 // Check returns [ErrPending] if one of the program's own migrations has not run. The database may have later ones,
-// as after a rollback. An applier checks Waltz's tables itself.
+// as after a rollback. Then Check records, if the user may write, that the views are not verified since. An applier
+// checks Waltz's tables itself.
 func (p Program) Check(ctx context.Context, db *sql.DB) error {
 	own, err := p.provider(db)
 	if err != nil {
 		return err
 	}
 
-	// goose would create its version table, and a check must not write. Only goose can resolve a name with a schema.
+	// goose would create its version table, and a check must create nothing. Only goose can resolve a name with a schema.
 	if table := p.versionTable(); plainName.MatchString(table) {
 		exists, err := sqlcatalog.On(sqltable.Standard(db), sqldialect.Of(p.Dialect)).Exists(ctx, table)
 		if err != nil {
@@ -100,6 +119,7 @@ func (p Program) Check(ctx context.Context, db *sql.DB) error {
 	if pending {
 		return namePending(ctx, own)
 	}
+	p.noteRollback(ctx, db, own)
 	return nil
 }
 

@@ -99,8 +99,8 @@
 // The driver writes arguments into the statement's text (interpolateParams). So a
 // statement takes one round trip instead of three, which is twice as fast. That is
 // why the package itself does not prepare statements. A view joins statements into multi-statement
-// texts of up to 256 KiB, so a usual batch takes two round trips: one for the mark, and one for the rest. The
-// server stops a text at its first error. A text of a handler or reader is always one statement.
+// texts of up to 128 statements and 256 KiB, so a usual batch takes two round trips: one for the mark, and one for the
+// rest. The server stops a text at its first error. A text of a handler or reader is always one statement.
 //
 // # How a batch is written
 //

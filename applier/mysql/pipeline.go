@@ -13,6 +13,8 @@ import (
 const (
 	// pieceBytes limits the statements that wait for their round trip (I9).
 	pieceBytes = 256 << 10
+	// pieceStatements limits their number, because MySQL frees the memory of a statement only when its text ends.
+	pieceStatements = 128
 	// stagedStatements is the length of a piece if a hook watches the stages, so that some lie between pieces.
 	stagedStatements = 4
 	// silenceMax is after how long a statement is sent at once. The server ends an SQL transaction that seems idle.
@@ -45,7 +47,7 @@ func (c *conn) queue(s multi.Statement, args []any) (*multi.Answer, error) {
 	}
 
 	piece := &c.pipe.piece
-	full := piece.Size()+size > most || c.pipe.staged && piece.Len() >= stagedStatements
+	full := piece.Size()+size > most || piece.Len() >= pieceStatements || c.pipe.staged && piece.Len() >= stagedStatements
 	if full {
 		if err := c.flush(); err != nil {
 			return nil, err

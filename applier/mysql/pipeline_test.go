@@ -289,8 +289,12 @@ func TestABatchTakesTwoRoundTripsAndASnapshotOne(t *testing.T) {
 	s.reopen(t, p.address, applier.Options{})
 
 	before := p.queries.Load()
-	s.insertMany(t, 500)
+	s.insertMany(t, 100)
 	require.EqualValues(t, 2, p.queries.Load()-before)
+
+	before = p.queries.Load()
+	s.insertMany(t, 500)
+	require.Greater(t, p.queries.Load()-before, int64(500/pieceStatements+1), "a text has a limited number of statements")
 
 	ended := func() int64 {
 		s.d.readers.ending.Lock()

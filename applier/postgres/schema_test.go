@@ -100,6 +100,10 @@ func TestASnapshotThatIsOlderThanItsTableFails(t *testing.T) {
 			"INSERT INTO shadow TABLE spent; ALTER TABLE parted DETACH PARTITION spent; ALTER TABLE parted ATTACH PARTITION shadow DEFAULT", "SELECT coalesce(sum(cents), 0) FROM parted",
 		},
 		{
+			"an older table becomes a partition", "CREATE TABLE shadow (LIKE spent); CREATE TABLE parted (LIKE spent) PARTITION BY LIST (id); ALTER TABLE parted ATTACH PARTITION spent DEFAULT",
+			"INSERT INTO shadow TABLE spent; DELETE FROM spent; ALTER TABLE parted ATTACH PARTITION shadow FOR VALUES IN (1)", "SELECT coalesce(sum(cents), 0) FROM (SELECT cents FROM parted WHERE id = 1)",
+		},
+		{
 			"another schema takes the name", "CREATE SCHEMA other; CREATE SCHEMA next; CREATE TABLE other.x AS TABLE spent; CREATE TABLE next.x (LIKE spent)",
 			"INSERT INTO next.x TABLE other.x; DROP SCHEMA other CASCADE; ALTER SCHEMA next RENAME TO other", "SELECT coalesce(sum(cents), 0) FROM other.x",
 		},

@@ -112,7 +112,30 @@ func (v *verification) record(ctx context.Context, recording *verdicts.Recording
 	if passed := result.Err() == nil; !passed || v.view.Internal.Hosted {
 		return nil
 	}
-	return v.state(v.live).MarkVerified(ctx, v.id())
+	if err := v.state(v.live).MarkVerified(ctx, v.id()); err != nil {
+		return err
+	}
+
+	// The rows of a void transaction may be among those that were not compared.
+	if len(v.leftOutVoids) == 0 || v.lacksMigrations || len(result.Unresolved) > 0 {
+		return nil
+	}
+	return sqltable.InTransaction(ctx, v.live, func(tx sqltable.Conn) error {
+		return viewstate.On(tx, v.dialect).EndAppliedVoids(ctx, v.id(), v.leftOutVoids)
+	})
+}
+
+// noteLeftOutVoids notes the applied void transactions of a snapshot that the replay lacks. It may have applied one
+// whose letter has come after it had begun.
+func (v *verification) noteLeftOutVoids(ctx context.Context, snapshot sqltable.Handle, early *target) error {
+	all, err := v.state(snapshot).UnsettledVoids(ctx, v.id())
+	for _, u := range all {
+		leftOut := u.ID > early.ends[u.Partition] || early.letters[viewstate.Letter{Partition: u.Partition, ID: u.ID}]
+		if u.Applied && leftOut {
+			v.leftOutVoids = append(v.leftOutVoids, u)
+		}
+	}
+	return err
 }
 
 // mayForget reports whether [Options.Omit] is the reason why the table of a check was not compared fully.

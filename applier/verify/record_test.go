@@ -189,6 +189,38 @@ func TestTheStatusNotesEachLaterMigration(t *testing.T) {
 	})
 }
 
+func TestTheStatusNotesTheStartOfAnEarlierRelease(t *testing.T) {
+	const rolledBack = "risk: An earlier release has started, and it is not verified since"
+	onEachSystem(t, func(t *testing.T, b *bank) {
+		earlier := b.program()
+		b.later = "-- +goose Up\nCREATE TABLE totals (cents bigint);"
+		db, err := sqldb.Open(b.address)
+		require.NoError(t, err)
+		defer db.Close()
+		require.NoError(t, b.migrate(t.Context(), db))
+		b.commit(b.start(), moved, move{1, 10})
+
+		for _, start := range []func(context.Context, *sql.DB) error{earlier.Check, earlier.Up} {
+			b.record(verify.Options{})
+			require.NoError(t, b.program().Check(t.Context(), db))
+			require.NotContains(t, b.status(), rolledBack)
+
+			require.NoError(t, start(t.Context(), db))
+			require.NoError(t, b.migrate(t.Context(), db))
+			require.Regexp(t, rolledBack+".*up to 2, .* has migration 9", b.status())
+		}
+
+		audit := verify.Audit{Name: "sums", DB: db, Dialect: earlier.Dialect, View: b.options, VersionTable: earlier.VersionTable}
+		require.NoError(t, audit.Record(t.Context(), func() (bool, error) { return false, earlier.Check(t.Context(), db) }))
+		require.Contains(t, b.status(), rolledBack, "it has started during that check")
+
+		if b.system != "sqlite" {
+			reader := b.asUser("GRANT SELECT ON bank_versions TO {user}", "GRANT SELECT ON waltz_heartbeats TO {user}")
+			require.NoError(t, sqldb.With(reader, func(db *sql.DB) error { return earlier.Check(t.Context(), db) }))
+		}
+	})
+}
+
 func TestAVerdictEndsWithTheMarksOfItsView(t *testing.T) {
 	id := viewstate.View{Name: "bank", Version: 1}
 	for name, remove := range map[string]func(context.Context, viewdb.DB) error{

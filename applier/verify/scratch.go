@@ -144,10 +144,30 @@ func (v *verification) chooseColumns(ctx context.Context, t *table) error {
 		}
 	}
 
+	if !whole && len(t.omitted) > 0 {
+		if err := v.checkOmitted(ctx, t); err != nil {
+			return err
+		}
+	}
+
 	key, err := v.catalog(v.scratch).PrimaryKey(ctx, t.scratch)
 	t.key = slices.DeleteFunc(slices.Clone(t.columns), func(name string) bool { return !slices.Contains(key, name) })
 	if len(key) == 0 || len(t.key) < len(key) {
 		t.key = t.columns
+	}
+	return err
+}
+
+// checkOmitted refuses to omit a column that a sequence fills, because that would hide that a rebuild changes its IDs.
+func (v *verification) checkOmitted(ctx context.Context, t *table) error {
+	numbered, err := v.catalog(v.scratch).SequenceColumns(ctx, t.scratch)
+	for _, name := range numbered {
+		column := t.title + "." + name
+		if slices.Contains(t.omitted, column) && !slices.Contains(v.o.Unreferenced, column) {
+			return fmt.Errorf("Options.Omit has %q, which a sequence fills, so a rebuild gives its rows other IDs: "+
+				"put an ID from txcontext.Builder.NewID into the event, store that, and don't omit it; "+
+				"if nothing refers to these numbers, also list the column in Options.Unreferenced", column)
+		}
 	}
 	return err
 }

@@ -7,7 +7,8 @@
 // one snapshot of the live database. Rows that don't fit into memory are sorted in temporary files.
 //
 // The replay leaves out what the view lacks on purpose or openly: void and discarded transactions, open dead letters,
-// and what came before a handler that is declared with FromNowOn.
+// and what came before a handler that is declared with FromNowOn. So if a view has applied a transaction that is void
+// now, a recorded verification that passes shows that its rows were repaired, and lets it make decisions again.
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package verify
@@ -43,6 +44,9 @@ type Options struct {
 	// Omit lists the tables and columns that don't follow from the log, as "sessions" or "orders.inserted_at".
 	// Waltz's own tables and goose's version table are always omitted.
 	Omit []string
+	// Unreferenced lists the columns of Omit that a sequence fills, and to which no event, table or other system refers.
+	// A rebuild may give their rows other numbers, so any other such column in Omit is refused.
+	Unreferenced []string
 
 	// NoRecord keeps the verdict out of the live database. By default it is stored in the table waltz_heartbeats, if the
 	// user may write there: see [Result.NotRecorded]. After a difference, waltz status is bad until a verification finds
@@ -112,6 +116,8 @@ type verification struct {
 	o             Options
 	live, scratch *sql.DB
 	voids         void.Set // nil until the log was searched
+
+	leftOutVoids []viewstate.UnsettledVoid // that the live view has once applied, and the replay has not
 
 	versionTables   []verdicts.Migrations // those of goose that the program's migrations have created
 	lacksMigrations bool                  // the live database has a later one, as after a rollback; only a recording finds that out
@@ -191,6 +197,9 @@ func (v *verification) replayAndCompare(ctx context.Context, early *target, tabl
 		return nil, errors.New("its dead letters or handlers have changed during the replay, or its database has gone back: empty the scratch database, and try again")
 	}
 	if err := r.reach(ctx, final); err != nil {
+		return nil, err
+	}
+	if err := v.noteLeftOutVoids(ctx, snapshot, early); err != nil {
 		return nil, err
 	}
 

@@ -194,6 +194,29 @@ func TestVerifyReportsWhatItCanNotCheck(t *testing.T) {
 	require.ErrorAs(t, err, new(*applier.TransactionError))
 }
 
+func TestVerifyRefusesToOmitAColumnThatASequenceFills(t *testing.T) {
+	onEachSystem(t, func(t *testing.T, b *bank) {
+		b.commit(b.start(), moved, move{1, 10})
+		try := func(column string, o verify.Options) error {
+			b.later = "-- +goose Up\nCREATE TABLE sales (id " + column + " PRIMARY KEY, cents bigint);"
+			o.Scratch = b.newScratch()
+			_, err := b.tryVerify(o)
+			return err
+		}
+		columns := map[string][]string{
+			"sqlite": {"integer"}, "postgresql": {"bigserial", "bigint GENERATED ALWAYS AS IDENTITY"}, "mariadb": {"bigint AUTO_INCREMENT"},
+		}[b.system]
+		id := []string{"sales.id"}
+
+		for _, column := range columns {
+			require.Regexp(t, `"sales.id", which a sequence fills.*NewID.*Options.Unreferenced`, try(column, verify.Options{Omit: id}))
+		}
+		require.NoError(t, try(columns[0], verify.Options{Omit: id, Unreferenced: id}))
+		require.NoError(t, try(columns[0], verify.Options{Omit: []string{"sales"}}))
+		require.NoError(t, try("bigint", verify.Options{Omit: id}))
+	})
+}
+
 func TestVerifyNamesTheGapOfAHandlerThatCameBack(t *testing.T) {
 	b := newBank(t, "sqlite")
 	release := func(amount int64, ignore []string, kinds ...waltz.Kind[move]) {

@@ -35,7 +35,11 @@ and sinks keep it, and so does a rebuild in another database. If the transaction
 count for nobody, as in a view on which decisions are made, use waltz log void instead.
 
 With --log, the command also discards the transaction before which a view has stopped or
-waits. That is recorded in the same way. Then start a stopped view again.`,
+waits. That is recorded in the same way. Then start a stopped view again.
+
+--repaired ends the alarm of a service or sink that had applied a void transaction. For a
+view with handlers, a verification that passes does that. So the flag is refused there,
+unless --log shows that the log lacks transactions which a verification needs.`,
 		Example: `  waltz dead discard --db sqlite:///var/tmp/view.db --view ledger --partition 0 --id 4711 --reason booked_by_hand`,
 		Args:    cobra.NoArgs,
 	})
@@ -43,7 +47,7 @@ waits. That is recorded in the same way. Then start a stopped view again.`,
 	flags.addIDFlag(cmd)
 	optionalLogFlags(cmd)
 	cmd.Flags().StringVar(&flags.reason, "reason", "", "why the dead letter is discarded; this is kept with the dead letter")
-	cmd.Flags().BoolVar(&flags.repaired, "repaired", false, "the transaction is void, the view had applied it, and you have repaired its rows by hand: end that alarm")
+	cmd.Flags().BoolVar(&flags.repaired, "repaired", false, "the transaction is void, and you have repaired by hand a service, a sink or an unverifiable view that had applied it: end that alarm")
 	need(cmd, "id", "reason")
 	return cmd
 }
@@ -58,9 +62,7 @@ func (flags *deadDiscardFlags) run(ctx context.Context, cmd *invocation, _ []str
 	reason := strings.ToValidUTF8(flags.reason, "\uFFFD")
 	return flags.onLetter(ctx, cmd, func(db *servicedb.Letters, r driver.Row, id waltz.ID) error {
 		if flags.repaired {
-			stored := r.Ref
-			stored.Version, _ = db.Stored(r.Ref)
-			if err := viewedit.Repaired(ctx, db.Address(r.Ref), stored, id, reason, whoami()); err != nil {
+			if err := recordRepair(ctx, cmd, db, r.Ref, id, reason); err != nil {
 				return err
 			}
 			return printObject(cmd, discardResult{id, true, reason})
@@ -77,6 +79,21 @@ func (flags *deadDiscardFlags) run(ctx context.Context, cmd *invocation, _ []str
 		}
 		warnOfOtherReaders(cmd, db, r, id)
 		return printObject(cmd, discardResult{id, true, reason})
+	})
+}
+
+// recordRepair carries out --repaired.
+func recordRepair(ctx context.Context, cmd *invocation, db *servicedb.Letters, r driver.Ref, id waltz.ID, reason string) error {
+	address := db.Address(r)
+	r.Version, _ = db.Stored(r)
+	if cmd.log == "" {
+		return viewedit.Repaired(ctx, nil, address, r, id, reason, whoami())
+	}
+
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		ctx, cancel := cmd.withTimeout(ctx)
+		defer cancel()
+		return viewedit.Repaired(ctx, c, address, r, id, reason, whoami())
 	})
 }
 

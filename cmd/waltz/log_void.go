@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/viewedit"
+	"github.com/waltz-log/waltz/internal/text/plural"
 	"github.com/waltz-log/waltz/internal/text/prompt"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/void"
@@ -35,6 +36,8 @@ type logVoidFlags struct {
 	view   string
 	yes    bool
 	again  bool
+
+	keepLater bool
 }
 
 func newLogVoid() *command {
@@ -48,6 +51,10 @@ continues after a restart. This can't be undone, so the command shows the transa
 asks. Where the log has roles, it needs read, append and admin.
 
 ` + voidAdvice + `
+
+The command lists the later transactions that have taken one of the same locks for write or
+append, and needs --keep-later if there are any. If one of them must go, too, declare it
+void first. The log does not remember who has only read.
 
 With --discards-of, the command declares void what waltz dead discard has discarded in one
 view, with the reasons that were given then. It leaves out the kinds that the view does
@@ -65,6 +72,7 @@ not handle, because those may be another team's.`,
 	f.StringVar(&flags.view, "discards-of", "", "name of a view whose discarded transactions become void, instead of --id")
 	f.StringVar(&cmd.db, "db", "", "database of that view: sqlite://file, postgres://user:pw@host/db or mysql://user:pw@host:port/db")
 	f.BoolVar(&flags.again, "again", false, "append a record even if the transaction is void already, for a view that has missed the first one")
+	f.BoolVar(&flags.keepLater, "keep-later", false, "continue although later transactions have one of the same locks, and may depend on this one")
 	f.BoolVar(&flags.yes, "yes", false, "don't ask; needed without a terminal")
 	fromVariables(cmd, "db")
 	return cmd
@@ -80,6 +88,15 @@ type voidJSON struct {
 	Kind   string    `json:"kind"`
 	Reason string    `json:"reason"`
 	Record *waltz.ID `json:"record"` // null: it is not void
+
+	Later      []laterJSON `json:"later"` // the first ones
+	LaterCount int         `json:"later_count"`
+}
+
+// laterJSON is a later transaction with one of the same locks.
+type laterJSON struct {
+	recordJSON
+	Kind string `json:"kind"`
 }
 
 func (flags *logVoidFlags) check(cmd *invocation) error {
@@ -116,7 +133,10 @@ func (flags *logVoidFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		failure := flags.declare(ctx, cmd, c, all)
 		out := voidResult{Transactions: []voidJSON{}}
 		for _, v := range all {
-			one := voidJSON{Partition: v.Partition, recordJSON: toJSON(v.Committed), Kind: v.Kind, Reason: v.Reason}
+			one := voidJSON{Partition: v.Partition, recordJSON: toJSON(v.Committed), Kind: v.Kind, Reason: v.Reason, Later: []laterJSON{}, LaterCount: v.LaterCount}
+			for _, l := range v.Later {
+				one.Later = append(one.Later, laterJSON{toJSON(l.Committed), l.Kind})
+			}
 			if v.Record != waltz.None {
 				one.Record = &v.Record
 			}
@@ -135,7 +155,7 @@ func (flags *logVoidFlags) plan(ctx context.Context, cmd *invocation, c *waltz.C
 		if err != nil {
 			return nil, err
 		}
-		_, stop := statusLine(ctx, cmd.stderr, "looking whether it is void already")
+		_, stop := statusLine(ctx, cmd.stderr, "reading the later transactions")
 		defer stop()
 		return viewedit.PlanVoid(ctx, c, p, waltz.ID(flags.id), strings.ToValidUTF8(flags.reason, "\uFFFD"))
 	}
@@ -165,7 +185,14 @@ func (flags *logVoidFlags) declare(ctx context.Context, cmd *invocation, c *walt
 		if open(v) {
 			fmt.Fprintf(cmd.stderr, "transaction %d:%d, of the kind %q, committed at %s, with the key %q:\n  %s\n  reason: %q\n",
 				v.Partition, v.ID, v.Kind, v.Time.Format(time.RFC3339), v.Key, previewUpTo(v.Committed, historyPreviewMax), v.Reason)
+			printLater(cmd.stderr, v)
 		}
+	}
+
+	if i := slices.IndexFunc(all, func(v viewedit.Voiding) bool { return v.LaterCount > 0 }); i >= 0 && !flags.keepLater {
+		return fmt.Errorf("nothing was declared void: later transactions have a lock of transaction %d:%d, so a rebuild may fail at them: "+
+			"commit an event that compensates it, or declare those void first, the last one first; if they are right without it, add --keep-later",
+			all[i].Partition, all[i].ID)
 	}
 	confirmed := flags.yes || !cmd.wantsJSON() && prompt.Yes(ctx, cmd.stdin, cmd.stderr, "This can't be undone. If it never happened, for any reader, type yes: ")
 	if !confirmed {
@@ -191,6 +218,19 @@ func (flags *logVoidFlags) declare(ctx context.Context, cmd *invocation, c *walt
 	}
 	warnf(cmd, "start each view again that has stopped before it; waltz status then names those that need a rebuild: see %s", runbook.DeadLetters.URL())
 	return nil
+}
+
+// printLater lists the transactions that may depend on one.
+func printLater(to io.Writer, v viewedit.Voiding) {
+	if v.LaterCount > 0 {
+		fmt.Fprintf(to, "  %s with one of its locks:\n", plural.Count(v.LaterCount, "later transaction"))
+	}
+	for _, l := range v.Later {
+		fmt.Fprintf(to, "    %d:%d, of the kind %q: %s\n", l.Partition, l.ID, l.Kind, previewUpTo(l.Committed, historyPreviewMax))
+	}
+	if more := v.LaterCount - len(v.Later); more > 0 {
+		fmt.Fprintf(to, "    and %d more\n", more)
+	}
 }
 
 func (out voidResult) print(to io.Writer) error {

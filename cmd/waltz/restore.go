@@ -60,6 +60,9 @@ the two differ, the command says what each loses. The default is complete.
 --until with a time cuts by the times of the transactions. If a server's clock was wrong,
 --clock backup cuts at the backup's last recovery point up to that time.
 
+If a void record of the backup lies after the cut, and its transaction does not, the
+command appends that record again. To find those, it reads all that follows the cut.
+
 --adopt copies only what is not in the backup's packs, so it is quick for a log of any
 size. The new log reads the rest from the backup, so keep that until waltz cluster
 retention or waltz dev succeeds with --drop-earlier. Neither the command nor the new log

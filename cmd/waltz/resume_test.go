@@ -12,11 +12,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/personal"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/ops/resume"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/poll"
 	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
@@ -60,6 +62,24 @@ func TestResumeReleasesARestoredLogOnlyAfterItsConfirmation(t *testing.T) {
 	f.log.says(t, f.db, 0, "reaction", "resume", "--reaction", "feed")
 	f.next("again")
 	require.Equal(t, "nothing is held\n", f.log.says(t, f.db, 0, "resume", "--yes"))
+}
+
+func TestResumeAcceptsTheDatabaseOfAViewWithHandlers(t *testing.T) {
+	t.Parallel()
+	p, log := restoredWithOpenTask(t)
+	ofView, ofService := sqliteFile(t), sqliteFile(t)
+	require.NoError(t, sqldb.Exec(t.Context(), ofView, "CREATE TABLE other (id int)"))
+	require.Contains(t, log.says(t, ofView, 1, "resume", "--yes"), "no tables of a service or of a view")
+	v, err := onSQLite(t, ofView, applier.FromClient(log.Client), applier.Options{Name: "notes"}, nil)
+	require.NoError(t, err)
+	require.NoError(t, v.Close())
+	s, _ := p.start(log, ofService, service.Options{})
+	require.NoError(t, s.CatchUp(t.Context()))
+
+	require.Contains(t, log.says(t, ofView, 0, "resume", "--yes"), "run resume with the database of each: pay")
+
+	require.Contains(t, log.says(t, ofService, 0, "resume", "--yes"), "done: release the reactions of pay")
+	p.awaitCalls(2)
 }
 
 func TestResumeReleasesNothingAfterARefusalOfTheKeys(t *testing.T) {

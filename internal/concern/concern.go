@@ -5,6 +5,7 @@ package concern
 import (
 	"cmp"
 	"context"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,37 @@ func TakesLocks(c *waltz.Committed) bool {
 		harmless += 2
 	}
 	return len(locks) > harmless
+}
+
+// httpRoute matches the key of an HTTP request, after the name of its service.
+var httpRoute = regexp.MustCompile(`^[A-Z]+ `)
+
+// Locks returns the hashes of the locks that a transaction may share with others, without those that Waltz has added
+// for its request and for the signature of one of some services. Only their order tells them apart: the application's
+// locks come first. In doubt, it returns too many.
+func Locks(c *waltz.Committed, services []string) []uint64 {
+	if !TakesLocks(c) {
+		return nil
+	}
+	locks := c.LockHashes()
+	if i := slices.Index(locks, waltz.LockName(txn.FingerprintLock).ID(0).Hash()); i >= 0 {
+		return locks[:i]
+	}
+
+	for _, name := range services {
+		end := slices.Index(locks, waltz.LockName(txn.ServiceLock).Text(name).Hash())
+		if end < 0 {
+			continue
+		}
+		if route, isRequest := strings.CutPrefix(c.Key, name+" "); isRequest {
+			end-- // the lock of its body
+			if httpRoute.MatchString(route) {
+				end--
+			}
+		}
+		return locks[:max(end, 0)]
+	}
+	return locks
 }
 
 // SharesNothing reports whether a service has marked a transaction as changing nothing that others read.

@@ -72,10 +72,12 @@ func NewPlan(ctx context.Context, r Request) (*Plan, error) {
 		return p, err
 	}
 	p.cutAtLoss()
-	if !r.AcceptLoss {
-		return p, nil
+	if r.AcceptLoss {
+		if err := p.cutAtEarlierDamage(ctx); err != nil {
+			return p, err
+		}
 	}
-	if err := p.cutAtEarlierDamage(ctx); err != nil || !p.shortened {
+	if err := p.findVoids(ctx); err != nil || !p.shortened {
 		return p, err
 	}
 	return p, p.warnOfNeedlessLoss(ctx)

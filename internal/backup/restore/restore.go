@@ -7,7 +7,8 @@
 //     cluster's identity and a new session number. No cluster can be created while that key exists.
 //  2. Open. All replicas promise the session. An earlier attempt that still runs can't write any more.
 //     If the log starts above 0, they get that start and the session map below it.
-//  3. Copy. The replicas get the records that they lack, byte for byte.
+//  3. Copy. The replicas get the records that they lack, byte for byte. Then they get the void records that
+//     the cut has parted from their transactions, with new IDs.
 //  4. Install. Only when all partitions are whole, the replicas install the session.
 //  5. Record. It writes members, storages, names of kinds, ancestors and the retention, and marks the
 //     key as complete.
@@ -34,6 +35,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
@@ -79,6 +81,8 @@ type Options struct {
 
 	archives []Archive // that a plan has opened, the oldest first; the last one is the backup itself
 	moved    bool      // see [Plan.MoveFrom]
+
+	voids []record.Record // that a plan has found after the cut, without their positions
 }
 
 // Result describes a restored log.
@@ -111,6 +115,7 @@ type attempt struct {
 	claim      claim
 	version    metadata.Version // of the claim
 	partitions []*partition
+	cuts       []txn.ID // the last transaction that each partition has of the backup
 	retention  metadata.Retention
 	bytes      int64
 }
@@ -202,6 +207,12 @@ func (a *attempt) fillStorages(ctx context.Context) (err error) {
 	if err := a.copyAll(ctx); err != nil {
 		return err
 	}
+	for _, p := range a.partitions {
+		a.cuts = append(a.cuts, p.last)
+	}
+	if err := a.appendVoids(ctx); err != nil {
+		return err
+	}
 	return a.each(ctx, func(ctx context.Context, p *partition) error { return p.install(ctx) })
 }
 
@@ -216,10 +227,7 @@ func (a *attempt) record(ctx context.Context) error {
 	if err := a.saveRetention(ctx); err != nil {
 		return fmt.Errorf("record the retention: %w", err)
 	}
-	from := metadata.Ancestor{Key: a.Backup.ClusterKey, Backup: a.Address, Moved: a.moved, RestoredAt: time.Now().UTC().Truncate(time.Microsecond)}
-	for _, p := range a.partitions {
-		from.Cuts = append(from.Cuts, p.last)
-	}
+	from := metadata.Ancestor{Key: a.Backup.ClusterKey, Cuts: a.cuts, Backup: a.Address, Moved: a.moved, RestoredAt: time.Now().UTC().Truncate(time.Microsecond)}
 	if err := metadata.SaveAncestors(ctx, a.Metadata, metadata.Descend(a.Backup.Ancestors, from)); err != nil {
 		return fmt.Errorf("record the ancestors: %w", err)
 	}

@@ -73,13 +73,17 @@ func unverified(ctx context.Context, db viewdb.DB, e verdicts.Entry) string {
 	if err != nil {
 		return fmt.Sprintf("It may have been migrated after its last verification: %v.", err)
 	}
-	if now == *e.Migrations {
+	if now == *e.Migrations && e.EarlierRelease == 0 {
 		return ""
 	}
 
 	then := *e.Migrations
 	text := "It was migrated, and is not verified since. Its last verification was at %s, with migration %d, "
 	switch {
+	case now == then:
+		then.Version = e.EarlierRelease
+		text = "An earlier release has started, and it is not verified since. Its last verification was at %s. " +
+			"That release has only the migrations up to %d, so it may have left rows unwritten, because the database has migration %d."
 	case now.Rows == then.Rows && now.LastID == then.LastID: // the table is unchanged
 		text = "Its last verification, at %s, was by a release that has only the migrations up to %d, but the database has migration %d."
 	case now.Version == then.Version:

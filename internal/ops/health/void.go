@@ -96,7 +96,8 @@ func (v *View) addAppliedVoids(all []viewstate.UnsettledVoid) {
 	case v.kind == "service":
 		text += "Deploy a higher Version, and a higher Fence, which keeps the old instances from deciding. This lists the void transactions:"
 	default:
-		text += "Stop its instances, and rebuild it in a new schema or database. This lists the void transactions:"
+		text += "It refuses decisions in that partition. Stop its instances, and rebuild it in a new schema or database. " +
+			"Or repair its rows, and record a verification that passes. This lists the void transactions:"
 	}
 	v.addWith(runbook.DeadLetters, Bad, text, command)
 }

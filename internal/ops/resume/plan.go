@@ -31,6 +31,7 @@ type Plan struct {
 
 	toPause        []reaction.Lane // of Timers
 	timersOfOthers []string        // those of Timers whose services this call does not check
+	elsewhere      []string        // the services that can be held, if the database has only views with handlers
 }
 
 // What can be held, in the order of the steps.

@@ -122,6 +122,10 @@ func (c *Command) Run(ctx context.Context) error {
 	if len(result.StillHeld) > 0 {
 		return errors.New("something stays held: remove its cause, and run resume again")
 	}
+	if len(plan.elsewhere) > 0 {
+		c.printf("nothing is held here, but these services may be, so run resume with the database of each: %s\n", strings.Join(plan.elsewhere, ", "))
+		return nil
+	}
 	if c.KeepTimersPaused {
 		c.printf("only timers may still be held: when you have done this for every service, run resume for each without --keep-timers-paused\n")
 		return nil

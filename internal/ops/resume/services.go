@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/tasks"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/text/runbook"
@@ -55,7 +56,25 @@ func (s *surveyor) addServices(ctx context.Context) error {
 		return fmt.Errorf("the database has no tables of the service %s: check --db or WALTZ_DB, or start the service first", s.Service)
 	}
 	if len(s.checked) == 0 && len(s.catalog.Services) > 0 {
-		return errors.New("the database has no tables of a service: check --db or WALTZ_DB, or start the service first")
+		return viewdb.With(s.DB, func(db viewdb.DB) error { return s.addServicesElsewhere(limited, db) })
+	}
+	return nil
+}
+
+// addServicesElsewhere accepts a database that has a view with handlers, but no service. Such a view holds nothing.
+func (s *surveyor) addServicesElsewhere(ctx context.Context, db viewdb.DB) error {
+	hasView, err := db.State().HasViewWithHandlers(ctx)
+	if err != nil {
+		return err
+	}
+	if !hasView {
+		return errors.New("the database has no tables of a service or of a view with handlers: check --db or WALTZ_DB, or start the program first")
+	}
+
+	for _, b := range s.catalog.Others("") {
+		if len(b.Reactions) > 0 || b.HasPersonalData() {
+			s.elsewhere = xslices.AppendNew(s.elsewhere, b.Service)
+		}
 	}
 	return nil
 }

@@ -166,7 +166,8 @@ func NoLetter(ctx context.Context, db LetterStore, r driver.Row, id waltz.ID) er
 	case err != nil:
 		return err
 	case found && l.Code == viewstate.CodeVoidApplied:
-		return fmt.Errorf("transaction %d of partition %d is void, but view %s has applied it: rebuild the view, or repair its rows by hand, and then add --repaired", id, r.Partition, r.Name)
+		return fmt.Errorf("transaction %d of partition %d is void, but view %s has applied it: rebuild the view, or repair its rows by hand and verify it; "+
+			"for a service, a sink or a view that can't be verified, then add --repaired", id, r.Partition, r.Name)
 	case found && l.State == applier.LetterDiscarded:
 		return fmt.Errorf("letter %d of view %s, partition %d, was discarded by %s (%s): this can't be undone", id, r.Name, r.Partition, l.ChangedBy, l.Reason)
 	case found && l.Code == driver.CodeHole:

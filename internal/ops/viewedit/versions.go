@@ -101,26 +101,29 @@ func refuseInUse(ctx context.Context, db viewdb.DB, s heartbeat.Subject, idle ti
 
 // refuseHosted returns an error for a service or a sink, which has more state than a view.
 func refuseHosted(ctx context.Context, db viewdb.DB, name string) error {
-	services, err := db.ServiceVersions(ctx)
-	if err != nil {
+	host, err := hostOf(ctx, db, name)
+	if err != nil || host == "" {
 		return err
 	}
+	return fmt.Errorf("it is a %[1]s: use waltz %[1]s drop", host)
+}
+
+// hostOf returns "service" or "sink", or "" for a view with handlers.
+func hostOf(ctx context.Context, db viewdb.DB, name string) (host string, _ error) {
+	services, err := db.ServiceVersions(ctx)
+	if err != nil {
+		return "", err
+	}
 	if _, is := services[name]; is {
-		return errors.New("it is a service: use waltz service drop")
+		return "service", nil
 	}
 
 	hasSinks, err := db.Catalog().Exists(ctx, viewstate.SinksTable)
 	if err != nil || !hasSinks {
-		return err
+		return "", err
 	}
-	isSink := false
-	if err := db.State().EachSinkVersion(ctx, name, func(viewstate.SinkVersion) { isSink = true }); err != nil {
-		return err
-	}
-	if isSink {
-		return errors.New("it is a sink: use waltz sink drop")
-	}
-	return nil
+	err = db.State().EachSinkVersion(ctx, name, func(viewstate.SinkVersion) { host = "sink" })
+	return host, err
 }
 
 func refuseRunning(ctx context.Context, db viewdb.DB, s heartbeat.Subject, idle time.Duration) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
@@ -25,6 +26,11 @@ type Voiding struct {
 	Kind   string // its name, or else its header
 	Reason string
 	Record waltz.ID // that has declared it void, or [waltz.None]
+
+	// Later has the first later transactions with one of its locks, and LaterCount counts all.
+	// They may depend on it. Neither is set if it is void already.
+	Later      []Later
+	LaterCount int
 }
 
 // errOwnRecord means that a transaction is not the application's.
@@ -37,7 +43,7 @@ func PlanVoid(ctx context.Context, log *waltz.Client, p waltz.Partition, id walt
 		return nil, err
 	}
 	all := []Voiding{v}
-	return all, findRecords(ctx, log, all)
+	return all, search(ctx, log, all)
 }
 
 // PlanVoidDiscards is like [PlanVoid], for the transactions that were discarded in some rows of a view. It also describes
@@ -79,7 +85,7 @@ func PlanVoidDiscards(ctx context.Context, log *waltz.Client, db *servicedb.Lett
 			all = append(all, v)
 		}
 	}
-	return all, leftOut, findRecords(ctx, log, all)
+	return all, leftOut, search(ctx, log, all)
 }
 
 // readDiscards returns the discards of a row that are not void. The view has never had a handler for the foreign ones.
@@ -132,9 +138,10 @@ func readVoiding(ctx context.Context, log *waltz.Client, p waltz.Partition, id w
 	return v, nil
 }
 
-// findRecords sets Record where there is one. all must be in ascending order.
-func findRecords(ctx context.Context, log *waltz.Client, all []Voiding) (err error) {
+// search sets Record where there is one, and otherwise Later. all must be in ascending order.
+func search(ctx context.Context, log *waltz.Client, all []Voiding) (err error) {
 	var records void.Set
+	var open []*Voiding // of one partition
 	for i := range all {
 		v := &all[i]
 		if i == 0 || all[i-1].Partition != v.Partition {
@@ -144,6 +151,15 @@ func findRecords(ctx context.Context, log *waltz.Client, all []Voiding) (err err
 		}
 		if r, found := records.Find(&v.Committed); found {
 			v.Record = r.At
+		} else {
+			open = append(open, v)
+		}
+
+		if last := i+1 == len(all) || all[i+1].Partition != v.Partition; last && len(open) > 0 {
+			if err := findLater(ctx, log, open, records); err != nil {
+				return fmt.Errorf("look for later transactions with the same locks: %w", err)
+			}
+			open = nil
 		}
 	}
 	return nil
@@ -162,8 +178,45 @@ func (v *Voiding) Append(ctx context.Context, log *waltz.Client, by string) erro
 	return nil
 }
 
-// Repaired ends the alarm of a view that had applied a void transaction. r has the version that is stored at the address.
-func Repaired(ctx context.Context, address string, r driver.Ref, id waltz.ID, reason, by string) error {
+// refuseVerifiable returns an error for a view with handlers, unless the log lacks transactions that its replay needs.
+func refuseVerifiable(ctx context.Context, log *waltz.Client, db viewdb.DB, r driver.Ref) error {
+	host, err := hostOf(ctx, db, r.Name)
+	if err != nil || host != "" {
+		return err
+	}
+
+	remedy := fmt.Sprintf("verify view %s with the function Verify of its database's package, which ends the alarm if the rows are right", r.Name)
+	if log == nil {
+		return fmt.Errorf("--repaired is only for a view that can't be verified: %s; if the log has lost or discarded transactions, add --log", remedy)
+	}
+
+	marks, err := db.State().Marks(ctx, viewstate.View{Name: r.Name, Version: r.Version})
+	if err != nil {
+		return err
+	}
+	retention, err := log.Retention(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range marks {
+		if m.LogID != log.LogID() {
+			return fmt.Errorf("view %s was made from log %q, but --log names log %q: correct --log, or start the view if its log was restored", r.Name, m.LogID, log.LogID())
+		}
+		bounds, err := log.Bounds(ctx, m.Partition)
+		if err != nil || bounds.First > 0 || len(retention.Holes.Within(hole.Of(m.Partition, 0, m.HighWaterMark))) > 0 {
+			return err
+		}
+	}
+	return fmt.Errorf("--repaired is only for a view that can't be verified, but the log has all its transactions: %s", remedy)
+}
+
+// Repaired ends the alarm of a service or sink that had applied a void transaction, or of a view that can't be
+// verified. Only the latter needs the log. r has the version that is stored at the address.
+func Repaired(ctx context.Context, log *waltz.Client, address string, r driver.Ref, id waltz.ID, reason, by string) error {
+	if err := viewdb.With(address, func(db viewdb.DB) error { return refuseVerifiable(ctx, log, db, r) }); err != nil {
+		return err
+	}
+
 	return withLetters(ctx, address, func(db driver.Letters) error {
 		rows, err := db.Rows(ctx, r.Name)
 		if err != nil {

@@ -41,9 +41,10 @@ const (
 
 	// beginOfChanged begins a query for the locked relations whose rows the snapshot can't see. A condition on the name
 	// newest of a new column follows, which says whether that column was read, and then endOfChanged. A column that
-	// has taken the name of another counts in any case.
+	// has taken the name of another counts in any case, and so does a table that has become a partition.
 	beginOfChanged = `SELECT relation::regclass::text AS name FROM ` + lockedTables + ` WHERE CASE WHEN ` + untouched + ` THEN false
 		ELSE (SELECT c.relfilenode = coalesce(pg_relation_filenode(c.oid), 0) AND NOT ` + redirected + `
+		AND (c.relispartition OR coalesce(pg_partition_root(c.oid), c.oid) = c.oid)
 		AND (pg_identify_object_as_address('pg_catalog.pg_class'::regclass, c.oid, 0)).object_names
 			= ARRAY[(SELECT nspname::text FROM pg_catalog.pg_namespace WHERE oid = c.relnamespace), c.relname::text]
 		AND NOT EXISTS (

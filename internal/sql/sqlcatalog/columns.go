@@ -97,6 +97,20 @@ func (c Catalog) Columns(ctx context.Context, schema, table string) ([]Column, e
 	return c.columns(ctx, mysqlColumns+`c.table_schema = DATABASE() AND c.table_name = ? ORDER BY c.ordinal_position`, table)
 }
 
+// SequenceColumns returns the columns of a table that the database numbers by itself, unless a statement sets them.
+// On SQLite, that is an alias of the rowid, which is the only primary key without an index.
+func (c Catalog) SequenceColumns(ctx context.Context, t TableName) ([]string, error) {
+	if c.dialect == sqldialect.SQLite {
+		return c.values(ctx, `SELECT name FROM pragma_table_info(?1) WHERE pk > 0 AND NOT EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk')`, t.Name)
+	}
+	return c.values(ctx, byDialect{
+		sqldialect.PostgreSQL: `SELECT a.attname::text FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
+			WHERE a.attrelid = to_regclass(quote_ident($1) || '.' || quote_ident($2)) AND (a.attidentity <> '' OR pg_get_expr(d.adbin, d.adrelid) LIKE '%nextval(%')`,
+		sqldialect.MySQL: `SELECT column_name FROM information_schema.columns
+			WHERE table_schema = ? AND table_name = ? AND (extra LIKE '%auto_increment%' OR column_default LIKE '%nextval(%')`,
+	}[c.dialect], t.Schema, t.Name)
+}
+
 func (c Catalog) columns(ctx context.Context, query string, args ...any) ([]Column, error) {
 	rows, err := c.strings(ctx, 11, query, args...)
 	var all []Column

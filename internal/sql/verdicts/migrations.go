@@ -2,8 +2,13 @@ package verdicts
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/json"
 	"fmt"
+	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -31,3 +36,36 @@ func (m Migrations) Current(ctx context.Context, c sqltable.Conn, d sqldialect.D
 	}
 	return m, nil
 }
+
+// NoteEarlierRelease sets [Entry.EarlierRelease] in the entries of all views that have seen a version table. It does
+// nothing if the user may not read them.
+func NoteEarlierRelease(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, table string, last int64) error {
+	readable, err := sqlcatalog.On(c, d).Readable(ctx, heartbeat.Table)
+	if err != nil || !readable {
+		return err
+	}
+	rows, err := sqltable.Strings(ctx, c, 2, "SELECT id, state FROM "+heartbeat.Table+" WHERE kind = '"+kind+"'")
+	if err != nil {
+		return err
+	}
+
+	update := d.Placeholders("UPDATE " + heartbeat.Table + " SET id = ?, state = ? WHERE id = ?")
+	for _, row := range rows {
+		var e Entry
+		if err := json.Unmarshal([]byte(row[1]), &e); err != nil {
+			return err
+		}
+		if e.Migrations == nil || !strings.EqualFold(withoutSchema(e.Migrations.Table), withoutSchema(table)) {
+			continue
+		}
+
+		e.EarlierRelease = last
+		state, _ := json.Marshal(e) // strings and numbers can't fail
+		if err := c.Exec(ctx, update, rand.Text(), string(state), row[0]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func withoutSchema(table string) string { return table[strings.LastIndex(table, ".")+1:] }

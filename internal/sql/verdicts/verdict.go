@@ -15,7 +15,7 @@
 //
 // # Concurrent verifications
 //
-// Rows are never updated. A verification reads them before it reads any table. At its end, it deletes only
+// A row that changes gets a new ID. A verification reads the rows before it reads any table. At its end, it deletes only
 // those of them that it has checked again. So a difference that was recorded meanwhile stays, without a lock or a clock.
 //
 // # Rebuilds
@@ -53,6 +53,8 @@ type Entry struct {
 	Omitted    []string         `json:"omitted,omitempty"` // the columns that the check has not compared
 	Migrations *Migrations      `json:"migrations,omitempty"`
 	Mark       viewstate.Number `json:"mark,omitempty"`
+	// EarlierRelease is the last migration of a release that has started since, although the database had later ones.
+	EarlierRelease int64 `json:"earlier_release,omitempty"`
 
 	At time.Time `json:"-"`
 	id string

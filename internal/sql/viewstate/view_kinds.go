@@ -152,6 +152,15 @@ func (s Store) HasViewKinds(ctx context.Context) (bool, error) {
 	return sqlcatalog.On(s.conn, s.dialect).Readable(ctx, ViewKindsTable)
 }
 
+// HasViewWithHandlers reports whether any view has stored a fact. It reports false if the table can't be used.
+func (s Store) HasViewWithHandlers(ctx context.Context) (bool, error) {
+	return ifReadable(ctx, sqlcatalog.On(s.conn, s.dialect), ViewKindsTable, func(ctx context.Context) (bool, error) {
+		var facts int64
+		err := s.each(ctx, ViewKindsTable, `SELECT count(*) FROM waltz_view_kinds`, nil, []any{&facts}, nil)
+		return facts > 0, err
+	})
+}
+
 // KindFacts returns what a view remembers. The table must exist.
 func (s Store) KindFacts(ctx context.Context, v View) (KindFacts, error) {
 	const query = `SELECT header, fact, detail FROM waltz_view_kinds WHERE name = ? AND version = ?`

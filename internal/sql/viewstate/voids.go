@@ -67,6 +67,29 @@ func (s Store) UnsettledVoids(ctx context.Context, v View) (all []UnsettledVoid,
 	return all, err
 }
 
+// EndAppliedVoids records that the tables no longer have some void transactions. It raises the epochs of their
+// partitions, so that running instances notice. Call it in a transaction.
+func (s Store) EndAppliedVoids(ctx context.Context, v View, all []UnsettledVoid) error {
+	const (
+		ofPartition = ` WHERE name = ? AND version = ? AND {partition} = ?`
+		raise       = `UPDATE waltz_high_water_marks SET epoch = epoch + 1` + ofPartition
+		settle      = `UPDATE waltz_dead_letters SET error_code = ?` + ofPartition + ` AND transaction_id = ? AND error_code = ?`
+	)
+	if err := s.LockMarks(ctx, v); err != nil {
+		return err
+	}
+
+	for _, u := range all {
+		if err := s.exec(ctx, MarksTable, raise, v.Name, v.Version, int64(u.Partition)); err != nil {
+			return err
+		}
+		if err := s.exec(ctx, LettersTable, settle, CodeVoid, v.Name, v.Version, int64(u.Partition), int64(u.ID), CodeVoidApplied); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // FirstAppliedVoid returns the first transaction with [CodeVoidApplied], or nil. It also returns nil if the user may
 // not read the letters, because readers of reports have never needed that privilege.
 func (s Store) FirstAppliedVoid(ctx context.Context, v View) (*UnsettledVoid, error) {

@@ -21,14 +21,14 @@ const appliedVoid = "which an operator has declared void since"
 
 // declareVoid voids a transaction that no status has named.
 func (d *drill) declareVoid(at position) {
-	d.mustRun(nil, d.waltz, "log", "void", "--log", d.log, "--partition", fmt.Sprint(at.Partition), "--id", fmt.Sprint(at.ID), "--reason", "drill", "--yes")
+	d.mustRun(nil, d.waltz, "log", "void", "--log", d.log, "--partition", fmt.Sprint(at.Partition), "--id", fmt.Sprint(at.ID), "--reason", "drill", "--yes", "--keep-later")
 	d.voids[at] = true
 }
 
 // voidAsPrinted runs the command that the status has printed for a stopped view.
 func (d *drill) voidAsPrinted(s *site) {
 	f := d.awaitProblem(s, "has stopped before transaction", "declare it void first")
-	d.mustRun(s, "sh", "-uc", f.Command+" --yes")
+	d.mustRun(s, "sh", "-uc", f.Command+" --yes --keep-later")
 	d.voids[d.positionIn(f)] = true
 }
 
@@ -151,7 +151,7 @@ func (d *drill) recordDiscards(own, other *site) {
 
 	// Earlier stories may have discarded events of a kind that only the other service handles. Those must still count.
 	d.callers.start()
-	d.mustRun(own, d.waltz, "log", "void", "--log", d.log, "--discards-of", "wallet", "--db", own.db, "--yes")
+	d.mustRun(own, d.waltz, "log", "void", "--log", d.log, "--discards-of", "wallet", "--db", own.db, "--yes", "--keep-later")
 	d.voids[at] = true
 	d.repairVoids()
 }

@@ -127,12 +127,10 @@ func TestAnAppliedVoidIsBadUntilARebuild(t *testing.T) {
 		require.Equal(t, []int{3}, rebuilt.amounts())
 		rebuilt.status().TurnsGreen()
 
-		// Without a rebuild, the operator repairs the rows, and says so.
+		// Without a rebuild, the operator repairs the rows, and must verify them.
 		s.exec(`DELETE FROM entries WHERE amount = 2`)
-		require.Contains(t, s.fails(discarding("books", wrong)), "add --repaired")
-		s.fails(discarding("books", last) + " --repaired")
-		s.succeeds(discarding("books", wrong) + " --repaired")
-		s.status().TurnsGreen()
+		require.Contains(t, s.fails(discarding("books", wrong)), "repair its rows by hand and verify it")
+		require.Contains(t, s.fails(discarding("books", wrong)+" --repaired"), "the function Verify")
 	})
 }
 

@@ -39,10 +39,9 @@ func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committe
 		return err
 	}
 
-	err = g.dry.Try(ctx, tried.Kind, c, buckets[0].value(0), g.applyAside)
+	err = g.dry.Try(ctx, tried.Kind, c, storable(c.Key, buckets), g.applyAside)
 	if err == nil && g.tables.HasProblems() && !tried.tablesChecked.Load() {
-		err = g.dry.Run(ctx, c, g.applyAside)
-		tried.tablesChecked.Store(g.dry.Interrupted(ctx, kind, err) == nil && !has[*tableuse.Error](err))
+		err = g.checkTables(ctx, tried, c)
 	}
 
 	if refusal, is := errors.AsType[*tableuse.Error](err); is {
@@ -57,6 +56,36 @@ func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committe
 		g.a.logger.Warn(dryrun.Refused, "kind", kind, "reason", why, "code", f.Code, "detail", f.Text)
 	}
 	return fmt.Errorf("%w: %s", txcontext.ErrUnfit, why)
+}
+
+// stored has all that the handlers of a transaction may store. Each field has limits of its own in an envelope.
+type stored struct {
+	Value any
+	Key   string
+	Next  []stored // that of the next handler
+}
+
+func storable(key string, buckets []bucket) stored {
+	s := stored{Value: buckets[0].value(0), Key: key, Next: []stored{}}
+	if len(buckets) > 1 {
+		s.Next = []stored{storable("", buckets[1:])}
+	}
+	return s
+}
+
+// checkTables makes one dry run of a kind, to see which tables its handlers use.
+func (g *guards) checkTables(ctx context.Context, k *triedKind, c waltz.Committed) error {
+	if err := k.Lock(ctx); err != nil {
+		return err
+	}
+	defer k.Unlock()
+	if k.tablesChecked.Load() {
+		return nil
+	}
+
+	err := g.dry.Run(ctx, c, g.applyAside)
+	k.tablesChecked.Store(g.dry.Interrupted(ctx, k.Name, err) == nil && !has[*tableuse.Error](err))
+	return err
 }
 
 func has[E error](err error) bool {

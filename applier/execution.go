@@ -85,7 +85,7 @@ func (e *execution) Admit(ctx context.Context, tx *waltz.Transaction) error {
 	e.decided.Kind = cmp.Or(e.g.a.handledKind(tx.Header), fmt.Sprint(tx.Header))
 	if e.queried != "" && len(e.decided.Locks) == 0 {
 		return fmt.Errorf("%w: the decision for the kind %q has read %s: call Read or Write of the Builder; if it may use a stale result, pass txcontext.Unguarded(ctx) to the query",
-			txcontext.ErrNoLock, e.decided.Kind, witness.Show(e.queried))
+			txcontext.ErrNoLock, e.decided.Kind, e.g.panel.Show(e.queried))
 	}
 
 	c := waltz.Committed{Partition: e.decided.Partition, Header: tx.Header, Key: tx.Key, Data: tx.Data, DataLen: len(tx.Data)}

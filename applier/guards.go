@@ -106,7 +106,9 @@ func (g *guards) isFirst(subject string) bool {
 func (g *guards) Name() string { return g.a.o.Name }
 
 // Handles implements [decision.Guard].
-func (g *guards) Handles(h waltz.Header) bool { return g.a.handledKind(h) != "" }
+func (g *guards) Handles(h waltz.Header) bool {
+	return g.a.handledKind(h) != "" || g.a.kinds.Latest().EverHandled(h)
+}
 
 // handledKind returns the name of a kind, or "" if no handler applies it.
 func (a *engine) handledKind(header waltz.Header) string {

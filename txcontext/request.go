@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -15,7 +17,7 @@ import (
 )
 
 // A transaction with a key takes two more locks for append. One says that it has a fingerprint, because those of
-// earlier releases have none. The other is the hash of the view's name and of the request.
+// earlier releases have none. The other is the hash of the view's name, the name of the request's type, and the request.
 var hasFingerprint = waltz.LockName(txn.FingerprintLock).ID(0)
 
 var errNoRequest = errors.New("Work.Key is set, but not Work.Request: set it to what the caller has asked for, so that another request with this key is refused")
@@ -32,13 +34,19 @@ func (w *run[S]) identify() error {
 	if err != nil {
 		return fmt.Errorf("write Work.Request as JSON: %w", err)
 	}
-	if err := shape.CheckLossless(reflect.TypeOf(w.work.Request)); err != nil {
+	t := reflect.TypeOf(w.work.Request)
+	_, generated := w.work.Request.(interface{ ProtoMessage() }) // its unexported fields have no data
+	if err := shape.CheckLossless(t); err != nil && !generated {
 		return fmt.Errorf("different values of Work.Request would seem the same: %w", err)
 	}
 
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	name, _, _ := strings.Cut(t.Name(), "[") // the arguments of a generic type have the paths of their packages
 	w.request = fingerprint.Of(body, w.work.Request)
 	w.request.Conceal(func(lock waltz.LockID) waltz.LockID {
-		return fingerprint.RequestLock.Text(fmt.Sprint(w.guard.Name(), " ", lock.ID))
+		return fingerprint.RequestLock.Text(w.guard.Name() + " " + name + " " + strconv.FormatUint(lock.ID, 10))
 	})
 	return nil
 }

@@ -15,7 +15,7 @@ type Guarded interface{ Guard() Guard }
 type Guard interface {
 	// Name returns the name of the view, which stands for the program.
 	Name() string
-	// Handles reports whether the view has a handler for a kind.
+	// Handles reports whether the view has, or has had, a handler for a kind.
 	Handles(h waltz.Header) bool
 	// IsVoid reports whether a transaction was declared void or discarded, in a snapshot with some epoch.
 	IsVoid(ctx context.Context, p waltz.Partition, epoch int64, id waltz.ID) (bool, error)

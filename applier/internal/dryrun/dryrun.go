@@ -72,8 +72,11 @@ func (t Tables) Try(ctx context.Context, k *Kind, c waltz.Committed, value any, 
 	}
 
 	err := t.Run(ctx, c, apply)
-	if t.Misfit(err) != "" { // a sum may be out of range only because the tables are behind
-		err = t.runAtEnd(ctx, c, apply)
+	if why := t.Misfit(err); why == outOfRange || why == missingValue { // the tables may be behind, or the ID too large
+		again := t.runAtEnd(ctx, c, apply)
+		if again == nil || t.Interrupted(ctx, k.Name, again) != nil {
+			err = again
+		}
 	}
 	if err == nil {
 		k.Fitted.Widen(value)

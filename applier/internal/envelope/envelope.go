@@ -64,6 +64,9 @@ func (e *Envelope) Widen(value any) {
 // depthMax limits the memory for nested values. What is deeper shares its limits.
 const depthMax = 8
 
+// cycleDepth ends the walk of a value that contains itself.
+const cycleDepth = 24
+
 type walker struct {
 	*Envelope
 	widen bool
@@ -145,7 +148,10 @@ func (w walker) structure(v reflect.Value, f *field, l *limits) bool {
 }
 
 func (w walker) part(v reflect.Value, f *field, n int) bool {
-	if w.depth++; w.depth > depthMax {
+	if w.depth++; w.depth > cycleDepth {
+		return true
+	}
+	if w.depth > depthMax {
 		return w.walk(v, f)
 	}
 	for w.widen && len(f.parts) <= n {

@@ -11,14 +11,11 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -45,53 +42,13 @@ type Tables struct {
 	served  atomic.Bool
 	raised  sync.Map // the subjects of its alarms
 
-	statements  sync.Map // a *statement for each of the first texts, which usually come again and again
+	statements  sync.Map // a *statement for each recent text
 	cachedBytes atomic.Int64
 
 	mu       sync.Mutex
 	facts    viewstate.KindFacts
 	unstored viewstate.KindFacts
 	changed  chan struct{} // readable if there are unstored facts
-}
-
-// statement has the tables of a text.
-type statement struct {
-	named, written []string
-	noted          atomic.Bool
-}
-
-const (
-	cachedBytesMax = 1 << 20
-	// lookedAtMax limits the part of a text that is searched for tables. What follows is usually a list of values.
-	lookedAtMax = 8 << 10
-)
-
-// target finds the tables that a statement writes, after their schemas.
-var target = regexp.MustCompile(`(?i)\b(?:into|update(?:\s+or\s+\w+)?|delete\s+from)(?:\s+(?:ignore|only))?\s+` +
-	"(?:[\"`]?[\\pL\\d_]+[\"`]?\\.)?[\"`]?([\\pL\\d_]+)")
-
-func (t *Tables) parse(text string) *statement {
-	if known, cached := t.statements.Load(text); cached {
-		return known.(*statement)
-	}
-
-	head := text[:min(len(text), lookedAtMax)]
-	s := &statement{}
-	for _, word := range sqllex.Words(head) {
-		if _, exists := t.isView[word]; exists && !slices.Contains(s.named, word) {
-			s.named = append(s.named, word)
-		}
-	}
-	for _, found := range target.FindAllStringSubmatch(head, -1) {
-		if table := strings.ToLower(found[1]); slices.Contains(s.named, table) {
-			s.written = append(s.written, table)
-		}
-	}
-
-	if len(text) <= lookedAtMax && t.cachedBytes.Add(int64(len(text))) <= cachedBytesMax {
-		t.statements.Store(text, s)
-	}
-	return s
 }
 
 // problem returns why a statement must not be executed.

@@ -146,7 +146,7 @@ func (p *Panel) Examine(ctx context.Context) {
 func (p *Panel) report(proofs []Proof) {
 	now := time.Now()
 	for _, proof := range proofs {
-		subject := Show(proof.Query)
+		subject := p.Show(proof.Query)
 		first, seen := p.seen[subject]
 		if p.InTest || seen && first != now && now.Sub(first) < confirmMax {
 			p.Report(subject, proof.Text)
@@ -186,6 +186,6 @@ func (p *Panel) ComparePartitions(d Decision) {
 		}
 		const text = "The lock %q guards nothing, because decisions in the partitions %d and %d have taken it with the same ID, after the same query %s. " +
 			"A lock works only within one partition: choose Work.Partition by the thing that it guards."
-		p.Report("lock "+string(lock.Name), fmt.Sprintf(text, lock.Name, other.partition, d.Partition, Show(d.Queries[i].Text)))
+		p.Report("lock "+string(lock.Name), fmt.Sprintf(text, lock.Name, other.partition, d.Partition, p.Show(d.Queries[i].Text)))
 	}
 }

@@ -13,12 +13,12 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -191,13 +191,22 @@ func (v *View) describe(d Decision, q Query, applied []waltz.Committed) string {
 	}
 	return fmt.Sprintf("A lock is missing. A decision for the kind %q in partition %d has read %s with locks named %q, and %s has changed the result "+
 		"without one of those locks in that partition. Let both take the same lock. If the decision may use a stale result, pass txcontext.Unguarded(ctx) to the query.",
-		d.Kind, d.Partition, Show(q.Text), locks, changer)
+		d.Kind, d.Partition, v.Show(q.Text), locks, changer)
 }
 
-// literal finds the strings and numbers in a text, which may be personal data.
-var literal = regexp.MustCompile(`'(?:[^']|'')*'|([^$\w])\d[\d.]*`)
-
 // Show returns a query for people, without its values.
-func Show(query string) string {
-	return fmt.Sprintf("%.300q", literal.ReplaceAllString(strings.Join(strings.Fields(query), " "), "${1}…"))
+func (v *View) Show(query string) string {
+	var text strings.Builder
+	end := 0
+	for _, t := range sqllex.Scan(v.Dialect, query) {
+		if t.Start > end && text.Len() > 0 {
+			text.WriteByte(' ')
+		}
+		end = t.End()
+		if t.Kind == sqllex.String || t.Kind == sqllex.Number {
+			t.Text = "…"
+		}
+		text.WriteString(t.Text)
+	}
+	return fmt.Sprintf("%.300q", text.String())
 }

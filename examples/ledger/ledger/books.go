@@ -12,6 +12,9 @@ type Accounts interface {
 	// Standing returns the state of an account, or the zero value if there is none.
 	Standing(ctx context.Context, a Account) (Standing, error)
 	// Parties returns the Standing of two accounts. Both are read together.
+	//
+	// A context locks only the parts of this result on which it depends: a credit does not lock the receiver's balance.
+	// So it reads with txcontext.Unguarded, and the ledger's tests check its locks by races.
 	Parties(ctx context.Context, from, to Account) (sender, receiver Standing, err error)
 }
 

@@ -16,7 +16,7 @@ func (l *Transfers[S]) Open(ctx context.Context, a Account, depositMinor int64, 
 		e.From, e.To, e.Postings = Bank(p), a, pair(Bank(p), a, depositMinor)
 	}
 	return l.runner.Run(ctx, l.work(p, "open:"+a.String(), a, func(ctx context.Context, b Accounts, tx *txcontext.Builder) error {
-		bank, s, err := b.Parties(ctx, Bank(p), a)
+		bank, s, err := b.Parties(txcontext.Unguarded(ctx), Bank(p), a)
 		switch {
 		case err != nil:
 			return err

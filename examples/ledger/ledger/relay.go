@@ -148,7 +148,7 @@ func (l *Ledger[S]) settle(ctx context.Context, c Crossing, view txcontext.View[
 func (l *Ledger[S]) credit(ctx context.Context, c *Crossing, view txcontext.View[S]) (refused bool, err error) {
 	there := l.PartitionOf(c.To)
 	res, err := l.runner.Run(ctx, l.context(there, "in:"+c.Origin.String(), func(ctx context.Context, b Books, tx *txcontext.Builder) error {
-		transit, s, err := b.Parties(ctx, Transit(there), c.To)
+		transit, s, err := b.Parties(txcontext.Unguarded(ctx), Transit(there), c.To)
 		if err != nil {
 			return err
 		}

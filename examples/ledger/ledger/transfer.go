@@ -109,7 +109,7 @@ func (l *Transfers[S]) transfer(o Order) txcontext.Work[S] {
 		if err := o.check(); err != nil {
 			return txcontext.Decline(err)
 		}
-		sender, other, err := b.Parties(ctx, o.From, e.Postings[1].Account)
+		sender, other, err := b.Parties(txcontext.Unguarded(ctx), o.From, e.Postings[1].Account)
 		if err != nil {
 			return err
 		}

@@ -110,7 +110,7 @@ func (p withContexts[Tx, S]) failOver(t *testing.T, pair *dbtest.Pair, openDB fu
 }
 
 func (p withContexts[Tx, S]) openCounters(t *testing.T, client *waltz.Client, address string) *applier.Applier[Tx, S] {
-	options := applier.Options{Name: "tickets", Internal: viewtuning.Options{RetryMax: 200 * time.Millisecond}}
+	options := applier.Options{Name: "tickets", SeededTables: []string{"counters"}, Internal: viewtuning.Options{RetryMax: 200 * time.Millisecond}}
 	view, err := p.open(t.Context(), client, address, options, applier.On(ticketDrawn, func(ctx context.Context, tx Tx, r waltz.Record[ticket]) error {
 		if err := p.exec(ctx, tx, "UPDATE counters SET n = n + 1 WHERE id = ?", r.Value.Counter); err != nil {
 			return err

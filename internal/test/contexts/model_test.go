@@ -113,8 +113,8 @@ func (d *drill) checkVoids(s *site) {
 	for _, e := range d.voidEvents() {
 		require.False(d.t, s.model.has(e), "%s still has the void event %+v", s.name, e)
 
-		_, body := call(d.t.Context(), http.MethodPost, s.instances[0].url+"/inquiry", e.entry)
-		require.JSONEq(d.t, fmt.Sprintf(`{"partition": %d, "id": %d}`, e.at.Partition, e.at.ID), string(body), "the key of a void event on %s", s.name)
+		status, _ := call(d.t.Context(), http.MethodPost, s.instances[0].url+"/inquiry", e.entry)
+		require.Equal(d.t, http.StatusGone, status, "the key of a void event on %s", s.name)
 	}
 }
 

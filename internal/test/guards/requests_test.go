@@ -55,6 +55,9 @@ func TestAKeyNamesOneRequest(t *testing.T) {
 		require.ErrorIs(t, err, txcontext.ErrKeyReused)
 		require.Equal(t, http.StatusUnprocessableEntity, statusOf(err))
 		require.False(t, res.AlreadyDone)
+		type refund charge
+		_, err = in.run(work{key: "k", request: refund(seven), execute: putting(fined, seven)})
+		require.ErrorIs(t, err, txcontext.ErrKeyReused)
 		require.Equal(t, first, in.noteOf(keyed("k", seven)))
 		require.EqualValues(t, 0, s.end())
 	})

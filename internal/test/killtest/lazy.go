@@ -18,7 +18,7 @@ func (d Database[Tx, S]) LazyContexts(t *testing.T) {
 	client := waltztest.New(t, 1).Client()
 	address, db := d.empty(t)
 	execute(t, db, "CREATE TABLE shelves (id int PRIMARY KEY, pieces int NOT NULL)", "INSERT INTO shelves VALUES (0, 100)")
-	view, err := d.Open(t.Context(), client, address, applier.Options{Name: "shop"}, applier.On(took, func(ctx context.Context, tx Tx, r waltz.Record[taken]) error {
+	view, err := d.Open(t.Context(), client, address, applier.Options{Name: "shop", SeededTables: []string{"shelves"}}, applier.On(took, func(ctx context.Context, tx Tx, r waltz.Record[taken]) error {
 		return d.Exec(ctx, tx, "UPDATE shelves SET pieces = pieces - ?", r.Value.Pieces)
 	}))
 	require.NoError(t, err)

@@ -34,7 +34,7 @@ func (d Database[Tx, S]) ContextsOnTheRealLog(t *testing.T) {
 	client := log.Client()
 	address, db := d.empty(t)
 	execute(t, db, "CREATE TABLE shelves (id int PRIMARY KEY, pieces int NOT NULL CHECK (pieces >= 0))", fmt.Sprintf("INSERT INTO shelves VALUES (0, %d), (1, %[1]d)", stock/2))
-	view, err := d.Open(t.Context(), client, address, applier.Options{Name: "shop"}, applier.On(took, func(ctx context.Context, tx Tx, r waltz.Record[taken]) error {
+	view, err := d.Open(t.Context(), client, address, applier.Options{Name: "shop", SeededTables: []string{"shelves"}}, applier.On(took, func(ctx context.Context, tx Tx, r waltz.Record[taken]) error {
 		return d.Exec(ctx, tx, "UPDATE shelves SET pieces = pieces - ? WHERE id = ?", r.Value.Pieces, r.Value.Shelf)
 	}))
 	require.NoError(t, err)

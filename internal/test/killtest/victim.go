@@ -67,7 +67,7 @@ func (d Database[Tx, S]) Main() {
 // Apply does a victim's work in this process: it applies the whole log.
 func (d Database[Tx, S]) Apply(ctx context.Context, v Victim) error {
 	o := applier.Options{
-		Name: "hits", BatchTransactionsMax: cmp.Or(v.BatchMax, 7),
+		Name: "hits", SeededTables: []string{"sums"}, BatchTransactionsMax: cmp.Or(v.BatchMax, 7),
 		Hooks:    applier.Hooks{Stage: v.hook()},
 		Internal: viewtuning.Options{RetryMin: time.Millisecond, RetryMax: 50 * time.Millisecond},
 	}

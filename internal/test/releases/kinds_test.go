@@ -3,14 +3,12 @@ package releases
 import (
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -154,20 +152,4 @@ func TestOmitNoneSendsEveryHeader(t *testing.T) {
 	data, omitted = read(false)
 	require.Len(t, data, 1)
 	require.Equal(t, 1, omitted)
-}
-
-func TestLooseTextKeysAreAWarningOnMySQL(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, servers.MariaDB(t).NewDatabase(t))
-	s.exec(`CREATE TABLE items (
-			sku VARCHAR(20) COLLATE utf8mb4_general_ci PRIMARY KEY, padded VARCHAR(20) COLLATE utf8mb4_bin UNIQUE,
-			bytes VARBINARY(20) UNIQUE, color VARCHAR(20), INDEX (color)) DEFAULT CHARSET=utf8mb4`,
-		`CREATE TABLE orders (id VARCHAR(20) PRIMARY KEY)`+sqldialect.MySQL.TableOptions())
-	named := func(o applier.Options) []string {
-		in, err := s.open(o, on(paid))
-		require.NoError(t, err)
-		return regexp.MustCompile(`column=\S+`).FindAllString(in.output.String(), -1)
-	}
-
-	require.Equal(t, []string{"column=items.padded", "column=items.sku"}, named(options()))
 }

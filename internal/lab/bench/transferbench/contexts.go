@@ -50,7 +50,7 @@ func (b *contextBank) connect(ctx context.Context, database string, o service.Op
 		return nil, err
 	}
 
-	options := applier.Options{Name: o.Name, Logger: o.Logger}
+	options := applier.Options{Name: o.Name, Logger: o.Logger, SeededTables: []string{"accounts", "transfers"}}
 	var app application
 	if postgres.IsURL(database) {
 		app, err = b.onPostgres(ctx, client, database, options, hooks)

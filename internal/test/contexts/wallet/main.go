@@ -76,7 +76,7 @@ func (d database[Tx, S]) run(ctx context.Context, c config) error {
 	}
 	defer func() { _ = client.Close() }()
 
-	options := applier.Options{Name: "wallet", Ignore: c.ignore, Migrate: applier.MigrateCheck}
+	options := applier.Options{Name: "wallet", Ignore: c.ignore, SeededTables: []string{"wallets"}, Migrate: applier.MigrateCheck}
 	options.BatchBytesMax = c.batchBytes
 	if c.scratch != "" {
 		result, err := d.verify(ctx, client, c.db, options, verify.Options{Scratch: c.scratch, Migrate: schema.Up}, d.handlers(c.release)...)

@@ -170,7 +170,7 @@ func TestTablesAreChecked(t *testing.T) {
 		require.NoError(t, err)
 	}
 	var out logged
-	d, err := open(t.Context(), addr, applier.Options{Logger: slog.New(slog.NewTextHandler(&out, nil))})
+	d, err := open(t.Context(), addr, applier.Options{Logger: slog.New(slog.NewTextHandler(&out, nil)), Internal: viewtuning.Options{Hosted: true}})
 	require.NoError(t, err)
 	require.NoError(t, d.Close())
 	require.Contains(t, out.String(), "table is not transactional")

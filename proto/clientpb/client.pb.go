@@ -8,7 +8,7 @@
 // client.
 //
 // Each call should have the header waltz-protocol-max: the highest version of the protocol that the
-// client speaks. This file describes version 5. Append refuses a client without the header, or with a
+// client speaks. This file describes version 5. Append refuses a
 // lower version.
 
 package clientpb

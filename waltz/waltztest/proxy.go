@@ -87,6 +87,18 @@ func (p *proxy) Retention(ctx context.Context, r *clientpb.RetentionRequest) (*c
 	return p.node.Retention(ctx, r)
 }
 
+func (p *proxy) Ancestors(ctx context.Context, r *clientpb.AncestorsRequest) (*clientpb.AncestorsResponse, error) {
+	return p.node.Ancestors(ctx, r)
+}
+
+func (p *proxy) ArchiveReport(ctx context.Context, r *clientpb.ArchiveReportRequest) (*clientpb.ArchiveReportResponse, error) {
+	return p.node.ArchiveReport(ctx, r)
+}
+
+func (p *proxy) ImportIndex(ctx context.Context, r *clientpb.ImportIndexRequest) (*clientpb.ImportIndexResponse, error) {
+	return p.node.ImportIndex(ctx, r)
+}
+
 func (p *proxy) Read(r *clientpb.ReadRequest, to grpc.ServerStreamingServer[clientpb.ReadResponse]) error {
 	from, err := p.node.Read(to.Context(), r)
 	if err != nil {

@@ -10,12 +10,21 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 )
 
 // locked is a database in which somebody else keeps the row of the mark locked.
-type locked struct{ *memory }
+type locked struct {
+	*memory
+	board *retry.Board // of its heartbeats
+}
 
-func (locked) Apply(context.Context, *driver.Step[*memoryTx]) error {
+func (l *locked) StartHeartbeat(o heartbeat.Options) func(error) {
+	l.board = o.Board
+	return func(error) {}
+}
+
+func (*locked) Apply(context.Context, *driver.Step[*memoryTx]) error {
 	time.Sleep(10 * time.Second) // as long as a statement waits
 	return driver.ErrLost
 }
@@ -23,10 +32,10 @@ func (locked) Apply(context.Context, *driver.Step[*memoryTx]) error {
 // Waiting for another instance is not trouble, unless it never ends.
 func TestLockedForTooLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, err := Open(t.Context(), severalWithPoison(8), locked{newMemory()}, Options{Name: "a"}, handlersOfWorld()...)
+		db := &locked{memory: newMemory()}
+		a, err := Open(t.Context(), severalWithPoison(8), db, Options{Name: "a"}, handlersOfWorld()...)
 		require.NoError(t, err)
-		var board retry.Board
-		ctx, cancel := context.WithCancel(retry.WithBoard(t.Context(), &board))
+		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- a.Run(ctx) }()
 		time.Sleep(45 * time.Second)
@@ -35,11 +44,11 @@ func TestLockedForTooLong(t *testing.T) {
 		require.Equal(t, StateRetrying, a.Status()[0].State)
 		require.Equal(t, "locked", a.Status()[0].Fault.Code)
 		time.Sleep(45 * time.Second)
-		require.Len(t, board.Failures(), 1)
-		require.Contains(t, board.Failures()[0].Error, "keeps the row of the mark locked")
+		require.Len(t, db.board.Failures(), 1)
+		require.Contains(t, db.board.Failures()[0].Error, "keeps the row of the mark locked")
 		cancel()
 		require.NoError(t, <-ended)
-		require.Empty(t, board.Failures())
+		require.Empty(t, db.board.Failures())
 		require.NoError(t, a.Close())
 	})
 }

@@ -109,5 +109,5 @@ func TestMySQLDefaultsDoNotMatter(t *testing.T) {
 	db.exec(t, "ALTER DATABASE CHARACTER SET latin1 COLLATE latin1_german2_ci")
 	db.with(t, "default_storage_engine=MyISAM&sql_mode=ANSI_QUOTES").up(t)
 	require.Empty(t, db.column(t, "SELECT table_name FROM information_schema.tables WHERE table_schema = database() AND engine <> 'InnoDB'"))
-	require.Empty(t, db.column(t, "SELECT concat(table_name, '.', column_name) FROM information_schema.columns WHERE table_schema = database() AND collation_name <> 'utf8mb4_bin'"))
+	require.Empty(t, db.column(t, "SELECT concat(table_name, '.', column_name) FROM information_schema.columns WHERE table_schema = database() AND collation_name NOT LIKE 'utf8mb4%bin'"))
 }

@@ -23,7 +23,7 @@ func TestConnectionCut(t *testing.T) {
 			t.Parallel()
 			db := newDatabase(t, d)
 			for i, moment := range []tcplink.Moment{tcplink.BeforeSent, tcplink.InFlight, tcplink.Answered} {
-				for j, text := range []string{"waltz_keys (", "INSERT INTO waltz_schema_version", "owner = "} {
+				for j, text := range []string{"waltz_keys (", "INSERT INTO waltz_migrations", "owner = "} {
 					if testrun.Size(i != j, false, false) {
 						continue
 					}

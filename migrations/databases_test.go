@@ -148,7 +148,7 @@ func (db *database) empty(t *testing.T) {
 // written.
 func (db *database) recorded(t *testing.T) []string {
 	t.Helper()
-	return db.column(t, "SELECT version_id FROM waltz_schema_version ORDER BY id")
+	return db.column(t, "SELECT version_id FROM waltz_migrations ORDER BY id")
 }
 
 // all returns the versions that are recorded if the schema was made at once.

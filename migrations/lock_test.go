@@ -55,7 +55,7 @@ func TestLockOfADeadInstanceRunsOut(t *testing.T) {
 		})
 		require.ErrorIs(t, err, dead)
 		require.Equal(t, []string{"dead"}, db.column(t, "SELECT owner FROM waltz_schema_lock"), "only its owner frees it")
-		require.Len(t, db.up(t), 5)
+		require.Len(t, db.up(t), 6)
 	})
 }
 
@@ -119,6 +119,6 @@ func TestOneAtATime(t *testing.T) {
 func TestPoolOfOne(t *testing.T) {
 	onAll(t, func(t *testing.T, db *database) {
 		db.SetMaxOpenConns(1)
-		require.Len(t, db.up(t), 5)
+		require.Len(t, db.up(t), 6)
 	})
 }

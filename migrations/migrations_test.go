@@ -12,6 +12,12 @@ import (
 	"github.com/waltz-log/waltz/migrations"
 )
 
+var waltzTables = []string{
+	"waltz_dead_letters", "waltz_heartbeats", "waltz_high_water_marks", "waltz_keys", "waltz_migrations", "waltz_programs", "waltz_reaction_errors",
+	"waltz_schema_lock", "waltz_service_copies", "waltz_service_kinds", "waltz_service_names", "waltz_service_records", "waltz_service_tables",
+	"waltz_sinks", "waltz_view_kinds",
+}
+
 func TestUpFromEmpty(t *testing.T) {
 	onAll(t, func(t *testing.T, db *database) {
 		m := db.migrator(t)
@@ -20,13 +26,14 @@ func TestUpFromEmpty(t *testing.T) {
 		require.True(t, pending)
 		var schema *migrations.SchemaError
 		require.ErrorAs(t, m.Check(t.Context()), &schema)
-		require.ErrorContains(t, schema, "version 0 of 5, pending: 00001_high_water_marks.sql, 00002_keys.sql, 00003_dead_letters.sql, 00004_open_letters.sql, 00005_stamp.sql")
+		require.ErrorContains(t, schema, "version 0 of 6")
+		require.ErrorContains(t, schema, "pending: 00001_high_water_marks.sql, 00002_keys.sql, 00003_dead_letters.sql, 00004_open_letters.sql, 00005_stamp.sql, 00006_all_tables.sql")
 		require.Empty(t, db.tables(t), "looking changes nothing")
 
 		done, err := m.Up(t.Context())
 		require.NoError(t, err)
-		require.Len(t, done, 5)
-		require.Equal(t, []string{"waltz_dead_letters", "waltz_high_water_marks", "waltz_keys", "waltz_schema_lock", "waltz_schema_version"}, db.tables(t))
+		require.Len(t, done, 6)
+		require.ElementsMatch(t, waltzTables, db.tables(t))
 		require.Equal(t, all(m), db.recorded(t))
 		require.NoError(t, m.Check(t.Context()))
 		status, err := m.Status(t.Context())
@@ -94,7 +101,7 @@ func TestPartialUpGoesOn(t *testing.T) {
 			require.ErrorContains(t, err, "00002_keys.sql failed, the ones before it are applied; the next attempt goes on from there")
 			require.Len(t, done, 1)
 			db.exec(t, "DROP TABLE waltz_keys")
-			require.Len(t, db.up(t), 4)
+			require.Len(t, db.up(t), 5)
 		})
 	}
 }
@@ -117,13 +124,13 @@ func TestBesideTheApplicationsOwn(t *testing.T) {
 				require.NoError(t, err)
 				require.Len(t, results, 2)
 				if !first {
-					require.Len(t, db.up(t), 5)
+					require.Len(t, db.up(t), 6)
 				}
 				require.NoError(t, db.migrator(t).Check(t.Context()))
 				_, err = app.DownTo(t.Context(), 0)
 				require.NoError(t, err)
 				require.NoError(t, db.migrator(t).Check(t.Context()))
-				require.Equal(t, []string{"goose_db_version", "waltz_dead_letters", "waltz_high_water_marks", "waltz_keys", "waltz_schema_lock", "waltz_schema_version"}, db.tables(t))
+				require.ElementsMatch(t, append([]string{"goose_db_version"}, waltzTables...), db.tables(t))
 			})
 		})
 	}
@@ -144,11 +151,11 @@ func appGoose(t *testing.T, db *database, files fs.FS) *goose.Provider {
 func TestNewerSchemaIsRefused(t *testing.T) {
 	onAll(t, func(t *testing.T, db *database) {
 		db.up(t)
-		db.exec(t, "INSERT INTO waltz_schema_version (version_id, is_applied) VALUES (7, true)")
+		db.exec(t, "INSERT INTO waltz_migrations (version_id, is_applied) VALUES (7, true)")
 		m := db.migrator(t)
 		_, err := m.Up(t.Context())
 		for _, err := range []error{m.Check(t.Context()), err} {
-			require.ErrorContains(t, err, "version 7, newer than the 5 that this program knows")
+			require.ErrorContains(t, err, "version 7, newer than the 6 that this program knows")
 		}
 		version, err := m.Version(t.Context())
 		require.NoError(t, err)

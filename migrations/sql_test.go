@@ -73,9 +73,9 @@ func TestExportRange(t *testing.T) {
 	files, err := m.SQL(2, 3, migrations.Plain)
 	require.NoError(t, err)
 	require.Len(t, files, 2)
-	for _, wrong := range [][2]int64{{0, 1}, {2, 1}, {1, 6}} {
+	for _, wrong := range [][2]int64{{0, 1}, {2, 1}, {1, 7}} {
 		_, err := m.SQL(wrong[0], wrong[1], migrations.Plain)
-		require.ErrorContains(t, err, "there are 1 to 5")
+		require.ErrorContains(t, err, "there are 1 to 6")
 	}
 	_, err = m.SQL(1, 0, "xml")
 	require.ErrorContains(t, err, "goose or plain")
@@ -89,14 +89,18 @@ func TestEveryFileFollowsTheRules(t *testing.T) {
 		require.NoError(t, err)
 		files, err := m.SQL(1, 0, migrations.Goose)
 		require.NoError(t, err)
-		require.Len(t, files, 5, d)
+		require.Len(t, files, 6, d)
+		created, dropped := 0, 0
 		for _, f := range files {
 			up, down, found := strings.Cut(f.SQL, "-- +goose Down")
 			require.True(t, found && strings.Contains(up, "-- +goose Up"), "%s %s", d, f.Name)
 			require.Contains(t, f.SQL, "transaction", "%s %s says whether it may share one", d, f.Name)
 			creates := strings.Count(up, "CREATE TABLE") - strings.Count(up, "EXISTS "+migrations.VersionTable)
-			require.Equal(t, 1, creates+strings.Count(up, "ALTER TABLE"), "%s %s: one DDL statement per file", d, f.Name)
-			require.Equal(t, creates, strings.Count(down, "DROP TABLE"))
+			changes := creates + strings.Count(up, "ALTER TABLE")
+			repeatable := strings.Count(up, "CREATE TABLE IF NOT EXISTS") - strings.Count(up, "EXISTS "+migrations.VersionTable)
+			require.True(t, changes == 1 || changes == repeatable, "%s %s: one DDL statement per file, unless all can be repeated", d, f.Name)
+			created += creates
+			dropped += strings.Count(down, "DROP TABLE")
 			if d == migrations.MySQL {
 				require.Contains(t, up, "NO TRANSACTION")
 			}
@@ -105,6 +109,7 @@ func TestEveryFileFollowsTheRules(t *testing.T) {
 				require.Contains(t, up, "ENGINE=InnoDB", "whatever the server's default is")
 			}
 		}
+		require.Equal(t, created, dropped, d)
 	}
 }
 

@@ -50,7 +50,7 @@ func (db *database) grants(t *testing.T, user string) []string {
 	return []string{
 		"GRANT USAGE ON SCHEMA public TO " + user,
 		"GRANT SELECT, INSERT, UPDATE, DELETE ON waltz_high_water_marks, waltz_keys, waltz_dead_letters TO " + user,
-		"GRANT SELECT ON waltz_schema_version TO " + user,
+		"GRANT SELECT ON waltz_migrations TO " + user,
 	}
 }
 
@@ -80,11 +80,11 @@ func TestUserWithoutDDL(t *testing.T) {
 			_, err := applier.migrator(t).Up(t.Context())
 			require.ErrorContains(t, err, "denied")
 			require.ErrorContains(t, err, "wait for waltz_schema_lock: create: ")
-			require.ErrorContains(t, err, "; pending: 00001_high_water_marks.sql, 00002_keys.sql, 00003_dead_letters.sql, 00004_open_letters.sql, 00005_stamp.sql")
+			require.ErrorContains(t, err, "; pending: 00001_high_water_marks.sql, 00002_keys.sql, 00003_dead_letters.sql, 00004_open_letters.sql, 00005_stamp.sql, 00006_all_tables.sql")
 			require.Empty(t, db.tables(t))
 			db.up(t)
 			if d == migrations.Postgres {
-				require.ErrorContains(t, applier.migrator(t).Check(t.Context()), "permission denied for table waltz_schema_version")
+				require.ErrorContains(t, applier.migrator(t).Check(t.Context()), "permission denied for table waltz_migrations")
 				db.exec(t, db.grants(t, "applier")...)
 			}
 			done, err := applier.migrator(t).Up(t.Context())
@@ -107,8 +107,8 @@ func TestHiddenTable(t *testing.T) {
 	db.newUser(t, "blind")
 	db.exec(t, "GRANT SELECT ON "+db.column(t, "SELECT database()")[0]+".waltz_keys TO blind")
 	err := db.as(t, "blind").migrator(t).Check(t.Context())
-	require.ErrorContains(t, err, "version 0 of 5")
-	require.ErrorContains(t, err, "SELECT on waltz_schema_version")
+	require.ErrorContains(t, err, "version 0 of 6")
+	require.ErrorContains(t, err, "waltz migrate grants")
 }
 
 // The user may execute only some of the migrations. Those are applied, and the others
@@ -117,7 +117,7 @@ func TestPartialUpGoesOnMySQL(t *testing.T) {
 	db := newDatabase(t, migrations.MySQL)
 	db.newUser(t, "half")
 	name := db.column(t, "SELECT database()")[0]
-	for _, table := range []string{"waltz_schema_lock", "waltz_schema_version", "waltz_high_water_marks"} {
+	for _, table := range []string{"waltz_schema_lock", "waltz_migrations", "waltz_high_water_marks"} {
 		db.exec(t, "GRANT CREATE, SELECT, INSERT, UPDATE ON "+name+"."+table+" TO half")
 	}
 	half := db.as(t, "half")
@@ -126,7 +126,7 @@ func TestPartialUpGoesOnMySQL(t *testing.T) {
 	require.ErrorContains(t, err, "CREATE command denied")
 	require.Len(t, done, 1)
 	db.exec(t, "GRANT ALL ON "+name+".* TO half")
-	require.Len(t, db.as(t, "half").up(t), 4) // rights are read when a connection opens
+	require.Len(t, db.as(t, "half").up(t), 5) // rights are read when a connection opens
 }
 
 // On PostgreSQL, search_path decides where the tables are.
@@ -136,11 +136,11 @@ func TestSchemas(t *testing.T) {
 	require.ErrorContains(t, absent.migrator(t).Check(t.Context()), "there is no schema for the tables")
 	db.exec(t, "CREATE SCHEMA app")
 	app := db.with(t, "search_path=app")
-	require.Len(t, app.up(t), 5)
+	require.Len(t, app.up(t), 6)
 	require.Empty(t, db.tables(t), "nothing in public")
 	require.Error(t, db.migrator(t).Check(t.Context()))
 	require.NoError(t, db.with(t, "search_path=app,public").migrator(t).Check(t.Context()))
-	require.Len(t, db.up(t), 5, "another one beside it")
+	require.Len(t, db.up(t), 6, "another one beside it")
 }
 
 // If another schema comes before the one with the tables, Up must not create new
@@ -152,7 +152,7 @@ func TestSchemaInFront(t *testing.T) {
 	m := db.migrator(t)
 	_, err := m.Up(t.Context())
 	for _, err := range []error{m.Check(t.Context()), err} {
-		require.ErrorContains(t, err, "waltz_schema_version is in schema public, but new tables would be created in waltz: connect with search_path=public")
+		require.ErrorContains(t, err, "waltz_migrations is in schema public, but new tables would be created in waltz: connect with search_path=public")
 	}
 	require.Empty(t, db.tables(t))
 	require.NoError(t, db.with(t, "search_path=public").migrator(t).Check(t.Context()))
@@ -177,6 +177,6 @@ func TestPoolerInTransactionMode(t *testing.T) {
 		n, _ := i.end(t)
 		sum += n
 	}
-	require.Equal(t, 5, sum)
+	require.Equal(t, 6, sum)
 	require.Equal(t, all(direct.migrator(t)), direct.recorded(t))
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/waltz-log/waltz/internal/base/peer"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/assign"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -273,6 +274,25 @@ func TestTwoServersWithOneName(t *testing.T) {
 	sessions := c.logs[0].Sessions()
 	require.ErrorIs(t, first.member.refresh(), metadata.ErrServerName)
 	require.Equal(t, sessions, c.logs[0].Sessions(), "they don't fight")
+}
+
+func TestAServerDoesNotJoinOneOfAnOldRelease(t *testing.T) {
+	c := startSeveral(t, 1)
+	old := c.meta.Session()
+	entry := metadata.ServerEntry{Server: metadata.Server{Name: "old", Address: "127.0.0.1:1"}, Protocol: 5, Release: "v0.8.0"}
+	_, err := metadata.AnnounceServerEntry(c.ctx, old, entry)
+	require.NoError(t, err)
+
+	s := c.start("a")
+
+	require.ErrorIs(t, s.member.refresh(), peer.ErrTooOld)
+	require.True(t, s.ownsNothing())
+	listed, err := metadata.ListServers(c.ctx, c.meta)
+	require.NoError(t, err)
+	require.Equal(t, []metadata.Server{entry.Server}, listed)
+
+	require.NoError(t, old.Close())
+	c.owners("a")
 }
 
 // The metadata was away for so long that it has forgotten all servers. When it is back, the first

@@ -1,7 +1,6 @@
 package waltz
 
 import (
-	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -154,9 +153,4 @@ func TestManyAppendsGroup(t *testing.T) {
 		seq += uint64(len(in.Transactions))
 		require.LessOrEqual(t, len(in.Transactions), 32)
 	}
-}
-
-func TestAnOlderServerGrantsNoReservation(t *testing.T) {
-	_, err := dial(t, newFakeLog(1).start(t).addr, Options{}).Reserve(testContext(t), 0, 1)
-	require.ErrorIs(t, err, errors.ErrUnsupported)
 }

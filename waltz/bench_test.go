@@ -15,6 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
@@ -30,7 +31,7 @@ type fast struct {
 }
 
 func (s *fast) Describe(context.Context, *clientpb.DescribeRequest) (*clientpb.DescribeResponse, error) {
-	return &clientpb.DescribeResponse{ClusterKey: "fast", Partitions: 1}, nil
+	return &clientpb.DescribeResponse{ClusterKey: "fast", Partitions: 1, Release: version.Own().Release}, nil
 }
 
 func (s *fast) Append(stream grpc.BidiStreamingServer[clientpb.AppendRequest, clientpb.AppendResponse]) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/peer"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
@@ -98,6 +99,18 @@ func TestDialMistakes(t *testing.T) {
 	_, err = Dial(short, "waltz://127.0.0.1:1", Options{})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.ErrorIs(t, err, ErrUnavailable)
+}
+
+func TestAClientRefusesAServerOfAnOldRelease(t *testing.T) {
+	f := newFakeLog(1).start(t)
+	f.set(func(f *fake) { f.release = "v0.8.0" })
+
+	_, err := Dial(testContext(t), "waltz://"+f.addr, Options{})
+
+	require.ErrorIs(t, err, peer.ErrTooOld)
+	require.ErrorContains(t, err, f.addr)
+	f.set(func(f *fake) { f.release = peer.Oldest })
+	dial(t, f.addr, Options{})
 }
 
 // logFunc gets each line of a log.

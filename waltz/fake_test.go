@@ -1,6 +1,7 @@
 package waltz
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"net"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
@@ -31,6 +33,7 @@ type fake struct {
 	srv  *grpc.Server
 
 	mu       sync.Mutex
+	release  string                                                       // for Describe; "": this one
 	owners   []string                                                     // for Describe
 	onAppend func(*clientpb.Transaction) *clientpb.Refused                // nil: sequence it
 	onGroup  func(*clientpb.AppendRequest, *clientpb.AppendResponse) bool // false: break the stream in place of answering
@@ -155,7 +158,7 @@ func (f *fake) Describe(context.Context, *clientpb.DescribeRequest) (*clientpb.D
 		committed = append(committed, f.log.mark(int32(p)))
 	}
 	return &clientpb.DescribeResponse{
-		Committed:  committed,
+		Committed: committed, Release: cmp.Or(f.release, version.Own().Release),
 		ClusterKey: f.log.key, ClusterName: "fake", Partitions: int32(len(f.log.parts)), Owners: f.owners,
 		Limits: &clientpb.Limits{DataBytesMax: 1 << 20, LocksMax: 64, GroupBytesMax: 2 << 20},
 	}, nil

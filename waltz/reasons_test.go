@@ -83,7 +83,7 @@ func TestMonitorKnowsEveryReason(t *testing.T) {
 	} {
 		require.EqualValues(t, clientpb.Reason_value["REASON_"+name], r, name)
 	}
-	require.Len(t, clientpb.Reason_name, int(monitor.Sealed)+1, "a new reason needs a new version of the protocol: see wire.Reason.For")
+	require.Len(t, clientpb.Reason_name, int(monitor.Sealed)+1, "a new reason needs a new version of the protocol")
 }
 
 func TestClientTellsItsVersion(t *testing.T) {

@@ -267,10 +267,10 @@ func (s *suite[Tx, S]) refused() error {
 	return err
 }
 
-// rebuild opens the view with a higher version and empty tables.
+// rebuild opens the view with a higher version and empty tables, which stand for tables of its own.
 func (s *suite[Tx, S]) rebuild() {
 	o := s.options()
-	o.Version = 2
+	o.Version, o.OwnTables = 2, true
 	s.exec("DELETE FROM entries")
 	s.exec("UPDATE accounts SET balance = 0")
 	s.open(o).start().reach()
@@ -398,6 +398,10 @@ func (s *suite[Tx, S]) versions() {
 	i.stop()
 	o := s.options()
 	o.Version = 2
+	_, err := applier.Open(s.Context(), s.log, s.connect(), o, s.handlers()...)
+	require.ErrorIs(s, err, applier.ErrSecondVersion)
+
+	o.OwnTables = true
 	seen := 0
 	next := s.open(o, applier.On(posted, func(context.Context, Tx, waltz.Record[posting]) error { seen++; return nil })).start()
 	next.wait(0, 4)

@@ -66,6 +66,7 @@ func (s *suite[Tx, S]) parentsComeLate() {
 	s.log = NewLog("log-1", 3)
 	s.chain(9)
 	o := s.options()
+	o.OwnTables = true // each version begins with empty tables
 	for name, clock := range map[string]func(waltz.Committed) time.Time{
 		"hours apart": func(c waltz.Committed) time.Time {
 			return noon.Add(time.Duration(3*int(c.ID)+int(c.Partition)) * time.Hour)

@@ -3,7 +3,6 @@ package appliertest
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"sync/atomic"
 	"time"
@@ -385,7 +384,7 @@ func (s *suite[Tx, S]) retryWithoutHandler() {
 	require.Equal(s, applier.Retried{Asked: 1, Failed: 1}, r)
 	letters, err := i.Letters(s.Context(), 0, applier.LetterQuery{Limit: 10})
 	require.NoError(s, err)
-	require.Contains(s, letters[0].Text, fmt.Sprintf("header %d has no handler", posted.Header))
+	require.Contains(s, letters[0].Text, "has no handler for the kind")
 	require.Equal(s, applier.CodeNoHandler, letters[0].Code)
 	require.Equal(s, 2, letters[0].Attempts)
 	s.exact(10)

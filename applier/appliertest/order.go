@@ -157,7 +157,7 @@ func (s *suite[Tx, S]) boundedBatches() {
 	o.BatchTransactionsMax = 100
 	o.BatchBytesMax = 20_000
 	s.post(0, 1050)
-	s.log.Append(0, waltz.Transaction{Header: posted.Header, Data: []byte(`{"Account":1,"Amount":1,"Pad":"` + strings.Repeat("x", 30_000) + `"}`)})
+	s.log.Append(0, waltz.Transaction{Header: posted.Header, Data: []byte(`{"Account":1,"Amount":1` + strings.Repeat(" ", 30_000) + `}`)})
 	s.post(0, 10)
 	db := &faulty[Tx, S]{Database: s.connect()}
 	i := s.openOn(db, o).start()
@@ -188,6 +188,10 @@ func (s *suite[Tx, S]) stopUnknown() {
 	s.log.Append(0, waltz.Transaction{Header: unhandled, Data: []byte("?")})
 	o := s.options()
 	o.UnknownHeaders = applier.StopUnknown
+	s.open(o).waitsBefore(5, "does not know the kind")
+	require.Equal(s, waltz.ID(4), s.mark(0))
+
+	o.Internal.Hosted = true // services and sinks stop instead
 	err := s.open(o).start().stopped()
 	var stopped *applier.TransactionError
 	require.ErrorAs(s, err, &stopped)

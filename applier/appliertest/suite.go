@@ -261,6 +261,18 @@ func (i *instance[Tx, S]) stopped() error {
 	return i.err
 }
 
+// waitsBefore runs the applier until partition 0 waits for another release.
+func (i *instance[Tx, S]) waitsBefore(id waltz.ID, reason string) {
+	i.s.Helper()
+	i.start()
+	i.s.eventually("the view waits", func() bool { return i.Status()[0].State == applier.StateWaiting })
+
+	text := i.Status()[0].Fault.Text
+	require.Contains(i.s, text, fmt.Sprintf("waits before transaction %d ", id))
+	require.Contains(i.s, text, reason)
+	i.stop()
+}
+
 // reach waits until the view shows everything in the log.
 func (i *instance[Tx, S]) reach() {
 	i.s.Helper()

@@ -125,7 +125,12 @@ func (s *suite[Tx, S]) undecodable() {
 	s.post(0, 3)
 	s.log.Append(0, waltz.Transaction{Header: posted.Header, Data: []byte("{broken")})
 	s.post(0, 3)
-	stopped := s.open(s.options()).start().stopped()
+	s.open(s.options()).waitsBefore(3, "can't decode it")
+	require.Equal(s, waltz.ID(2), s.mark(0))
+
+	hosted := s.options()
+	hosted.Internal.Hosted = true // services and sinks stop instead
+	stopped := s.open(hosted).start().stopped()
 	var te *applier.TransactionError
 	require.ErrorAs(s, stopped, &te)
 	require.Equal(s, waltz.ID(3), te.ID)

@@ -1,8 +1,10 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"log/slog"
 	"os"
 	"regexp"
 	"testing"
@@ -81,7 +83,7 @@ func clearDatabase(db *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	for _, query := range []string{"DROP TABLE " + tables, "DELETE FROM waltz_high_water_marks", "DELETE FROM waltz_keys", "DELETE FROM waltz_dead_letters"} {
+	for _, query := range []string{"DROP TABLE " + tables, "DELETE FROM waltz_high_water_marks", "DELETE FROM waltz_keys", "DELETE FROM waltz_dead_letters", "DELETE FROM waltz_view_kinds"} {
 		if _, err := db.Exec(query); err != nil {
 			return err
 		}
@@ -107,6 +109,7 @@ func open(ctx context.Context, url string, o applier.Options) (*database, error)
 	if err != nil {
 		return nil, err
 	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return a.database(ctx, o)
 }
 

@@ -337,7 +337,7 @@ func TestBehindAProxyThatSpoilsMultiStatementTexts(t *testing.T) {
 			require.NoError(t, err)
 			a.log = slog.New(slog.NewTextHandler(&said, nil))
 			require.NoError(t, s.d.Close())
-			s.d, err = a.database(t.Context(), applier.Options{})
+			s.d, err = a.database(t.Context(), applier.Options{Logger: slog.Default()})
 			require.NoError(t, err)
 
 			before := p.queries.Load()

@@ -11,8 +11,8 @@
 // A handler writes with [Tx]. A handler for single records should use [Tx.Queue],
 // which sends a statement and does not wait for the answer. If the statement fails,
 // the error comes with a later call, or after the handler has returned. The applier
-// then finds out which record has caused it. For code that calls [Tx.Exec], such as sqlc's,
-// set applier.Options.PipelineExec.
+// then finds out which record has caused it. [Tx.Exec], which code such as sqlc's calls,
+// is usually as fast: see applier.Options.NoPipeline.
 //
 // A handler for whole batches should write many rows with one statement, with
 // [Arrays] and unnest. Statements are prepared once for each text, so the text should

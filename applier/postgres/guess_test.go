@@ -57,17 +57,21 @@ func TestGuessedTagsCommitWhatTrueTagsCommit(t *testing.T) {
 	})
 }
 
-func TestExecDoesNotWaitEvenIfItsTagsVary(t *testing.T) {
+func TestAStatementWhoseTagsVaryMakesFewBatchesRunTwice(t *testing.T) {
 	b := newBench(t, migrated(t))
 	b.tags = new(guess.Memory)
 	b.exec("INSERT INTO t SELECT generate_series(1, 10), 0")
 
-	for batch := range 5 {
+	var twice []int
+	for batch := range 30 {
 		attempts, waited := 0, 0
 		require.NoError(t, b.step(b.mark(), func(ctx context.Context, tx *Tx) error {
 			attempts++
-			for i := range 50 {
+			for i := range 10 {
 				if _, err := tx.Exec(ctx, "UPDATE t SET n = n + 1 WHERE id <= $1", (batch+i)%10); err != nil {
+					return err
+				}
+				if _, err := tx.Exec(ctx, "UPDATE t SET n = n + 1 WHERE id = 1"); err != nil {
 					return err
 				}
 				if tx.h.s.pipe == nil {
@@ -76,10 +80,15 @@ func TestExecDoesNotWaitEvenIfItsTagsVary(t *testing.T) {
 			}
 			return nil
 		}))
-		require.Equal(t, 2, attempts)
-		require.Equal(t, max(0, 1-batch), waited, "only the first call has nothing to guess from")
+
+		require.LessOrEqual(t, attempts, 2)
+		require.Equal(t, max(0, 1-batch), waited, "a statement with a steady tag waits only in its first call")
+		if attempts == 2 {
+			twice = append(twice, batch)
+		}
 	}
-	require.EqualValues(t, 5*5*45, b.count("SELECT sum(n) FROM t"))
+	require.Equal(t, []int{0, 1, 3, 9}, twice)
+	require.EqualValues(t, 30*(45+10), b.count("SELECT sum(n) FROM t"))
 }
 
 func TestAWrongGuessLeadsIntoNoEndlessLoop(t *testing.T) {

@@ -29,7 +29,7 @@ func TestGuaranteesBehindPgBouncer(t *testing.T) {
 }
 
 // The same tests with an Exec that guesses its tags.
-func TestGuaranteesWithPipelineExec(t *testing.T) {
+func TestGuaranteesWithGuessedTags(t *testing.T) {
 	t.Run("direct", func(t *testing.T) { appliertest.Run(t, guessing(suite(readersMax, true, migrated))) })
 	t.Run("pooled", func(t *testing.T) {
 		testrun.Long(t)
@@ -113,7 +113,7 @@ func newEmpty(t *testing.T, address string) appliertest.Empty[*Tx, *Snapshot] {
 
 const clearDatabase = `DO $$ BEGIN
 	EXECUTE (SELECT 'DROP TABLE ' || string_agg(quote_ident(tablename), ', ') FROM pg_tables WHERE schemaname = 'public' AND tablename NOT LIKE 'waltz%');
-	TRUNCATE waltz_high_water_marks, waltz_keys, waltz_dead_letters RESTART IDENTITY;
+	TRUNCATE waltz_high_water_marks, waltz_keys, waltz_dead_letters, waltz_view_kinds RESTART IDENTITY;
 END $$`
 
 // numbered replaces ? by the form that PostgreSQL uses.

@@ -58,6 +58,6 @@ func clearDatabase(db *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	_, err = db.Exec(drop + "; DELETE FROM waltz_high_water_marks; DELETE FROM waltz_keys; DELETE FROM waltz_dead_letters")
+	_, err = db.Exec(drop + "; DELETE FROM waltz_high_water_marks; DELETE FROM waltz_keys; DELETE FROM waltz_dead_letters; DELETE FROM waltz_view_kinds")
 	return err
 }

@@ -68,13 +68,13 @@ func (b *bank) asUser(statements ...string) string {
 func TestARecordedDifferenceIsBadUntilAVerificationPasses(t *testing.T) {
 	onEachSystem(t, func(t *testing.T, b *bank) {
 		repair := b.damage()
-		require.Error(t, b.verify().Err())
-		require.NotContains(t, b.status(), anyDifference, "a plain verification only reads")
+		require.Error(t, b.record(verify.Options{NoRecord: true}).Err())
+		require.NotContains(t, b.status(), anyDifference, "it only reads")
 
 		require.Error(t, b.record(verify.Options{}).Err())
 		require.Contains(t, b.status(), wrongAccounts)
 		require.NoError(t, viewdb.With(b.address, func(db viewdb.DB) error {
-			stored, err := sqltable.Strings(t.Context(), sqltable.Standard(db.Pool), 1, "SELECT state FROM waltz_heartbeats")
+			stored, err := sqltable.Strings(t.Context(), sqltable.Standard(db.Pool), 1, "SELECT state FROM waltz_heartbeats WHERE kind <> 'view'")
 			require.Len(t, stored, 2)
 			require.NotContains(t, stored[0][0]+stored[1][0], "987654")
 			return err
@@ -84,6 +84,34 @@ func TestARecordedDifferenceIsBadUntilAVerificationPasses(t *testing.T) {
 		require.Contains(t, b.status(), wrongAccounts)
 		require.NoError(t, b.record(verify.Options{}).Err())
 		require.NotContains(t, b.status(), anyDifference)
+	})
+}
+
+func TestAPassEndsUnverifiedButNotLenient(t *testing.T) {
+	onEachSystem(t, func(t *testing.T, b *bank) {
+		repair := b.damage()
+		for _, fact := range []viewstate.Fact{viewstate.Unverified, viewstate.Lenient} {
+			b.exec("INSERT INTO waltz_view_kinds VALUES ('bank', 1, 0, '" + string(fact) + "', '')")
+		}
+		requireUnverified := func(want bool) {
+			t.Helper()
+			require.NoError(t, viewdb.With(b.address, func(db viewdb.DB) error {
+				facts, err := viewstate.On(sqltable.Standard(db.Pool), db.Dialect).OptionalKindFacts(t.Context(), viewstate.View{Name: "bank", Version: 1})
+				require.Equal(t, want, facts.Has(0, viewstate.Unverified))
+				require.True(t, facts.Has(0, viewstate.Lenient))
+				return err
+			}))
+		}
+
+		require.Error(t, b.record(verify.Options{}).Err())
+		requireUnverified(true)
+
+		b.exec(repair)
+		require.NoError(t, b.record(verify.Options{NoRecord: true}).Err())
+		requireUnverified(true)
+
+		require.NoError(t, b.record(verify.Options{}).Err())
+		requireUnverified(false)
 	})
 }
 
@@ -224,7 +252,7 @@ func TestAUserWithoutTheGrantHasAStatusAndCantRecord(t *testing.T) {
 		b.damage()
 		b.record(verify.Options{})
 		var grants []string
-		for _, table := range []string{"waltz_high_water_marks", "waltz_dead_letters", "waltz_keys", "waltz_view_kinds", "waltz_migrations"} {
+		for _, table := range append(viewstate.ServiceTables(), "waltz_high_water_marks", "waltz_dead_letters", "waltz_keys", "waltz_view_kinds", "waltz_migrations") {
 			grants = append(grants, "GRANT SELECT ON "+table+" TO {user}")
 		}
 

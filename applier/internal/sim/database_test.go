@@ -276,6 +276,7 @@ func (d *database) DeadSince(context.Context, driver.Identity, time.Duration) (i
 }
 
 func (d *database) Note(context.Context, driver.Ref, int64, string, string) error { return nil }
+func (d *database) Rows(context.Context, string) ([]driver.Row, error)            { return nil, nil }
 func (d *database) Discards(context.Context, string) ([]driver.Letter, error)     { return nil, nil }
 func (d *database) LoadingDump(context.Context) (bool, error)                     { return false, nil }
 func (d *database) LogHas(context.Context, driver.Row) (bool, error)              { return false, nil }

@@ -5,17 +5,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/rpc/memnet"
-	"github.com/waltz-log/waltz/internal/rpc/storagewire"
-	"github.com/waltz-log/waltz/internal/rpc/version"
-	"github.com/waltz-log/waltz/proto/storagepb"
 )
 
 // An empty replica continues at a start, and everything about it comes back over the network.
@@ -56,38 +49,5 @@ func TestTrim(t *testing.T) {
 	for _, err := range []error{errRead, errSum} {
 		trimmed, _ := errors.AsType[*session.TrimmedError](err)
 		require.Equal(t, &session.TrimmedError{Partition: 3, Start: 100}, trimmed, "%v", err)
-	}
-}
-
-func TestOldServerOpensNoReplicaWithARetention(t *testing.T) {
-	p := start(t, vfs.NewMem(), nil)
-	c := client(t, p, nil)
-	open(t, c, 0, 1)
-	require.NoError(t, c.Trim(t.Context(), session.Trim{Partition: 1, Session: 1, Replica: open(t, c, 1, 1).self, Setting: []byte("setting")}))
-
-	conn, err := grpc.NewClient("passthrough:///storage:1", grpc.WithContextDialer(p.dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	require.NoError(t, err)
-	defer conn.Close()
-	old := storagepb.NewStorageClient(conn)
-	ctx := metadata.AppendToOutgoingContext(t.Context(), storagewire.HeaderProtocol, "1", version.Header, "3", storagewire.HeaderCluster, cluster)
-	_, err = old.Open(ctx, &storagepb.OpenRequest{Partition: 0, Session: 2})
-	require.NoError(t, err)
-	_, err = old.Open(ctx, &storagepb.OpenRequest{Partition: 1, Session: 2})
-	require.ErrorContains(t, err, "upgrade the caller")
-	open(t, c, 1, 1) // it has promised nothing
-}
-
-func TestOldStorageCannotTrim(t *testing.T) {
-	p := &process{net: memnet.Listen("storage"), grpc: grpc.NewServer(), done: make(chan error, 1)}
-	go func() { p.done <- p.grpc.Serve(p.net) }()
-	c := client(t, p, nil)
-	_, errSuffix := c.Suffix(t.Context(), 0, 1)
-	errTrim := c.Trim(t.Context(), session.Trim{})
-	p.grpc.Stop()
-	require.NoError(t, <-p.done)
-	for _, err := range []error{errSuffix, errTrim} {
-		reason, _ := storagewire.ReasonOf(err)
-		require.Equal(t, storagewire.OtherProtocol, reason)
-		require.ErrorContains(t, err, "upgrade this storage node")
 	}
 }

@@ -33,7 +33,7 @@ func TestLifeOfARow(t *testing.T) {
 			own, err := sqlite.OpenDB(file)
 			require.NoError(t, err)
 			return heartbeat.Start(heartbeat.Options{
-				Subject: subject, Instance: instance, DB: own, Dialect: sqldialect.SQLite, Board: new(retry.Board),
+				Subject: subject, Instance: instance, DB: own, OwnsDB: true, Dialect: sqldialect.SQLite, Board: new(retry.Board),
 				Logger: slog.New(slog.NewTextHandler(&output, nil)),
 				State:  func(context.Context) heartbeat.State { return heartbeat.State{Starting: starting} },
 			})

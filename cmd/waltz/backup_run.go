@@ -42,10 +42,10 @@ You can stop or kill the process at any time, and start it again. It only reads 
 A destination belongs to one log. Another log is refused, and so is one that has lost
 transactions that are in the backup.
 
-Unless --packs=false, the transactions are also put into large packs for each partition, which
-replace the incremental objects. The backup is then checked in the background, and
-repaired from the log. A backup that has packs keeps them, and that of a log with an archive
-always has packs. If damage is known and can't be repaired, the exit code is 1.
+Without --packs=false, the transactions are also put into large packs for each partition,
+which replace the incremental objects. The backup is then checked in the background, and
+repaired from the log. A backup that has packs keeps them, and that of a log with an
+archive always has packs. If damage is known and can't be repaired, the exit code is 1.
 
 ` + destinationHelp,
 		Example: `  waltz backup run --log waltz://127.0.0.1:7171 --to /var/backups/waltz

@@ -94,9 +94,6 @@ func TestStrictStatusPassesWithASynchronousStandbyAndTLSFromVariables(t *testing
 	t.Setenv("WALTZ_TLS_KEY", dir+"/server.key")
 	commandSays(t, 0, "", "log", "append", "--log", address, `{"a":1}`)
 	file := writeSink(t, dir, address+"&listen=127.0.0.1:0", address)
-	text, err := os.ReadFile(file)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(file, append(text, "edition: 2\n"...), 0o600))
 	serveWithPages(t, "sink", "run", file)
 	commandSoonSays(t, 0, "with a synchronous standby; 1 server", "status", "--strict", "--sink", file)
 }

@@ -249,7 +249,7 @@ func TestServersNeedNoOtherRole(t *testing.T) {
 
 func TestProcessWithoutPolicyWarnsAndPprofHasASwitch(t *testing.T) {
 	t.Parallel()
-	for flag, want := range map[string]int{"--drain=1s": http.StatusOK, "--pprof=false": http.StatusNotFound} {
+	for flag, want := range map[string]int{"--pprof": http.StatusOK, "--drain=1s": http.StatusNotFound} {
 		m, log := newMember(t, "storage", "run", "--dir", t.TempDir(), "--log-level", "warn", "--metrics-listen", "127.0.0.1:0", flag), &lines{}
 		m.said = log
 		base := strings.TrimSuffix(m.start()["metrics"].(string), "/metrics")

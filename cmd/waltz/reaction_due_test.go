@@ -15,7 +15,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/internal/test/poll"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -121,6 +120,7 @@ func TestTimersAndFanOutsAfterARestore(t *testing.T) {
 	stop()
 
 	s, _ = p.startRaffles(log, db, false)
+	log.resume(t, db)
 	p.awaitCalls(4 * ticketsEach)
 	require.Contains(t, run("retry", "--all", "-o", "json"), `"done":1`)
 	p.awaitCalls(5 * ticketsEach)
@@ -143,21 +143,23 @@ func TestOpenListNamesTimersThatARollbackHasLeft(t *testing.T) {
 	p := &payouts{t: t}
 	log := p.serveLog(t.TempDir())
 	db := sqliteFile(t)
-	s, stop := p.startRaffles(log, db, false)
+	o := service.Options{Name: "raffles", Log: log.address, Database: sqlite.At(db), Logger: slog.New(slog.DiscardHandler)}
+	s, stop := p.run(o, raffleOpening())
 	open := func(name string, end time.Time) {
 		_, err := s.Decide(t.Context(), "", func(d *service.Decision) error { return d.Put(raffleOpened{name, end}) })
 		require.NoError(t, err)
 		require.NoError(t, s.CatchUp(t.Context()))
 	}
+	open("first", time.Time{})
+	stop()
+
+	s, stop = p.startRaffles(log, db, false)
 	for _, name := range []string{"a", "b", "c", "d", "e", "f"} { // the reactions begin in each partition
 		open(name, time.Time{})
 	}
 	stop()
 
-	o := service.Options{Name: "raffles", Log: log.address, Database: sqlite.At(db), Logger: slog.New(slog.DiscardHandler)}
-	s, err := service.Open(t.Context(), o, raffleOpening())
-	require.NoError(t, err)
-	t.Cleanup(parallel.Start(t.Context(), func(ctx context.Context) { assert.NoError(t, s.Run(ctx)) }))
+	s, _ = p.run(o, raffleOpening())
 	open("spring", time.Unix(1, 0).UTC())
 	stdout, stderr, code := runHere([]string{"reaction", "list", "--open", "--db", db, "--log", log.address})
 	require.Zero(t, code, stderr)

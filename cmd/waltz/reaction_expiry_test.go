@@ -111,6 +111,7 @@ func TestUnevenRestoreRepeatsNoExpiredTask(t *testing.T) {
 			stop()
 
 			s, stop = p.start(log, c.db, expiring)
+			log.resume(t, c.db)
 			_, last := p.ask(s, "last", from)
 			p.awaitCalls(2 * (1 + c.again))
 			p.awaitExpiry(s, c.db, 0, last)
@@ -145,8 +146,8 @@ func TestServiceFenceWithoutExpiringKeys(t *testing.T) {
 	request(s)
 	stop()
 
-	_, stderr, code := runHere([]string{"service", "fence", "pay", "--without", "expiring-keys", "--db", db, "--log", log.address})
-	require.Zero(t, code, stderr)
+	require.Contains(t, log.says(t, db, 1, "service", "fence", "pay", "--without", "expiring-keys"), "knows no release with these terms")
+	log.says(t, db, 0, "service", "fence", "pay", "--without", "expiring-keys", "--force")
 	s, _ = p.start(log, db, service.Options{})
 	request(s)
 	p.awaitCalls(2)

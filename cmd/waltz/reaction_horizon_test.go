@@ -89,6 +89,7 @@ func TestHorizonOfARestoredLog(t *testing.T) {
 		p.awaitHorizons(log, rest)
 		stop()
 		p.start(log, db, expiring)
+		log.resume(t, db)
 		p.awaitHorizons(log, log.LogID())
 		for n := range waltz.Partition(2) {
 			require.GreaterOrEqual(t, p.horizonsWith(log, n, log.LogID())[0].Time.Sub(began), keep)

@@ -72,6 +72,7 @@ func TestChainIsFinishedByHandAfterARestore(t *testing.T) {
 	stop()
 
 	s, stop = p.start(log, db, service.Options{})
+	log.resume(t, db)
 	require.Contains(t, run(0, "discard", "--all", "-o", "json"), `"done":3`)
 	p.awaitCalls(4)
 	stop()

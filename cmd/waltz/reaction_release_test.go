@@ -8,10 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/test/poll"
 	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // says runs a command on a database and a log, and returns all its output.
@@ -20,6 +22,12 @@ func (log payoutLog) says(t *testing.T, db string, wantCode int, args ...string)
 	stdout, stderr, code := runHere(append(args, "--db", db, "--log", log.address))
 	require.Equal(t, wantCode, code, stdout+stderr)
 	return stdout + stderr
+}
+
+// resume ends the holds of a restored log, as its operator does.
+func (log payoutLog) resume(t *testing.T, db string) {
+	t.Helper()
+	log.says(t, db, 0, "resume", "--yes")
 }
 
 func awaitHold(t *testing.T, db string) {
@@ -100,9 +108,22 @@ func TestRestoredLogInWhichReactionsHaveRunCountsAsReleased(t *testing.T) {
 	t.Parallel()
 	p, log := restoredWithOpenTask(t)
 	db := sqliteFile(t)
-	_, stop := p.start(log, db, service.Options{})
-	p.awaitCalls(2)
-	stop()
+	require.Contains(t, p.plan(log, db), "was restored")
+
+	// An instance of 0.9.0 could take a lane without a release.
+	lane := reaction.Lane{Service: "pay", Reaction: "approve"}
+	var last reaction.Record
+	for _, tx := range wholePartition(t, log.Client, lane.Partition) {
+		if r, err := reaction.Parse(tx.Data); err == nil && r.Claim != nil && r.Reaction == lane.Reaction {
+			last = r
+		}
+	}
+	last.Claim.Number++
+	last.Claim.Owner = "earlier"
+	last.Claim.Log = log.LogID()
+	_, err := log.Append(t.Context(), lane.Partition, waltz.Transaction{Header: reaction.Header, Key: lane.ClaimKey(last.Claim.Number), Data: last.Data()})
+	require.NoError(t, err)
+
 	require.NotContains(t, p.plan(log, db), "was restored")
 	s, _ := p.start(log, db, service.Options{})
 	for account := range 4 { // also in the lanes that have been idle

@@ -48,13 +48,15 @@ func TestTimersSchedulesAndFanOutsKeepTheirKeysThroughARestore(t *testing.T) {
 	}
 	lastYear := time.Date(time.Now().UTC().Year()-1, time.June, 1, 0, 0, 0, 0, time.UTC)
 	serve := func(log payoutLog, calls int) {
-		o := service.Options{Name: "club", Log: log.address, Database: sqlite.At(sqliteFile(t)), Logger: slog.New(slog.DiscardHandler)}
+		db := sqliteFile(t)
+		o := service.Options{Name: "club", Log: log.address, Database: sqlite.At(db), Logger: slog.New(slog.DiscardHandler)}
 		s, stop := p.run(o, events...)
 		defer stop()
 		_, err := s.Decide(t.Context(), "join", func(d *service.Decision) error { return d.Put(joined{lastYear}) })
 		require.NoError(t, err)
 		_, err = s.Decide(t.Context(), "close", func(d *service.Decision) error { return d.Put(closed{}) })
 		require.NoError(t, err)
+		log.resume(t, db)
 		p.awaitCalls(calls)
 	}
 

@@ -167,10 +167,13 @@ func TestRestorePaysNothingTwice(t *testing.T) {
 			stop()
 
 			// The callers repeat their requests, in another order.
-			s, stop := p.start(p.restore(backup), sqliteFile(t), service.Options{})
+			log = p.restore(backup)
+			db := sqliteFile(t)
+			s, stop := p.start(log, db, service.Options{})
 			for _, n := range []int{4, 2, 1} {
 				p.ask(s, fmt.Sprint("invoice ", n), n)
 			}
+			log.resume(t, db)
 			p.awaitCalls(2 * want)
 			stop()
 			require.Len(t, p.done, want)
@@ -199,6 +202,7 @@ func TestEffectWhoseKeyIsLostWaitsForTheOperator(t *testing.T) {
 	log = p.serveLog(dir)
 	db := sqliteFile(t)
 	p.start(log, db, service.Options{})
+	log.resume(t, db)
 	// The task is listed as failing before it is dead-lettered, and only then can it be retried.
 	var listed taskcmd.Listing
 	poll.Eventually(t, func() bool {

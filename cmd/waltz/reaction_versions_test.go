@@ -49,6 +49,7 @@ func TestReactionCommandsAfterARestore(t *testing.T) {
 	assert.Equal(t, 1, code, stderr)
 
 	p.start(log, db, service.Options{Version: 2})
+	log.resume(t, db)
 	stdout, stderr, code = runHere(append([]string{"reaction", "discard", "-o", "json"}, task...))
 	require.Zero(t, code, stderr)
 	assert.Contains(t, stdout, `"done":1`)

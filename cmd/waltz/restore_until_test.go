@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -29,14 +30,22 @@ func TestRestorePrintsChoicesAndWarnings(t *testing.T) {
 	require.NoError(t, w.Flush(t.Context()))
 
 	dir := t.TempDir() + "/new"
-	stdout, stderr, code := runHere([]string{"restore", "--from", from, "--dir", dir, "-o", "json"})
+	stdout, stderr, code := runHere([]string{"restore", "--from", from, "--dir", dir, "--until", future.Time().Add(time.Hour).Format(time.RFC3339)})
 	require.Equal(t, 2, code, stderr)
+	require.Empty(t, stdout)
 	require.Contains(t, stderr, "--until complete  is consistent across partitions, and loses 2 transactions (2 in partition 1)")
 	require.Contains(t, stderr, "including 1 follow-up (1 in partition 1) whose cause is lost")
-	require.JSONEq(t, `{"choices": [
-			{"until": "complete", "cuts": [0, -1], "lost": [0, 2], "beyond_complete": [0, 0], "outcomes_without_cause": [0, 0]},
-			{"until": "end", "cuts": [0, 1], "lost": [0, 0], "beyond_complete": [0, 2], "outcomes_without_cause": [0, 1]}]}`, stdout)
 	require.NoDirExists(t, dir)
+
+	stdout, stderr, code = runHere([]string{"restore", "--from", from, "--dir", t.TempDir(), "-o", "json"})
+	require.Zero(t, code, stderr)
+	require.Contains(t, stderr, "--until complete loses 2 transactions (2 in partition 1)")
+	var out struct{ Cuts, Choices json.RawMessage }
+	require.NoError(t, json.Unmarshal([]byte(stdout), &out))
+	require.JSONEq(t, `[0, -1]`, string(out.Cuts))
+	require.JSONEq(t, `[
+			{"until": "complete", "cuts": [0, -1], "lost": [0, 2], "beyond_complete": [0, 0], "outcomes_without_cause": [0, 0]},
+			{"until": "end", "cuts": [0, 1], "lost": [0, 0], "beyond_complete": [0, 2], "outcomes_without_cause": [0, 1]}]`, string(out.Choices))
 
 	const warning = "warning: the backup has transactions from the future"
 	require.Contains(t, stderr, warning)

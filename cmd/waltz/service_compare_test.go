@@ -134,10 +134,10 @@ func TestServiceCompareRecordsAndClearsADifference(t *testing.T) {
 	require.NoError(t, sqldb.Exec(t.Context(), b.db, "UPDATE chairs SET sales = sales + 1"))
 
 	require.Contains(t, a.compare(b, 2, "--record"), "give --log")
-	a.compare(b, 1, "--log", a.log)
+	a.compare(b, 1, "--log", a.log, "--record=false")
 	require.Empty(t, differences())
 
-	require.Contains(t, a.compare(b, 1, "--log", a.log, "--record"), "is recorded")
+	require.Contains(t, a.compare(b, 1, "--log", a.log), "is recorded")
 	require.Len(t, differences(), 1)
 	require.Equal(t, "seats.sales", differences()[0].Column)
 

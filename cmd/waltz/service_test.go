@@ -24,8 +24,10 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/peer"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
@@ -274,6 +276,52 @@ func TestDeadLettersAndTasksOfLaterVersionsAreFound(t *testing.T) {
 	require.NotContains(t, second.waltz(0, "dead", "list"), "incomplete")
 }
 
+func TestMigrateUpReachesTheLaterVersionsOfAService(t *testing.T) {
+	t.Parallel()
+	onEachTheatre(t, func(th theatre) {
+		th.play(th.open("opera", 1))()
+		th.play(th.open("opera", 2))()
+		later, err := viewdb.Beside(th.Context(), th.db)
+		require.NoError(th, err)
+		require.Len(th, later, 1)
+		second := th
+		second.db = later[0].Address
+		for _, place := range []theatre{th, second} { // as 0.9.0 has left it
+			require.NoError(th, sqldb.Exec(th.Context(), place.db,
+				"CREATE TABLE waltz_schema_version AS SELECT * FROM waltz_migrations WHERE version_id <= 5", "DROP TABLE waltz_migrations"))
+			place.waltz(1, "migrate", "status", "--check")
+		}
+
+		th.waltz(0, "migrate", "up")
+
+		th.waltz(0, "migrate", "status", "--check")
+		second.waltz(0, "migrate", "status", "--check")
+	})
+}
+
+func TestAnInstanceOfAnOldReleaseIsNamedWithTheWay(t *testing.T) {
+	t.Parallel()
+	th := newTheatre(t, "sqlite")
+	th.play(th.open("opera", 1))(seatNote{"hello"})
+	beat := func(state string) {
+		require.NoError(t, sqldb.Exec(t.Context(), th.db, "UPDATE waltz_heartbeats SET state = '"+state+"', beat_at = "+sqldialect.SQLite.Now()))
+	}
+	const way = `instance \S+ of the service opera: .*stop it, or upgrade it to v0\.9\.0 first`
+
+	beat(`{"release":"v0.8.0"}`)
+	_, err := th.open("ballet", 1)
+	require.ErrorIs(t, err, peer.ErrTooOld)
+	require.Regexp(t, way, err.Error())
+	require.Regexp(t, way, strings.Join(strings.Fields(th.waltz(1, "status", "--log", th.log)), " "))
+
+	for _, state := range []string{`{"release":"v0.9.0"}`, `{"release":"v0.8.0","stopped":true}`} {
+		beat(state)
+		status, _, _ := runHere([]string{"status", "-o", "json", "--db", th.db, "--log", th.log})
+		require.NotContains(t, status, "too old", state)
+		th.play(th.open("opera", 1))()
+	}
+}
+
 // newUser returns the theatre of a user without privileges.
 func (th theatre) newUser() (limited theatre, name string) {
 	name = "app_" + strings.ToLower(rand.Text()[:8])
@@ -339,8 +387,6 @@ func TestThePrintedGrantsRunAService(t *testing.T) {
 		}
 		owner.grant("--user", user, "--version", "3")
 		create(3)
-		// A database of an earlier release lacks these.
-		require.NoError(owner, sqldb.Exec(owner.Context(), owner.db, "DROP TABLE waltz_services_version, waltz_service_names"))
 		for version := 1; version <= 3; version++ {
 			limited.play(limited.open("opera", version, counter))()
 		}

@@ -73,7 +73,7 @@ func loadSink(cmd *invocation, file string) (_ *sinks.Sink, err error) {
 		err = checkFilledFlags(cmd, file, s, "log", "db", "postgres")
 	}
 	if err == nil {
-		explainSinkVariables(cmd, file, s)
+		announceSinkVariables(cmd, s)
 	}
 	if err == nil && slices.Equal(cmd.flagSet.Args(), []string{file}) { // with several files, a message may be about any
 		cmd.advise(file, s.DB(), s.Log())

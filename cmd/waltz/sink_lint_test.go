@@ -58,7 +58,8 @@ derived:
 	}
 	right := write("shop", "SELECT sum(total) AS total FROM orders")
 	commandSays(t, 1, ":2:11: SINK073 only the source can tell whether the SELECTs mean the same in SQLite: write source.postgres", "sink", "lint", right)
-	commandSays(t, 0, "the file is right", "sink", "lint", right, "--strict", "--db", servers.PostgreSQL(t).NewDatabase(t))
+	onPostgreSQL := "--db=" + servers.PostgreSQL(t).NewDatabase(t)
+	commandSays(t, 0, "the file is right", "sink", "lint", right, "--strict", onPostgreSQL)
 	commandSays(t, 0, "mirror of: public.orders", "sink", "explain", right)
 	commandSays(t, 0, `CREATE TABLE "reports__orders__v1"`, "sink", "plan", right)
 	commandSays(t, 1, "creates its tables itself", "sink", "plan", right, "--format", "goose")
@@ -71,7 +72,9 @@ derived:
 	commandSays(t, 1, `"code":"SINK071"`, "sink", "lint", misspelled, "--output", "json")
 	commandSays(t, 1, "can't be used", "sink", "explain", misspelled)
 
-	commandSays(t, 1, ":7:41: SINK060", "sink", "lint", write("shop", "SELECT total FROM orders WHERE random() > 0"))
+	random := write("shop", "SELECT total FROM orders WHERE random() > 0")
+	commandSays(t, 1, ":7:41: SINK073", "sink", "lint", random)
+	commandSays(t, 1, ":7:41: SINK060", "sink", "lint", random, onPostgreSQL)
 	commandSays(t, 1, "is not captured: restart waltz log capture", "sink", "lint", write("shop", "SELECT tax FROM orders"))
 	commandSays(t, 1, "restart waltz log capture", "sink", "lint", write("shop", "SELECT id FROM customers"))
 	commandSays(t, 1, "the log has no capture other", "sink", "lint", write("other", "SELECT id FROM orders"))

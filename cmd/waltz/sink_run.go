@@ -31,7 +31,8 @@ version is refused. After waltz sink rebuild --replace, it reads its file again,
 continues with the new tables. One process can run several versions of a sink, or a sink
 for several databases. Then their metrics also have the labels version and db.
 
-A file is refused if WALTZ_LOG, WALTZ_DB or WALTZ_POSTGRES has another address than the file.
+A file is refused if WALTZ_LOG, WALTZ_DB or WALTZ_POSTGRES has another address than the
+file.
 
 For a file with source.postgres, it also copies the tables that the SELECTs read, and
 follows their changes. If the source is not set up for that, it prints the SQL for an

@@ -150,9 +150,9 @@ func TestSubscriptionAfterARestore(t *testing.T) {
 	again := f.next("19")
 	require.Less(t, again.Position.ID, lost.Position.ID)
 	require.Greater(t, again.Position.Sequence(), lost.Position.Sequence())
-	require.NotEqual(t, lost.Key, again.Key)
-	require.Equal(t, lost.stableKey, again.stableKey)
-	require.NotEqual(t, kept.stableKey, again.stableKey)
+	require.Equal(t, lost.Key, again.Key)
+	require.Equal(t, again.Key, again.stableKey)
+	require.NotEqual(t, kept.Key, again.Key)
 	require.NotContains(t, f.awaitStatus(`reactions ok`), "receiver may have events")
 
 	// The last release may have a subscription that is newer than the backup, instead of the first one.

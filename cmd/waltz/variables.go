@@ -138,19 +138,13 @@ func sinkDefault(cmd *invocation, name string) string {
 	return os.Getenv(config.Variable(name))
 }
 
-// explainSinkVariables says where a variable decides about a sink's addresses, if that may surprise.
-func explainSinkVariables(cmd *invocation, file string, s *sinks.Sink) {
+// announceSinkVariables calls [announceVariable] for the addresses that a sink file leaves to their variables.
+func announceSinkVariables(cmd *invocation, s *sinks.Sink) {
 	log, db := s.Written()
 	for _, a := range []struct{ name, written, used string }{{"log", log, s.Log()}, {"db", db, s.DB()}} {
-		f := cmd.flagSet.Lookup(a.name)
-		variable, _ := sqlite.Absolute(os.Getenv(config.Variable(a.name)), ".")
-		switch {
-		case f == nil || variable == "" || variable != a.used || a.written == a.used:
-		case a.written == "" && !f.Changed:
+		variable, _ := sqlite.Absolute(sinkDefault(cmd, a.name), ".")
+		if a.written == "" && variable != "" && variable == a.used {
 			announceVariable(cmd, a.name, a.used)
-		case a.written != "" && config.Wanted(cmd.flagSet):
-			warnf(cmd, "%s names %s, but %s uses %s: here %s overrides the file, as --%s does",
-				file, safeurl.Show(a.written), cmd.path, safeurl.Show(a.used), config.Variable(a.name), a.name)
 		}
 	}
 }

@@ -9,8 +9,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 )
 
 const (
@@ -113,19 +111,18 @@ func TestAVariableDoesNotChangeACommandLineThatIsComplete(t *testing.T) {
 		if !strings.Contains(cmd.Use, "FILE") {
 			continue
 		}
-		var stderr strings.Builder
-		cmd.SetErr(&stderr)
 		require.NoError(t, cmd.ParseFlags(nil))
 		require.NoError(t, cmd.PreRunE(cmd.Command, nil))
 		s, err := loadSink(&cmd.invocation, file)
-		require.NoError(t, err)
-		if config.Wanted(cmd.Flags()) { // its variables have always been its flags
-			require.Equal(t, []string{variableLog, variableDB}, []string{s.Log(), s.DB()})
-			require.Contains(t, stderr.String(), "WALTZ_DB overrides the file")
-			continue
+		if cmd.Flag("log") != nil {
+			require.ErrorContains(t, err, "unset WALTZ_LOG", cmd.Name())
 		}
-		require.Equal(t, []string{flagLog, flagDB}, []string{s.Log(), s.DB()}, cmd.Name())
-		require.Empty(t, stderr.String(), cmd.Name())
+		if cmd.Flag("db") != nil && cmd.Name() != "test" { // its --db is not the sink's
+			require.ErrorContains(t, err, "unset WALTZ_DB", cmd.Name())
+		}
+		if err == nil {
+			require.Equal(t, []string{flagLog, flagDB}, []string{s.Log(), s.DB()}, cmd.Name())
+		}
 	}
 }
 
@@ -162,7 +159,11 @@ func TestARelativePathBeginsWhereItIsWritten(t *testing.T) {
 		"${env:WALTZ_DB}":                        here + "/variable.db",
 		"":                                       here + "/variable.db",
 	} {
-		s, err := readSink(writeSink(t, there, "", written), sinkDefaults())
+		o := sinkDefaults()
+		if strings.HasPrefix(want, there) { // the variable would contradict the file
+			o.DefaultDB = ""
+		}
+		s, err := readSink(writeSink(t, there, "", written), o)
 		require.NoError(t, err)
 		require.Equal(t, "sqlite://"+want, s.DB(), written)
 	}
@@ -171,9 +172,6 @@ func TestARelativePathBeginsWhereItIsWritten(t *testing.T) {
 func TestStatusTakesAVariableBesideASinkWithAnotherTarget(t *testing.T) {
 	dir := t.TempDir()
 	file := writeSink(t, dir, "", "sqlite://reports.db")
-	text, err := os.ReadFile(file)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(file, append([]byte("edition: 2\n"), text...), 0o600))
 	t.Setenv("WALTZ_DB", "sqlite://"+filepath.Join(dir, "service.db"))
 	stdout, stderr, code := runHere([]string{"status", "--sink", file})
 	require.Equal(t, 1, code, stderr)

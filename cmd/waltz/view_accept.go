@@ -26,7 +26,7 @@ func newViewAccept() *command {
 that its handlers did not know. The status is bad until a verification has passed. Use
 this command only where none can pass, as on a trimmed log. It repairs nothing. The view
 records who has accepted the tables, when and why, and waltz status shows that.`,
-		Example: `  waltz view accept stock --reason "the log is trimmed; compared with the warehouse" --db postgres://app@localhost/stock`,
+		Example: `  waltz view accept stock --reason compared_by_hand --db postgres://app@localhost/stock`,
 		Args:    cobra.ExactArgs(1),
 	})
 	dbFlags(cmd)

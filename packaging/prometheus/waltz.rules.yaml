@@ -250,7 +250,7 @@ groups:
           summary: "Server {{ $labels.instance }} has found damage or another history in the archive."
           runbook_url: *archive-damaged
       - alert: WaltzTrimmingWaits
-        expr: max by (job, reason) (waltz_server_trim_waiting_partitions{reason=~"upgrade|cluster"}) > 0
+        expr: max by (job, reason) (waltz_server_trim_waiting_partitions{reason="cluster"}) > 0
         for: 15m
         labels: { severity: warning }
         annotations:

@@ -479,15 +479,15 @@ tests:
   # The callers of the search leave for their own reasons, and the wiki loses a rare one among many reads. The desk loses many.
   - interval: 1m
     input_series:
-      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="bank",code="ok"}', values: 0+6000x50 }
+      - { series: 'waltz_service_requests_total{job="app",instance="a",service="bank"}', values: 0+6000x50 }
       - { series: 'waltz_service_refused_total{job="app",instance="a",service="bank"}', values: 0x9 600+600x40 }
-      - { series: 'waltz_service_abandoned_total{job="app",instance="a",service="bank"}', values: 0x50 }
-      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="hall",code="ok"}', values: 0+6000x50 }
+      - { series: 'waltz_service_lost_total{job="app",instance="a",service="bank"}', values: 0x50 }
+      - { series: 'waltz_service_requests_total{job="app",instance="a",service="hall"}', values: 0+6000x50 }
       - { series: 'waltz_service_refused_total{job="app",instance="a",service="hall"}', values: 0x50 }
-      - { series: 'waltz_service_abandoned_total{job="app",instance="a",service="hall"}', values: 0x9 600+600x40 }
-      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="shop",code="ok"}', values: 0+6000x50 }
+      - { series: 'waltz_service_lost_total{job="app",instance="a",service="hall"}', values: 0x9 600+600x40 }
+      - { series: 'waltz_service_requests_total{job="app",instance="a",service="shop"}', values: 0+6000x50 }
       - { series: 'waltz_service_refused_total{job="app",instance="a",service="shop"}', values: 0x27 900x22 }
-      - { series: 'waltz_service_abandoned_total{job="app",instance="a",service="shop"}', values: 0+10x50 }
+      - { series: 'waltz_service_lost_total{job="app",instance="a",service="shop"}', values: 0+10x50 }
       - { series: 'waltz_service_requests_total{job="app",instance="a",service="search"}', values: 0+6000x50 }
       - { series: 'waltz_service_refused_total{job="app",instance="a",service="search"}', values: 0x50 }
       - { series: 'waltz_service_abandoned_total{job="app",instance="a",service="search"}', values: 0+3000x50 }
@@ -522,7 +522,7 @@ tests:
       - { series: 'waltz_server_archive_unreachable_total{job="waltz",instance="c"}', values: 0x28 3x21 }
       - { series: 'waltz_server_trim_waiting_partitions{job="waltz",instance="c",reason="archive_behind"}', values: 1x50 }
       - { series: 'waltz_server_archive_damaged_total{job="waltz",instance="a"}', values: 0x14 1x35 }
-      - { series: 'waltz_server_trim_waiting_partitions{job="waltz",instance="b",reason="upgrade"}', values: 0x4 3x45 }
+      - { series: 'waltz_server_trim_waiting_partitions{job="waltz",instance="b",reason="cluster"}', values: 0x4 3x45 }
     alert_rule_test:
       - { alertname: WaltzArchiveUnreachable, eval_time: 10m }
       - { alertname: WaltzArchiveWrong, eval_time: 10m }
@@ -542,8 +542,8 @@ tests:
       - alertname: WaltzTrimmingWaits
         eval_time: 30m
         exp_alerts:
-          - exp_labels: { job: waltz, reason: upgrade, severity: warning }
-            exp_annotations: { summary: "Trimming in waltz waits, for the reason upgrade.", runbook_url: *disk-full }
+          - exp_labels: { job: waltz, reason: cluster, severity: warning }
+            exp_annotations: { summary: "Trimming in waltz waits, for the reason cluster.", runbook_url: *disk-full }
   # The backup has stopped. Partition 0 outgrows its size and 1 its age, and 2 only waits for a pack.
   - interval: 1m
     input_series:

@@ -100,7 +100,7 @@ func checkEvidence(t *testing.T, db string) {
 	repair()
 	require.Contains(t, fmt.Sprint(w.now().Risks), "No process is known")
 
-	exec(`UPDATE waltz_heartbeats SET state = '{"failures":[{"job":"fill","error":"disk full"}]}'`)
+	exec(`UPDATE waltz_heartbeats SET state = '{"release":"v0.9.0","failures":[{"job":"fill","error":"disk full"}]}'`)
 	w.await(PartViews, Warn, "disk full")
 	exec("UPDATE waltz_heartbeats SET beat_at = beat_at - 60000")
 	w.await(PartViews, Bad, "has not reported for")

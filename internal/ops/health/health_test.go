@@ -364,6 +364,10 @@ type shop struct {
 }
 
 func (w *world) openShop(o service.Options, down *atomic.Bool, backoff time.Duration) shop {
+	return w.openShopWith(o, down, backoff, service.Then("remind", 24*time.Hour, func(*service.Decision, order) error { return nil }))
+}
+
+func (w *world) openShopWith(o service.Options, down *atomic.Bool, backoff time.Duration, remind service.Event) shop {
 	orders := service.NewTable[int64, order]("orders")
 	charge := service.Effect("charge", func(context.Context, string, order) (any, error) {
 		if down.Load() {
@@ -371,7 +375,6 @@ func (w *world) openShop(o service.Options, down *atomic.Bool, backoff time.Dura
 		}
 		return nil, nil
 	}).With(service.ReactionOptions{Attempts: 1_000_000, BackoffMin: backoff, BackoffMax: backoff})
-	remind := service.Then("remind", 24*time.Hour, func(*service.Decision, order) error { return nil })
 	o.Name = "shop"
 	o.Log = w.address
 	o.Logger = slog.New(slog.DiscardHandler)
@@ -423,9 +426,13 @@ func checkReactions(t *testing.T, db string, at service.Database) {
 	// Another instance finishes the tasks, and deletes the errors of the first.
 	w.ahead.Store(0)
 	down.Store(false)
-	w.openShop(service.Options{Database: at}, &down, time.Hour)
+	s = w.openShop(service.Options{Database: at}, &down, time.Hour)
 	w.await(PartReactions, OK, "3 open, 0 failing, 0 dead")
 	poll.EventuallyWithT(t, func(c *assert.CollectT) { assert.Empty(c, storedErrors(t.Context(), c, db)) }, patience, often)
+	s.stop()
+
+	// The tasks of a dropped reaction never become overdue.
+	w.openShopWith(service.Options{Database: at}, &down, time.Hour, service.Ignore("remind"))
 	w.checkMissed(at)
 }
 

@@ -23,7 +23,6 @@ type fleet struct {
 	name       string
 	site       string
 	unnamed    bool // the active version has tables, but no fixed names
-	served     bool // a version has once been ready, and has transactions
 	partitions []waltz.Partition
 	partial    bool   // the log has further partitions
 	logID      string // "" without a log
@@ -36,9 +35,6 @@ func (in *inspector) readFleet(ctx context.Context, versions []servicedb.Version
 	f := fleet{name: versions[0].Service, dbFlag: in.source.dbFlag(), logFlags: in.o.LogFlags}
 	f.Instances, f.err = servicedb.InstancesOf(ctx, versions)
 	for _, v := range versions {
-		// A first version counts as served from its creation, although its first start may never end.
-		applied := slices.ContainsFunc(v.Marks, func(m viewstate.Mark) bool { return m.HighWaterMark != waltz.None })
-		f.served = f.served || v.Served && applied
 		if v.Active {
 			f.site = v.Copy().Database.Site
 			f.unnamed = len(v.Tables) > 0 && v.Names == nil

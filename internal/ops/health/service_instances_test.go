@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/peer"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -55,6 +57,7 @@ func TestVerdictsOnInstances(t *testing.T) {
 	type state = heartbeat.State
 	type beats = []heartbeat.Beat
 	beat := func(age time.Duration, s state) heartbeat.Beat {
+		s.Release = cmp.Or(s.Release, peer.Oldest)
 		return heartbeat.Beat{Instance: "new", Age: age, State: s}
 	}
 	filling := beat(0, state{Starting: true, Waiting: "filling"})
@@ -72,11 +75,8 @@ func TestVerdictsOnInstances(t *testing.T) {
 		text    string
 	}{
 		{"rolling deploy", beats{filling, beat(0, state{}), stopped}, "new", 0, "", OK, "filling"},
-		{"upgrade", beats{filling}, "old", long, "", Absent, "Others may serve"},
-		{"rollback", beats{stopped}, "old", time.Minute, "", Absent, "Others may serve"},
-		{"stop after an upgrade", beats{stopped}, "old", long, "", Bad, "was stopped"},
+		{"stop", beats{stopped}, "new", long, "", Bad, "was stopped"},
 		{"only a fill", beats{filling, stopped}, "new", 0, "", Bad, "filling"},
-		{"pruned writer", beats{filling, stopped}, "pruned", time.Hour / 2, "", Bad, "filling"},
 		{"crash", beats{crashed}, "new", time.Hour, "", Bad, "crashed"},
 		{"revoked grant", beats{crashed}, "new", 0, "", Warn, "privileges"},
 		{"another log", beats{beat(0, state{Log: "a"})}, "new", 0, "b", Bad, "another log"},
@@ -84,9 +84,9 @@ func TestVerdictsOnInstances(t *testing.T) {
 		{"burst", beats{beat(0, state{BehindMS: 5000})}, "new", 0, "", OK, "/readyz"},
 		{"overload", beats{beat(0, state{BehindMS: 60_000})}, "new", 0, "", Warn, "/readyz"},
 		{"retries", beats{failing, failing}, "new", 0, "", Warn, "can't fill"},
-		{"leases", beats{beat(0, state{LeaseMS: 2000}), beat(0, state{LeaseMS: 1000})}, "new", 0, "", Warn, "[1s 2s]"},
+		{"old release", beats{beat(0, state{}), beat(0, state{Release: "v0.8.0"})}, "new", 0, "", Bad, "upgrade it to v0.9.0 first"},
 	} {
-		f := fleet{name: "shop", served: true, logID: c.logID}
+		f := fleet{name: "shop", logID: c.logID}
 		f.Beats = c.beats
 		f.Writes = []viewstate.Write{{Instance: c.writer, Age: c.written}}
 		p := servicesPart([]sourceResult{{inspection: result[*Inspection]{value: &Inspection{fleets: []fleet{f}}}}}, nil)

@@ -56,7 +56,7 @@ func TestAfterARollbackTheVersionThatServesIsJudged(t *testing.T) {
 			w.await(PartViews, Bad, "dead letter")
 
 			// If version 2 was only restarting, it must not be dropped either.
-			restart := `UPDATE waltz_heartbeats SET state = '{"starting":true}', beat_at = ` + sqldialect.SQLite.Now()
+			restart := `UPDATE waltz_heartbeats SET state = '{"release":"v0.9.0","starting":true}', beat_at = ` + sqldialect.SQLite.Now()
 			require.NoError(t, sqldb.Exec(t.Context(), found.Versions[1].Place.Address, restart))
 			_, err = servicedb.Drop(t.Context(), db, &found.Versions[1], servicedb.DropOptions{DryRun: true})
 			require.ErrorIs(t, err, refusal)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -70,7 +71,7 @@ func (s *Settings) loadPair(p yamlfile.Pair[value], file string, l *mistake.List
 	f, v := s.flags.Lookup(p.Key), p.Value
 	if p.Key == "edition" { // the optional version of the file's format
 		if len(v.texts) != 1 || v.texts[0].Value != strconv.Itoa(peer.Edition) {
-			l.Add(p.At, "", "%s", peer.EditionAdvice)
+			l.Add(cmp.Or(v.at, p.At), "", "%s", peer.EditionAdvice)
 		}
 		return
 	}

@@ -38,7 +38,7 @@ func TestEffectLearnsItsAttempt(t *testing.T) {
 	s.outcomes("announce", 1)
 	require.NoError(t, r.stop())
 
-	s.after(library, lent{"while nobody owns the lane"})
+	s.held().after(working, lent{"while nobody owns the lane"})
 	r = s.start(events(func(ctx context.Context) error {
 		<-ctx.Done()
 		return ctx.Err()

@@ -176,9 +176,14 @@ func TestARenameIsNoticedHoweverTheTableIsCreated(t *testing.T) {
 func TestAKindThatComesTooLate(t *testing.T) {
 	s := onSQLite(t, 1).tables(createPurses)
 	s.emptied().named("other").after([]service.Event{fundedOn(purses), sentInSQL}, funded{"a", 100}, sent{"a", "b", 100})
-	early := s.start(fundedOn(purses))
-	early.put()
-	require.Contains(t, early.logged(), "another service changes an entity with a kind that this one leaves out")
+	s.refuses(`"test" lacks the kind "sent"`, fundedOn(purses))
+
+	s.retire("other")
+	unaware := s.emptied()
+	unaware.after([]service.Event{fundedOn(purses)})
+	require.Equal(t, []string{"no handler"}, unaware.sql(`SELECT error_code FROM waltz_dead_letters`))
+
+	s.after([]service.Event{fundedOn(purses), service.Ignore("sent")})
 	s.refuses(`the kind "sent" is new to these tables, but such transactions have passed, and the tables lack them: set Options.Version to 2`, fundedOn(purses), sentInSQL)
 	require.Equal(t, []string{"0"}, s.version(2).start(fundedOn(purses), sentInSQL).rows(1, `SELECT balance FROM purses`))
 	require.Equal(t, []string{"100"}, s.start(fundedOn(purses), sentInSQL.FromNowOn()).rows(1, `SELECT balance FROM purses`))
@@ -297,12 +302,11 @@ func TestATableThatIsNotWaltzsOwn(t *testing.T) {
 	})
 }
 
-// A service with its own migrations, whose user may not create tables, starts without a record.
+// A service with its own migrations, whose user may not create tables, starts in tables that exist.
 func TestWithoutThePrivilegeToCreateTables(t *testing.T) {
 	s := newSite(t, "postgresql", 1)
 	require.NoError(t, sqldb.Exec(t.Context(), s.address, createPurses))
 	s.after([]service.Event{fundedOn(purses)}, funded{"a", 1})
-	s.forget()
 	u, err := url.Parse(s.address)
 	require.NoError(t, err)
 	role := "limited_" + strings.TrimPrefix(u.Path, "/")
@@ -315,7 +319,6 @@ func TestWithoutThePrivilegeToCreateTables(t *testing.T) {
 	r := s.start(fundedOn(purses))
 	require.NoError(t, r.do(withdrawing(purses, "a", 1)))
 	require.Equal(t, []string{"0"}, r.rows(1, `SELECT balance FROM purses`))
-	require.Contains(t, r.logged(), "deploys are not checked")
 	soon(t, "the missing grant is logged", func() bool { return strings.Contains(r.logged(), "can't write the table waltz_service_copies") })
 }
 
@@ -370,7 +373,7 @@ func TestRenamedLocks(t *testing.T) {
 	renamed := s.emptied().start(counting(table("accounts"))) // only the log can tell
 	require.Error(t, renamed.tryPut(funded{"a", 1}))
 	require.ErrorContains(t, renamed.ends(), `has locked it under another name than "accounts"`)
-	s.version(2).refuses(`has locked it under another name than "accounts"`, counting(table("accounts")))
+	s.version(2).refuses(`keep the old one, or give the table LockName("wallets")`, counting(table("accounts")))
 	s.version(2).after([]service.Event{counting(table("accounts").LockName("wallets"))}, funded{"a", 1})
 	require.Equal(t, []string{"2"}, s.version(3).start(counting(table("accounts")).Ignoring("wallets")).rows(1, `SELECT balance FROM accounts`))
 }
@@ -413,17 +416,21 @@ func TestTransactionsOfOthersDoNotCountAsApplied(t *testing.T) {
 func TestAStandbyEndsAtAnUnknownKind(t *testing.T) {
 	s := onSQLite(t, 1)
 	s.Tune = func(a *applier.Options) { a.Mode = applier.ModeLease }
-	next := s.start(bank...)
+	next := s.start(onFunded, onSent.AcceptUnlocked())
 	next.put(funded{"a", 100}, funded{"b", 0})
 	old := s.start(onFunded)
 	_, err := wallets.Get(t.Context(), old.Service, "a")
 	require.NoError(t, err)
 	s.raw(0, "of another service", `{}`)
 	old.put(funded{"b", 0})
+
+	// The locks tell the standby that only the tables know the result.
 	s.raw(0, "sent", `{"From":"a","To":"b","Amount":100}`, waltz.LockName("wallets").Text("a"), waltz.LockName("wallets").Text("b"))
-	require.Error(t, old.do(func(d *service.Decision) error {
+	require.Equal(t, service.CodeDeclined, old.CodeOf(old.do(func(d *service.Decision) error {
 		return putIf(d, rowOf(d, wallets, "a").Balance >= 100, funded{"a", -100})
-	}))
+	})))
+
+	s.raw(0, "sent", `{"From":"b","To":"a","Amount":100}`)
 	require.ErrorIs(t, old.ends(), service.ErrOutdated)
 }
 

@@ -124,6 +124,23 @@ func (s site) record(p waltz.Partition, key string, r *reaction.Record) {
 	s.log.Append(p, waltz.Transaction{Header: reaction.Header, Data: r.Data(), Key: key, Unseen: waltz.ID(len(s.log.All(p)))})
 }
 
+// shortenLeases repeats the last claim of each lane with a shorter lease. The owner renews its claims no sooner than
+// before, so a standby takes it for paused.
+func (s site) shortenLeases(lease time.Duration) {
+	last := map[reaction.Lane]reaction.Record{}
+	for _, c := range s.logged("waltz.claim:") {
+		r, err := reaction.Parse(c.Data)
+		require.NoError(s.t, err)
+		last[reaction.Lane{Service: r.Service, Reaction: r.Reaction, Partition: c.Partition}] = r
+	}
+
+	for lane, r := range last {
+		r.Claim.Number++
+		r.Claim.Pace.LeaseMS = lease.Milliseconds()
+		s.record(lane.Partition, lane.ClaimKey(r.Claim.Number), &r)
+	}
+}
+
 // requireKeysOnce fails if the log has an idempotency key twice, as it has if a task has run twice.
 func (s site) requireKeysOnce() {
 	s.t.Helper()
@@ -241,6 +258,7 @@ func TestPausedAttemptCommitsNothingAfterExpiry(t *testing.T) {
 				outcomes = 3
 			}
 			<-paused
+			s.shortenLeases(100 * time.Millisecond)
 			s.leased(100 * time.Millisecond).start(new(club).events()...)
 			s.outcomes(task, outcomes)
 			r.put()

@@ -230,11 +230,11 @@ func TestAFenceWithinAVersion(t *testing.T) {
 
 func TestAForgottenEarlierFunctionCanBeAdded(t *testing.T) {
 	s := onSQLite(t, 1)
-	s.after([]service.Event{signingUp(asTyped)}, signedUp{1, "A@x"})
+	s.after([]service.Event{signingUp(asTyped)}, signedUp{1, "a@x"}) // both functions agree on it, so no start sees the edit
 	s.fenced(1).after([]service.Event{signingUp(folded)}, signedUp{2, "B@x"})
 	r := s.fenced(1).start(signingUp(folded), service.Before(1, asTyped))
 	require.Contains(t, r.logged(), "a release without it has used these tables")
-	require.Equal(t, []string{"A@x|1", "b@x|2"}, r.rows(2, allAddresses))
+	require.Equal(t, []string{"a@x|1", "b@x|2"}, r.rows(2, allAddresses))
 }
 
 func TestMigrateTakesNothingOver(t *testing.T) {

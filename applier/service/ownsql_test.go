@@ -49,8 +49,8 @@ func TestSecondPut(t *testing.T) {
 		}
 		return nil
 	}), "can commit only one transaction")
-	require.NoError(t, r.do(func(d *service.Decision) error { return errors.Join(d.Put(funded{"a", 1}), d.Put(funded{"b", 2})) }))
-	require.Equal(t, []string{"b|2"}, r.rows(2, `SELECT id, balance FROM purses`), "the last one counts")
+	require.ErrorContains(t, r.do(func(d *service.Decision) error { return errors.Join(d.Put(funded{"a", 1}), d.Put(funded{"b", 2})) }), "only one transaction")
+	require.Empty(t, r.rows(2, `SELECT id, balance FROM purses`))
 
 	r = onSQLite(t, 1).start(bank...)
 	require.ErrorContains(t, r.do(func(d *service.Decision) error { return errors.Join(d.Put(funded{"a", 1}), d.Put(funded{"b", 2})) }), "only one transaction")

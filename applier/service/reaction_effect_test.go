@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
@@ -71,12 +70,11 @@ func TestHungCallsAreReportedAndLeaveTheLaneToOthers(t *testing.T) {
 	require.Zero(t, r.Stats().Reactions[0].Hung)
 }
 
-// The log decides which key a task has, and not the option of the instance that runs it.
-func TestTaskKeepsItsKeyWhenTheOptionChanges(t *testing.T) {
+// The log decides which key a task has, and not the instance that runs it.
+func TestTaskKeepsItsKeyInEveryInstance(t *testing.T) {
 	s := onSQLite(t, 2).clocked()
 	post := postOffice{reply: func(context.Context, lent) (any, error) { return nil, errors.New("down") }}
 	events := withLibrary(post.effect().With(service.ReactionOptions{BackoffMin: time.Hour}))
-	stable := s
 	lend := func(r *running, book string) {
 		_, err := r.Decide(t.Context(), "lend "+book, func(d *service.Decision) error { return d.Put(lent{book}) })
 		require.NoError(t, err)
@@ -87,27 +85,26 @@ func TestTaskKeepsItsKeyWhenTheOptionChanges(t *testing.T) {
 		}
 	}
 
-	without := s.start(events...)
-	lend(without, "a")
-	lend(without, "b")
+	first := s.start(events...)
+	lend(first, "a")
+	lend(first, "b")
 	called(1, "a", "b")
-	with := stable.start(events...)
-	lend(with, "c")
-	lend(with, "d")
-	with.put(lent{"without a key"})
+	second := s.start(events...)
+	lend(second, "c")
+	lend(second, "d")
+	second.put(lent{"without a key"})
 	all := []string{"a", "b", "c", "d", "without a key"}
 	called(1, all...)
-	require.NoError(t, without.stop())
-	require.NoError(t, with.stop())
-	// Either instance may have had a lane. So now each sort runs alone, and makes all calls again.
-	for _, site := range []site{stable, s.emptied()} {
+	require.NoError(t, first.stop())
+	require.NoError(t, second.stop())
+	// Either instance may have had a lane. So now each database has one alone, which makes all calls again.
+	for _, site := range []site{s, s.emptied()} {
 		before := post.calls()
 		alone := site.start(events...)
 		for _, book := range all {
 			called(before[book]+1, book)
 		}
 		require.NoError(t, alone.stop())
-		require.NotContains(t, alone.logged(), reaction.StableMarker)
 	}
 
 	distinct := map[string]bool{}

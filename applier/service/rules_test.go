@@ -45,12 +45,6 @@ func TestADecisionOnAReportNeedsTheLockOfAParent(t *testing.T) {
 	s := onSQLite(t, 1)
 	r := s.start(events...)
 	require.NoError(t, r.do(reserve(r.Service, true, true)))
-	require.NotContains(t, s.planText(events...), message)
-	require.NoError(t, r.do(reserve(r.Service, false, true)))
-	require.Contains(t, r.logged(), message)
-	require.Contains(t, s.planText(events...), message)
-
-	r = s.start(events...)
 	require.ErrorContains(t, r.do(reserve(r.Service, false, true)), message)
 	require.Equal(t, service.CodeDeclined, r.CodeOf(r.do(reserve(r.Service, false, false))))
 	require.NoError(t, r.do(reserve(r.Service, true, true)))
@@ -58,7 +52,7 @@ func TestADecisionOnAReportNeedsTheLockOfAParent(t *testing.T) {
 		r.rows(1, `SELECT 1`) // with another context
 		return d.Put(reservation{1, "blue"})
 	}), "after Service.Read,")
-	require.Len(t, s.log.All(0), 3)
+	require.Len(t, s.log.All(0), 2)
 
 	box := service.NewSandbox(events...)
 	_, err := box.When(reserve(nil, false, true))
@@ -95,9 +89,7 @@ func TestASecondPutFailsWithOwnSQL(t *testing.T) {
 	}
 	box := service.NewSandbox(fundedInSQL)
 	_, err := box.When(twice)
-	require.NoError(t, err)
-	_, err = box.When(twice)
-	require.ErrorContains(t, err, "Put twice")
+	require.ErrorContains(t, err, "can commit only one transaction")
 }
 
 func TestDecideRefusesTheKeyOfAnotherService(t *testing.T) {
@@ -137,7 +129,7 @@ func TestAnUntaggedSecretIsRefusedBeforeTheTakeover(t *testing.T) {
 	require.Empty(t, s.log.All(0))
 }
 
-func TestAnUntaggedNullTypeIsRefusedAndCanKeepItsColumn(t *testing.T) {
+func TestAnUntaggedNullTypeIsRefused(t *testing.T) {
 	t.Parallel()
 	type untagged struct{ Paid sql.NullBool }
 	type tagged struct {
@@ -147,9 +139,9 @@ func TestAnUntaggedNullTypeIsRefusedAndCanKeepItsColumn(t *testing.T) {
 	after := service.NewTable[string, tagged]("bills")
 	old := service.Apply("funded", func(w *service.Writes, f funded) { before.Put(w, f.Wallet, untagged{}) }, before)
 	s := onSQLite(t, 1)
-	s.after([]service.Event{old}, funded{"a", 1})
 	s.refuses(`waltz:"notnull"`, old)
 	r := s.start(service.Apply("funded", func(w *service.Writes, f funded) { after.Put(w, f.Wallet, tagged{}) }, after))
+	r.put(funded{"a", 1})
 	require.Equal(t, []string{"a"}, r.rows(1, `SELECT id FROM bills`))
 }
 
@@ -179,12 +171,26 @@ func TestTheLocksOfWaltzsOwnToolsBlockNothing(t *testing.T) {
 func TestAKindThatIsSkippedLaterRefusesNoRestart(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
-	old := s.start(bank...)
-	s.after(bank)
+	old := s.start(bankWith(service.Ignore("held"))...)
 	s.raw(0, "held", "{}", waltz.LockName("wallets").Text("a"))
 	old.put(funded{"b", 1})
 	s.functionsFit(bank...)
 	require.Contains(t, s.findingsAt("warning", bank...), "have skipped")
+}
+
+// asLeftByEdition1 takes from the record that a start has searched for skipped kinds.
+func (s site) asLeftByEdition1() {
+	s.execAll(`UPDATE waltz_service_records SET record = replace(record, '"kinds_checked":true', '"kinds_checked":false')`)
+}
+
+func TestAPlanNamesTheRulesThatEdition1HasOnlyWarnedOf(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	s.after(bank, funded{"a", 1})
+	s.asLeftByEdition1()
+	s.execAll(`UPDATE waltz_service_records SET record = replace(record, '"kinds_checked"', '"violations":{"Put twice":"2027-01-01"},"kinds_checked"')`)
+
+	require.Contains(t, s.planText(bank...), "unless it was corrected since 2027-01-01, this fails now: Put twice")
 }
 
 func TestAStartAsksAboutSkippedKindsOnce(t *testing.T) {
@@ -193,20 +199,19 @@ func TestAStartAsksAboutSkippedKindsOnce(t *testing.T) {
 		row := waltz.LockName("wallets").Text("a")
 		s.raw(0, "noted", "{}")
 		s.raw(1, "held", "{}", row)
-		r := s.start(bank...)
-		require.NoError(t, r.Log().DeclareKinds(t.Context(), "held"))
-		r.put(funded{"a", 1})
-		require.NoError(t, r.stop())
+		events := bankWith(service.Ignore("held"))
+		require.NoError(t, s.log.Client().DeclareKinds(t.Context(), "held"))
+		s.after(events, funded{"a", 1})
+		s.asLeftByEdition1()
 		require.Contains(t, s.planText(bank...), `Ignore("held")`)
 		s.refuses(`Ignore("held")`, bank...)
 		s.version(2).refuses(`Ignore("held")`, bank...)
 
-		events := append([]service.Event{service.Ignore("held")}, bank...)
 		require.Equal(t, []string{"a|1"}, s.emptied().start(events...).rows(2, allWallets))
 		s.raw(0, "noted", "{}", row)
 		s.after(events)
 		require.NotContains(t, s.planText(events...), "have skipped")
-		r = s.start(events...)
+		r := s.start(events...)
 		r.put(funded{"b", 1})
 		require.Equal(t, service.CodeUnavailable, r.CodeOf(r.tryPut(funded{"a", 1})))
 	})

@@ -118,15 +118,6 @@ func TestReadersKeepTheirViewsAndGrants(t *testing.T) {
 		for _, query := range []string{"SELECT n FROM pub_old", "SELECT x FROM pub_main"} {
 			s.exec("CREATE VIEW chart AS " + query)
 			err := s.try(s.address, next)
-			if s.owner.name != ofSink.name && s.dialect != sqldialect.PostgreSQL { // no reader stops a service's deploy there
-				require.NoError(s, err, query)
-				require.Regexp(s, "WARN .*breaks an SQL view.*chart", s.logged.String())
-				require.Equal(s, 2, s.seen())
-				s.exec("DROP VIEW chart")
-				s.publish(s.address, first)
-				s.logged.Reset()
-				continue
-			}
 			require.ErrorIs(s, err, sqlviews.ErrNeeded, query)
 			require.ErrorContains(s, err, "chart")
 			require.NotContains(s, err.Error(), "WZ002")

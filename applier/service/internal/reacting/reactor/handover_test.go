@@ -117,6 +117,7 @@ func TestSubjectThatTimesOutEndsAFirstTrial(t *testing.T) {
 			return os.ErrDeadlineExceeded
 		})
 		in.Lease = shortLease
+		in.beginEarly()
 		causesOf(log, "slow", 1)
 		if crashes == takeoversMin {
 			causesOf(log, "well", 3)

@@ -33,7 +33,7 @@ func (l lagging) Index(ctx context.Context, read func(context.Context, *reaction
 
 func TestOlderSnapshotRepeatsNoTask(t *testing.T) {
 	log := waltztest.New(t, 1).Client()
-	first := newInstance(t, log, nil, nil).start()
+	first := newInstance(t, log, nil, func(o *Options) { o.Lease = shortLease }).start()
 	cause(t, log)
 	awaitRecords(t, log, reaction.Done, 1)
 	first.kill()

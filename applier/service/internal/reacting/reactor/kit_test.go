@@ -84,6 +84,9 @@ func newInstance(t *testing.T, log *waltz.Client, call func(context.Context, *At
 	return in
 }
 
+// beginEarly lets a new reaction begin before the first transaction, so that its causes may precede the start.
+func (in *instance) beginEarly() { in.partitions[0].chooseStart(waltz.None) }
+
 // start runs the instance until it is killed or the test ends.
 func (in *instance) start() *instance {
 	ctx, cancel := context.WithCancel(context.Background())

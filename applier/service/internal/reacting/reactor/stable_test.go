@@ -37,7 +37,7 @@ func TestStoredIdentities(t *testing.T) {
 // An earlier release has answered a retry, and has copied what it sees of the last claim.
 func TestClaimOfAnEarlierReleaseIsCompleted(t *testing.T) {
 	log := waltztest.New(t, 1).Client()
-	running := newInstance(t, log, nil, nil).start()
+	running := newInstance(t, log, nil, func(o *Options) { o.Lease = shortLease }).start()
 	first, err := log.Fetch(t.Context(), 0, []waltz.ID{0})
 	require.NoError(t, err)
 	var seen struct {

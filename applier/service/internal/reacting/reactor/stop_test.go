@@ -22,6 +22,7 @@ func TestStopMaxCancelsCallsAndHandsThemOver(t *testing.T) {
 			o.StopMax = time.Millisecond
 			o.Lease = shortLease
 		})
+		in.beginEarly()
 		cause(t, log)
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 1)

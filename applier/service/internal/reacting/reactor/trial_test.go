@@ -50,6 +50,7 @@ func TestOnlyTheTaskThatEndsTheProcessIsDeadLettered(t *testing.T) {
 					o.Reactions[1].Name = "print"
 				})
 				if crashes == 0 {
+					in.beginEarly()
 					cause(t, log)
 					poison.Store(int64(cause(t, log)))
 					cause(t, log)

@@ -199,3 +199,27 @@ func TestMaterializedKeysStayJSON(t *testing.T) {
 	s.write([]stockRow{doc(1, "[1]"), doc(3, []int{2}), doc(6, []int{3})})
 	s.allLively()
 }
+
+// SQLite quotes the JSON of a subquery, unless json() is around it.
+func TestMaterializedSubqueriesGiveNoJSON(t *testing.T) {
+	t.Parallel()
+	const all = "(SELECT json_array(count(*)) FROM docs)"
+	s := startJudged(t, "sqlite://"+t.TempDir()+"/docs.db", docsWith(
+		"quoted: SELECT json_object('all', "+all+") AS o FROM docs WHERE id = 1",
+		"nested: SELECT json_object('all', json("+all+")) AS o FROM docs WHERE id = 1",
+		"chosen: SELECT json_array(coalesce("+all+", json_array()), CASE WHEN id > 1 THEN "+all+" END) AS o FROM docs",
+		"grouped: SELECT json_object('all', "+all+", 'n', count(*)) AS o FROM docs GROUP BY name",
+		"correlated: SELECT json_array((SELECT json_array(count(*)) FROM docs b WHERE b.id < a.id)) AS o FROM docs a",
+		"passed: SELECT json_array(x) AS o FROM (SELECT (SELECT json_array(count(*)) FROM docs b WHERE b.id < a.id) AS x FROM docs a) y",
+		"looked_up: SELECT json_quote((SELECT b.doc -> 'k' FROM docs b WHERE b.id = a.id + 1)) AS o FROM docs a",
+		"highest: SELECT json_array((SELECT max(json_array(b.id)) FROM docs b WHERE b.name = a.name)) AS o FROM docs a",
+	), 1)
+	doc := func(id int) stockRow { return stockRow{"id": id, "name": "a", "doc": stockRow{"k": []int{id}}} }
+
+	s.write([]stockRow{doc(1), doc(2)})
+	s.write([]stockRow{doc(3), doc(4)}, 2)
+
+	s.has("quoted", `"{"all":"[3]"}"`)
+	s.has("nested", `"{"all":[3]}"`)
+	s.allLively()
+}

@@ -176,3 +176,16 @@ func TestUncorrectedStepsHaveTheirReleasedNames(t *testing.T) {
 
 	require.Equal(t, "waltz_98f16db46aa0", plan.Result("v"))
 }
+
+// With SQLite before 3.54, the compiler embedded the JSON of a subquery. A start fills a view whose result has a new name.
+func TestAViewThatEmbeddedTheJSONOfASubqueryHasANewResult(t *testing.T) {
+	for query, released := range map[string]string{
+		"SELECT json_object('all', (SELECT json_array(count(*)) FROM orders)) AS doc FROM orders":                           "waltz_44cef1f1f26a",
+		"SELECT json_array((SELECT json_array(count(*)) FROM orders b WHERE b.customer = a.customer)) AS doc FROM orders a": "waltz_4a2ecf149522",
+		"SELECT json_array((SELECT json_array(count(*)) FROM orders), count(*)) AS doc FROM orders GROUP BY customer":       "waltz_b94f7e0f44a8",
+	} {
+		plan, _ := Compile(shop(sqldialect.SQLite, query))
+
+		require.NotEqual(t, released, plan.Result("v"), query)
+	}
+}

@@ -19,6 +19,7 @@ type subquery struct {
 	names  [][2]string // of the other args
 	typ    typ
 	traits traits
+	json   bool   // SQLite: the expression of its result may have the subtype of JSON
 	guard  *guard // while it is planned; may be nil
 }
 
@@ -40,6 +41,7 @@ func (c *compiler) bindSubquery(e *expr, tree *sqltree.Select, s *scope) {
 	e.sub = &subquery{tree: tree, env: s.environment, tested: len(e.args), names: o.names, typ: typ{null: true}}
 	if e.name == "scalar" || e.name == "array" {
 		e.sub.traits = c.traitsIn(outs)
+		e.sub.json = c.Dialect == sqldialect.SQLite && !c.Uncorrected && len(outs) == 1 && outs[0].has(givesJSON)
 	} else if len(e.args) == len(outs) { // IN, ANY or ALL
 		c.checkZonesOfColumns(&query{outs: e.args}, &query{outs: outs})
 		c.checkEquality(e.args...)

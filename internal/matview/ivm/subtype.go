@@ -9,14 +9,14 @@ import (
 )
 
 // SQLite marks the result of a JSON function with a subtype, so that json_object and its kin embed
-// it instead of quoting it. The column of a subquery has no subtype. The compiler replaces such a
-// column by its expression, so it has to remove the subtype itself.
+// it instead of quoting it. Neither the column nor the result of a subquery has a subtype. The compiler
+// may replace both by their expressions, so it has to remove the subtype itself.
 
 // embedding are the functions that look at the subtypes of their arguments.
 var embedding = strings.Fields("json_array json_object json_quote")
 
 // withoutSubtypes returns the arguments of a bound expression. If that is a function that embeds JSON,
-// those that are columns in the tree give no subtype, except for a [member].
+// those that are columns or subqueries in the tree give no subtype, except for a [member].
 func (c *compiler) withoutSubtypes(tree *sqltree.Expr, args []*expr, s *scope) []*expr {
 	if c.Dialect != sqldialect.SQLite || tree.Kind != sqltree.Function || !slices.Contains(embedding, tree.Name) {
 		return args
@@ -32,7 +32,7 @@ func (c *compiler) plainColumns(tree *sqltree.Expr, args []*expr, s *scope) []*e
 		switch value := c.member(written, s); {
 		case value != nil:
 			args[i] = value
-		case written.Kind == sqltree.Column && arg.has(givesJSON):
+		case (written.Kind == sqltree.Column || written.Query != nil) && arg.has(givesJSON):
 			args[i] = compose(c.typeOf(arg), "CASE typeof(?) WHEN 'text' THEN ? || '' ELSE ? END", arg, arg, arg)
 		case passes && written.Kind == arg.kind && len(written.Args) == len(arg.args):
 			inner := *arg
@@ -43,7 +43,9 @@ func (c *compiler) plainColumns(tree *sqltree.Expr, args []*expr, s *scope) []*e
 	return args
 }
 
-func givesJSON(e *expr) bool { return e.name == "->" || strings.HasPrefix(e.name, "json") }
+func givesJSON(e *expr) bool {
+	return e.name == "->" || strings.HasPrefix(e.name, "json") || e.sub != nil && e.sub.json
+}
 
 // passesSubtype reports whether an expression always gives JSON that it takes from an operand. The result of
 // a subquery has no subtype.

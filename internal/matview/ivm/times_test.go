@@ -16,9 +16,9 @@ func TestAReportDoesNotCalculateWithTheTextOfATime(t *testing.T) {
 		{Name: "a", Type: schema.Type{Kind: schema.Timestamp}},
 		{Name: "b", Type: schema.Type{Kind: schema.Timestamp}},
 	}}
-	refuses := func(d sqldialect.Dialect, service bool, sql string) bool {
+	refuses := func(d sqldialect.Dialect, foreign bool, sql string) bool {
 		views := []Definition{{Name: "stays", SQL: "SELECT id, a, b FROM stays"}, {Name: "r", SQL: sql, Materialized: true}}
-		_, problems := Compile(&Catalog{Dialect: d, Prefix: "waltz_x", Service: service, Tables: []Table{stays}, Views: views})
+		_, problems := Compile(&Catalog{Dialect: d, Prefix: "waltz_x", Foreign: foreign, Tables: []Table{stays}, Views: views})
 		return slices.ContainsFunc(problems, func(p Problem) bool { return !p.Warning })
 	}
 	for _, sql := range []string{
@@ -30,14 +30,14 @@ func TestAReportDoesNotCalculateWithTheTextOfATime(t *testing.T) {
 		"SELECT latest - 1 AS n FROM (SELECT max(b) AS latest FROM stays) AS x",
 		"SELECT id FROM stays WHERE a > current_date - 1",
 	} {
-		require.False(t, refuses(sqldialect.PostgreSQL, true, sql), sql)
+		require.False(t, refuses(sqldialect.PostgreSQL, false, sql), sql)
 		for _, d := range []sqldialect.Dialect{sqldialect.SQLite, sqldialect.MySQL} {
-			require.True(t, refuses(d, true, sql), sql)
-			require.False(t, refuses(d, false, sql), sql)
+			require.True(t, refuses(d, false, sql), sql)
+			require.False(t, refuses(d, true, sql), "the SQL may be meant for another database: %s", sql)
 		}
 	}
-	require.True(t, refuses(sqldialect.SQLite, true, "SELECT avg(a) AS n FROM stays"))
-	require.False(t, refuses(sqldialect.SQLite, true, "SELECT sum(unixepoch(b) - unixepoch(a)) AS n FROM stays WHERE unixepoch(a) > unixepoch('now') - 60"))
-	require.False(t, refuses(sqldialect.SQLite, true, "SELECT sum(id) OVER (ORDER BY a) - count(a) OVER (ORDER BY a) AS n FROM stays"))
-	require.False(t, refuses(sqldialect.MySQL, true, "SELECT TIMESTAMPDIFF(SECOND, a, b + INTERVAL id DAY) / 60 AS n FROM stays WHERE a > now() - INTERVAL 1 DAY"))
+	require.True(t, refuses(sqldialect.SQLite, false, "SELECT avg(a) AS n FROM stays"))
+	require.False(t, refuses(sqldialect.SQLite, false, "SELECT sum(unixepoch(b) - unixepoch(a)) AS n FROM stays WHERE unixepoch(a) > unixepoch('now') - 60"))
+	require.False(t, refuses(sqldialect.SQLite, false, "SELECT sum(id) OVER (ORDER BY a) - count(a) OVER (ORDER BY a) AS n FROM stays"))
+	require.False(t, refuses(sqldialect.MySQL, false, "SELECT TIMESTAMPDIFF(SECOND, a, b + INTERVAL id DAY) / 60 AS n FROM stays WHERE a > now() - INTERVAL 1 DAY"))
 }

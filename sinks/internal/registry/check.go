@@ -54,11 +54,6 @@ func (in Installer) Check(ctx context.Context) error {
 // them. They may have more columns and indexes. A wrong type, key or collation could give wrong values
 // without any error.
 func (in Installer) check(ctx context.Context) error {
-	if exists, err := in.Registry.exists(ctx); err != nil {
-		return err
-	} else if !exists {
-		return fmt.Errorf("SINK040 the table waltz_sinks does not exist%s", in.remedy())
-	}
 	var wrong []error
 	for _, v := range in.Sink.Views {
 		found, err := in.columns(ctx, in.Table(v))

@@ -163,11 +163,11 @@ const (
       - { when: d.does == "Update", set: { n: d.after.n }, update_only: true }
       - { when: d.does == "Delete", delete: true, missing: ignore }
 `
-	peopleMirror = "source: { changes: true }\nviews: [{ table: people, key: [id], mirror: true, columns: { id: int64, n: int64 } }]"
+	peopleMirror = "source: { changes: { missing: erase } }\nviews: [{ table: people, key: [id], mirror: true, columns: { id: int64, n: int64 } }]"
 )
 
 func (w *writtenTable) startSink(owner string, partitions int, text string) *Sink {
-	sink := w.parsed("sink: people\nerrors: { data: dead_letter }\ntarget: { tables: " + owner + " }\n" + text)
+	sink := w.parsed("sink: people\nerrors: { data: dead_letter, views: fail }\ntarget: { tables: " + owner + " }\n" + text)
 	if sink.spec.external() {
 		newWorkbench(w.T, w.db).ownTables(sink, partitions, nil)
 	}

@@ -48,7 +48,13 @@ views:
 		sell(log, `{"id":1,"price":10}`)
 		sell(log, `{"id":2,"price":10,"offer":9}`)
 		sell(log, `{"id":3,"price":10,"exact":9.125}`)
-		require.NoError(r, r.replace(log.Client(), r.parsed(text)))
+
+		require.NoError(r, r.replace(log.Client(), r.parsed(text+"    columns: { price: text }")))
+		require.Equal(r, "1, 2, 3", r.ask("SELECT id FROM item ORDER BY price"))
+
+		const advice = `add columns: { price: "text" }`
+		require.ErrorContains(r, r.parsed(text).Check(r.Context(), 1), advice)
+		require.Contains(r, r.planAndReplace(log, r.parsed(text)).Reason, advice)
 		require.Equal(r, "2, 3, 1", r.ask("SELECT id FROM item ORDER BY price"))
 	})
 }

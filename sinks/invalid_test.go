@@ -131,7 +131,7 @@ func TestLintExplainsRowSecurity(t *testing.T) {
 
 func TestTheAdviceForARenamedTableNamesTheViewThatHasItsName(t *testing.T) {
 	t.Parallel()
-	a := newAudited(t, "sqlite://"+t.TempDir()+"/view.db", "\n  - { view: counted, materialized: true, sql: SELECT count(*) AS n FROM kinds }\nedition: 2")
+	a := newAudited(t, "sqlite://"+t.TempDir()+"/view.db", "\n  - { view: counted, materialized: true, sql: SELECT count(*) AS n FROM kinds }")
 	a.start()
 	awaitWarning := func(want string) {
 		poll.EventuallyWithT(t, func(c *assert.CollectT) {

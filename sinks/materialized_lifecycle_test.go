@@ -159,9 +159,10 @@ func TestMaterializedViewsAreEdited(t *testing.T) {
 func TestMaterializedViewThatFails(t *testing.T) {
 	testrun.Long(t)
 	onStock(t, func(s stockLog) {
-		good := s.caughtUp(s.file("", byGroup))
+		const head = "target: sqlite:///nowhere.db\nerrors: { views: fail }"
+		good := s.caughtUp(s.file(head, byGroup))
 		failing := "by_group: SELECT name AS name, abs(g - g - 9223372036854775807 - 1) AS total FROM tags"
-		_, err := s.file("", failing).Open(s.Context(), s.client, applier.Options{})
+		_, err := s.file(head, failing).Open(s.Context(), s.client, applier.Options{})
 		require.ErrorContains(s, err, "fill the materialized view by_group")
 		s.add(stockChange{"items": {{"id": 3, "g": 1, "n": 10}}})
 		s.caughtUp(good)
@@ -172,7 +173,7 @@ func TestMaterializedViewThatFails(t *testing.T) {
 // A transaction after which the SELECT fails is set aside with its changes of the tables.
 func TestMaterializedViewMakesADeadLetter(t *testing.T) {
 	onStock(t, func(s stockLog) {
-		sink := s.file("target: sqlite:///nowhere.db\nerrors: dead_letter", "sizes: SELECT name AS name, abs(g) AS size FROM tags")
+		sink := s.file("target: sqlite:///nowhere.db\nerrors: { data: dead_letter, views: fail }", "sizes: SELECT name AS name, abs(g) AS size FROM tags")
 		s.add(stockChange{"tags": {{"name": "c", "g": int64(-1 << 63)}}})
 		s.add(stockChange{"tags": {{"name": "d", "g": -4}}})
 		s.caughtUp(sink)

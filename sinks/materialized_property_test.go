@@ -95,8 +95,8 @@ func judgeDrawnChanges(t *testing.T, db, file string, seed uint64) *judgedSink {
 	if strings.HasPrefix(db, "mysql") { // it sorts only by the first 1,024 bytes
 		changes.long = changes.long[:255]
 	}
-	if seed%4 < 2 {
-		file = strings.Replace(file, "\nsource:", "\nerrors: { views: mark_broken }\nsource:", 1)
+	if seed%4 >= 2 {
+		file = failingWithItsViews(file)
 	}
 	first := file
 	if seed%4 == 1 || seed%4 == 2 {

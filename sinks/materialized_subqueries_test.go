@@ -70,9 +70,9 @@ func TestMaterializedSubqueriesWithOneValue(t *testing.T) {
 // A second row is an error only for a row that asks for the value.
 func TestMaterializedSubqueryWithSecondRow(t *testing.T) {
 	onServers(t, func(r report) {
-		s := startJudged(r.T, r.db, stockWith(
+		s := startJudged(r.T, r.db, failingWithItsViews(stockWith(
 			"v: SELECT id, CASE WHEN g > 0 THEN (SELECT p.n FROM parts p WHERE p.id = i.id) END AS n FROM items i",
-		), 1)
+		)), 1)
 		item := func(id, g int) stockRow {
 			return stockRow{"id": id, "g": g, "n": nil, "name": nil, "note": nil, "price": nil, "ratio": nil, "born": nil}
 		}

@@ -73,6 +73,11 @@ func stockWith(views ...string) string {
 	return file
 }
 
+// failingWithItsViews returns a file in which a SELECT that fails is an error of the batch.
+func failingWithItsViews(file string) string {
+	return strings.Replace(file, "\nsource:", "\nerrors: { views: fail }\nsource:", 1)
+}
+
 func (v derivedView) entry() string {
 	return fmt.Sprintf("  - view: %s\n    materialized: %t\n    sql: |-\n      %s\n", v.View, v.Materialized, v.SQL)
 }

@@ -24,7 +24,7 @@ import (
 // tpchFile has the tables of TPC-H, without the columns of small tables that no query reads.
 const tpchFile = `sink: tpch
 target: postgres://127.0.0.1/unused
-source: { changes: true }
+source: { changes: { missing: erase } }
 batch: { transactions: 2000 }
 views:
   - { table: region, mirror: true, key: [r_regionkey], columns: { r_regionkey: int32, r_name: text(25) } }

@@ -49,7 +49,8 @@ func (s stockLog) refusesToStart(message, head string, views ...string) {
 }
 
 func TestAnUpgradeWithTablesOfYourOwn(t *testing.T) {
-	const external = `target: { db: "sqlite:///nowhere.db", tables: external }`
+	const isolating = `target: { db: "sqlite:///nowhere.db", tables: external }`
+	const external = isolating + "\nerrors: { views: fail }"
 	s := newStockLog(newReport(t, "sqlite://"+t.TempDir()+"/view.db"))
 	first := s.file(external, byGroup)
 	execute(t, s.db, migrationOf(t, first, 2))
@@ -59,12 +60,12 @@ func TestAnUpgradeWithTablesOfYourOwn(t *testing.T) {
 	s.asOfEarlierRelease()
 	s.continues(external, recompiled)
 	s.refusesToStart("SINK040", external, recompiled, highest)
-	s.refusesToStart("SINK040", external+"\nerrors: { views: mark_broken }", recompiled)
+	s.refusesToStart("SINK040", isolating, recompiled)
 }
 
 // The third compiler gives new steps to views that embed a value of json_each.
 func TestAnUpgradeWithTablesOfYourOwnAndIsolatedViews(t *testing.T) {
-	const head = `target: { db: "sqlite:///nowhere.db", tables: external }` + "\nerrors: { views: mark_broken }"
+	const head = `target: { db: "sqlite:///nowhere.db", tables: external }`
 	s := newStockLog(newReport(t, "sqlite://"+t.TempDir()+"/view.db"))
 	first := s.file(head, byGroup)
 	execute(t, s.db, migrationOf(t, first, 2))
@@ -83,6 +84,7 @@ func TestACorrectionOfJSONWaitsForAUserWhoMayFillTheView(t *testing.T) {
 	catalog := l.Catalog()
 	catalog.Uncorrected = true
 	plan, _ := ivm.Compile(catalog)
+	plan.Isolate()
 	*l.ViewPlan() = *plan
 	s.caughtUp(earlier)
 

@@ -19,7 +19,7 @@ import (
 
 const movingFile = `
 sink: mirror
-source: { changes: debezium }
+source: { changes: { format: debezium, missing: erase } }
 views: [{ table: item, mirror: true, key: [id], columns: { id: int64, name: text } }]
 derived: [{ view: names, materialized: true, sql: "SELECT id, name FROM item" }]`
 
@@ -134,7 +134,7 @@ func TestMirrorRecallsMovesAfterARestart(t *testing.T) {
 		last.ID, err = client.Append(t.Context(), 0, waltz.Transaction{Data: last.Data})
 		require.NoError(t, err)
 	}
-	s := mirrorOf(t, "changes: debezium", "mirror: true, columns: { id: int64 }")
+	s := mirrorOf(t, "changes: { format: debezium, missing: erase }", "mirror: true, columns: { id: int64 }")
 	changesOf := evaluators(t.Context(), s.spec.rules, nil, applier.FromClient(client))
 	for range 2 {
 		changes, err := changesOf(last)

@@ -86,7 +86,7 @@ func TestMirrorReadsValuesOfSources(t *testing.T) {
 		{"{ type: date, replace: { infinity: 9999-12-31 } }", "", "c", `"infinity"`, "copy 1 9999-12-31"},
 		{"{ type: 'decimal(5,0)?', replace: { nan: null } }", "", "c", `"NAN"`, "copy 1 null"},
 	} {
-		s, err := Parse("m.yaml", fmt.Appendf(nil, "sink: m\ntarget: postgres://db/x\nsource: { changes: debezium }\nviews: [{ table: item, mirror: true, key: [id], columns: { id: int64, v: %s } }]", c.column), Options{})
+		s, err := Parse("m.yaml", fmt.Appendf(nil, "sink: m\ntarget: postgres://db/x\nsource: { changes: { format: debezium, missing: erase } }\nviews: [{ table: item, mirror: true, key: [id], columns: { id: int64, v: %s } }]", c.column), Options{})
 		require.NoError(t, err)
 		data := debeziumEvent(c.op, "null", `{"id":1,"v":`+c.value+`}`)
 		if c.schema != "" {
@@ -102,7 +102,7 @@ func TestMirrorReadsValuesOfSources(t *testing.T) {
 
 func TestMirrorSkipsNotices(t *testing.T) {
 	const view = "mirror: true, columns: { id: int64 }"
-	e := mirrorOf(t, "changes: debezium", view).spec.rules.Evaluator()
+	e := mirrorOf(t, "changes: { format: debezium, missing: erase }", view).spec.rules.Evaluator()
 	for _, data := range []string{
 		`{"ts_ms":1}`, `{"schema":{},"payload":{"ts_ms":1}}`, `{"status":"BEGIN","id":"5:7","event_count":null}`,
 		`{"op":"m","source":{"table":""},"message":{}}`, `{"source":{"table":"item"},"ddl":"ALTER TABLE item"}`,
@@ -111,13 +111,13 @@ func TestMirrorSkipsNotices(t *testing.T) {
 	}
 	require.Contains(t, changesOf(e, `{"id":1,"ts_ms":1}`), "source.table is missing", "a bare row is no heartbeat")
 
-	e = mirrorOf(t, "changes: maxwell", view).spec.rules.Evaluator()
+	e = mirrorOf(t, "changes: { format: maxwell, missing: erase }", view).spec.rules.Evaluator()
 	require.Empty(t, changesOf(e, `{"table":"item","type":"bootstrap-start","data":{}}`))
 	require.Equal(t, "copy 1", changesOf(e, `{"table":"item","type":"bootstrap-insert","data":{"id":1}}`))
 }
 
 func TestMirrorWarnsOnce(t *testing.T) {
-	s := mirrorOf(t, "changes: debezium", "mirror: true, columns: { id: int64, titel: 'text?' }")
+	s := mirrorOf(t, "changes: { format: debezium, missing: erase }", "mirror: true, columns: { id: int64, titel: 'text?' }")
 	var warnings []string
 	s.spec.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
 	for range 2 {
@@ -135,13 +135,13 @@ func TestMirrorWarnsOnce(t *testing.T) {
 
 func TestMirrorNamesTheRemedy(t *testing.T) {
 	const view = "mirror: true, columns: { id: int64, tier: text }"
-	e := mirrorOf(t, "changes: debezium", view).spec.rules.Evaluator()
+	e := mirrorOf(t, "changes: { format: debezium, missing: erase }", view).spec.rules.Evaluator()
 	require.Regexp(t, `tier is missing.*with a \?.*new snapshot`, changesOf(e, debeziumEvent("c", "null", `{"id":1}`)))
 	require.Contains(t, changesOf(e, `{"Customer":"1"}`), "kind 1 are not changes of rows, give each mirror kind:")
-	e = mirrorOf(t, "changes: { table: none }", view).spec.rules.Evaluator()
+	e = mirrorOf(t, "changes: { table: none, missing: erase }", view).spec.rules.Evaluator()
 	require.Contains(t, changesOf(e, `{"Customer":"1"}`), "give each mirror kind:")
 
-	s := mirrorOf(t, "changes: debezium", view+", kind: 2")
+	s := mirrorOf(t, "changes: { format: debezium, missing: erase }", view+", kind: 2")
 	var warnings []string
 	s.spec.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
 	require.Empty(t, changesOf(s.spec.rules.Evaluator(), `{"Customer":"1"}`))
@@ -152,7 +152,7 @@ func TestMirrorNamesTheRemedy(t *testing.T) {
 }
 
 func TestMirrorSaysWhenItStopsCheckingSkippedKinds(t *testing.T) {
-	s := mirrorOf(t, "changes: debezium", "mirror: true, columns: { id: int64 }, kind: 2")
+	s := mirrorOf(t, "changes: { format: debezium, missing: erase }", "mirror: true, columns: { id: int64 }, kind: 2")
 	var warnings []string
 	s.spec.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
 	e := s.spec.rules.Evaluator()
@@ -245,7 +245,7 @@ derived: [{ view: bodies, materialized: true, sql: "SELECT id, body FROM item" }
 // A sink that has stopped at a placeholder in an insert continues without a new version.
 func TestReplacingAPlaceholderWithNullKeepsTheFingerprint(t *testing.T) {
 	fingerprint := func(replace string) string {
-		return mirrorOf(t, "changes: debezium", "mirror: true, columns: { id: int64, body: { type: 'text?'"+replace+" } }").spec.rules.Fingerprint()
+		return mirrorOf(t, "changes: { format: debezium, missing: erase }", "mirror: true, columns: { id: int64, body: { type: 'text?'"+replace+" } }").spec.rules.Fingerprint()
 	}
 	require.Equal(t, fingerprint(""), fingerprint(", replace: { unavailable: null }"))
 	require.NotEqual(t, fingerprint(""), fingerprint(", replace: { unavailable: lost }"))
@@ -265,7 +265,7 @@ func TestLargeTruncate(t *testing.T) {
 		w := newWorkbench(t, db)
 		s := w.sink(`
 sink: mirror
-source: { changes: debezium }
+source: { changes: { format: debezium, missing: erase } }
 views: [{ table: item, mirror: true, key: [shop, id], columns: { shop: text(9), id: int64 } }]
 derived: [{ view: total, materialized: true, sql: "SELECT count(*) AS n, sum(id) AS ids FROM item" }]`)
 		var log []string

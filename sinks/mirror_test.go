@@ -30,7 +30,7 @@ func TestMirrorReadsChanges(t *testing.T) {
 		source, view string
 		want         map[string]string // by data
 	}{
-		{"changes: true", named, map[string]string{
+		{"changes: { missing: erase }", named, map[string]string{
 			`{"after":{"name":"a","id":1},"op":"c","table":"it\u0065m"}`:                "put 1 a",
 			`{"table":"ITEM","op":"UPDATE","before":{},"after":{"ID":1,"Name":"a"}}`:    "put 1 a",
 			`{"table":"item","op":"u","before":{"id":1},"after":{"id":1,"name":"a"}}`:   "put 1 a",
@@ -55,7 +55,7 @@ func TestMirrorReadsChanges(t *testing.T) {
 			`null`: "! field table is missing",
 			``:     "! not valid JSON",
 		}},
-		{"changes: debezium", named, map[string]string{
+		{"changes: { format: debezium, missing: erase }", named, map[string]string{
 			`{"before":null,"after":{"id":1,"name":"a"},"source":{"db":"x","table":"item"},"op":"r"}`:     "put 1 a",
 			`{"schema":{"op":1},"payload":{"before":{"id":1},"source":{"table":"item"},"op":"d"}}`:        "delete 1",
 			`{"source":{"table":"item"},"op":"t"}`:                                                        "truncate",
@@ -65,7 +65,7 @@ func TestMirrorReadsChanges(t *testing.T) {
 			`null`:                           "",
 			``:                               "",
 		}},
-		{"changes: { format: debezium, table: [source.schema, source.table] }", "mirror: shop.Items, columns: { id: date, at: { type: timestamp?, unit: us }, in: json? }", map[string]string{
+		{"changes: { format: debezium, table: [source.schema, source.table], missing: erase }", "mirror: shop.Items, columns: { id: date, at: { type: timestamp?, unit: us }, in: json? }", map[string]string{
 			`{"source":{"table":"Items","schema":"shop"},"op":"c","after":{"id":365,"at":-1,"in":"[1]"}}`: "put 1971-01-01 1969-12-31T23:59:59.999999Z [1]",
 			`{"source":{"table":"Items","schema":"shop"},"op":"c","after":{"id":"2026-03-01"}}`:           "put 2026-03-01 null null",
 			`{"source":{"table":"Items","schema":"shop"},"op":"c","after":{"id":1767225600000}}`:          "! check the unit",
@@ -73,14 +73,14 @@ func TestMirrorReadsChanges(t *testing.T) {
 			`{"source":{"table":"items","schema":"shop"},"op":"c"}`:                                       "",
 			`{"source":{"table":"Items","schema":"audit"},"op":"c"}`:                                      "",
 		}},
-		{"changes: { table: none, op: meta.type, before: old, after: data }", "mirror: true, columns: { id: { type: int64, from: Item No }, at: timestamp? }", map[string]string{
+		{"changes: { table: none, op: meta.type, before: old, after: data, missing: erase }", "mirror: true, columns: { id: { type: int64, from: Item No }, at: timestamp? }", map[string]string{
 			`{"meta":{"type":"update"},"data":{"Item No":1,"id":2},"old":{"at":1}}`: "put 1 null",
 			`{"meta":{"type":"delete"},"data":{"Item No":1}}`:                       "delete 1",
 			`{"meta":{"type":"insert"},"data":{"item no":1}}`:                       "! in data, field Item No is missing",
 			`{"meta":{"type":"insert"},"data":{"Item No":1,"at":5}}`:                "! give its column the unit",
 		}},
-		{"changes: true", named + ", kind: 2", map[string]string{`not a change`: ""}},
-		{"changes: true, kinds: { 1: {}, 2: { n: int64 } }", named + ", kind: 1", map[string]string{`{"table":"item","op":"d","before":{"id":1}}`: "delete 1"}},
+		{"changes: { missing: erase }", named + ", kind: 2", map[string]string{`not a change`: ""}},
+		{"changes: { missing: erase }, kinds: { 1: {}, 2: { n: int64 } }", named + ", kind: 1", map[string]string{`{"table":"item","op":"d","before":{"id":1}}`: "delete 1"}},
 	} {
 		e := mirrorOf(t, c.source, c.view).spec.rules.Evaluator()
 		for data, want := range c.want {
@@ -129,7 +129,7 @@ func TestMirrorHasTheRowsOfItsSource(t *testing.T) {
 		w := newWorkbench(t, db)
 		s := w.sink(`
 sink: mirror
-source: { changes: true }
+source: { changes: { missing: erase } }
 views:
   - { table: stock, mirror: true, key: [shop, item], columns: { shop: int64, item: text(9), pieces: int64? } }
   - { table: listed, mirror: stock, key: [shop, item], columns: { shop: int64, item: text(9) } }`)
@@ -174,24 +174,24 @@ func TestMirrorFingerprint(t *testing.T) {
 	const view = "mirror: true, columns: { id: date }"
 	seen := map[string]bool{}
 	for _, c := range [][2]string{
-		{"changes: true", view},
-		{"changes: true, headers: 1", view},
-		{"changes: debezium", view},
+		{"changes: { missing: erase }", view},
+		{"changes: { missing: erase }, headers: 1", view},
+		{"changes: { format: debezium, missing: erase }", view},
 		{"changes: { missing: keep }", view},
-		{"changes: true", "mirror: true, columns: { id: { type: date, replace: { infinity: 9999-12-31 } } }"},
-		{"changes: { table: none }", view},
-		{"changes: { op: type }", view},
-		{"changes: { before: old }", view},
-		{"changes: { after: new }", view},
-		{"changes: true", view + ", kind: 1"},
-		{"changes: true", "mirror: item, columns: { id: date }"},
-		{"changes: true", "mirror: items, columns: { id: date }"},
-		{"changes: true", "mirror: true, columns: { id: { type: date, from: id } }"},
-		{"changes: true", "mirror: true, columns: { id: { type: date, unit: ms } }"},
+		{"changes: { missing: erase }", "mirror: true, columns: { id: { type: date, replace: { infinity: 9999-12-31 } } }"},
+		{"changes: { table: none, missing: erase }", view},
+		{"changes: { op: type, missing: erase }", view},
+		{"changes: { before: old, missing: erase }", view},
+		{"changes: { after: new, missing: erase }", view},
+		{"changes: { missing: erase }", view + ", kind: 1"},
+		{"changes: { missing: erase }", "mirror: item, columns: { id: date }"},
+		{"changes: { missing: erase }", "mirror: items, columns: { id: date }"},
+		{"changes: { missing: erase }", "mirror: true, columns: { id: { type: date, from: id } }"},
+		{"changes: { missing: erase }", "mirror: true, columns: { id: { type: date, unit: ms } }"},
 	} {
 		hash := mirrorOf(t, c[0], c[1]).spec.rules.Fingerprint()
 		require.False(t, seen[hash], c)
 		seen[hash] = true
 	}
-	require.True(t, seen[mirrorOf(t, "changes: { format: plain, op: op }", view).spec.rules.Fingerprint()], "defaults may be written out")
+	require.True(t, seen[mirrorOf(t, "changes: { format: plain, op: op, missing: erase }", view).spec.rules.Fingerprint()], "defaults may be written out")
 }

@@ -52,13 +52,22 @@ func onAnyReport(t *testing.T, test func(r report)) {
 
 func onServers(t *testing.T, test func(r report)) {
 	testrun.Also(testrun.OnMySQL)
-	onCountingServers(t, test)
+	onEachServer(t, test)
 }
 
 // onCountingServers is for tests that count the rows which a server reads. It leaves MySQL out, whose
 // counts for the same statements vary with the other work of the server: they include the rows of its
 // data dictionary, which it reads when a table has left its caches.
 func onCountingServers(t *testing.T, test func(r report)) {
+	onEachServer(t, func(r report) {
+		if r.on("mysql") && dbtest.IsMySQL() { // the run on another PostgreSQL may have MySQL, too
+			r.Skip("MySQL also counts the rows of its data dictionary")
+		}
+		test(r)
+	})
+}
+
+func onEachServer(t *testing.T, test func(r report)) {
 	testrun.Also(testrun.OnPostgreSQL)
 	t.Parallel()
 	server := map[string]func(testing.TB) *dbtest.Server{"postgresql": servers.PostgreSQL, "mariadb": servers.MariaDB}
@@ -426,19 +435,14 @@ func TestCommentsOnPostgreSQL(t *testing.T) {
 	}
 }
 
-// A registry without its version table is adopted. A user who can't do that goes on without it.
-func TestRegistryWithoutVersions(t *testing.T) {
+// A start needs no privilege to migrate tables that are up to date. Those of a later release are refused.
+func TestRegistryOfALaterRelease(t *testing.T) {
 	onServers(t, func(r report) {
 		r.build(r.sink(1, plainSum, summed))
-		r.exec("DROP TABLE waltz_sinks_version")
 		_, limited := r.user("SELECT, INSERT, UPDATE, DELETE")
 		require.NoError(r, r.start(limited.sink(1, plainSum, summed)))
-		require.NoError(r, r.start(r.sink(1, plainSum, summed)))
-		require.Equal(r, "1 5", r.ask("SELECT max(version_id), max(amount) FROM waltz_sinks_version, summed"))
-		require.Equal(r, "5", r.ask("SELECT max(version_id) FROM waltz_schema_version"), "appliers of earlier releases refuse more")
-		require.NoError(r, r.start(limited.sink(1, plainSum, summed)))
 
-		r.exec("INSERT INTO waltz_sinks_version (version_id, is_applied) VALUES (1000, true)")
+		r.exec("INSERT INTO waltz_migrations (version_id, is_applied) VALUES (1000, true)")
 		require.ErrorContains(r, r.start(r.sink(1, plainSum, summed)), "upgrade the program")
 		require.ErrorContains(r, r.sink(1, plainSum).Promote(r.Context()), "upgrade the program")
 	})

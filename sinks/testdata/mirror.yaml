@@ -1,7 +1,7 @@
 # Mirrors, and a table with rules beside them.
 sink: shop
 source:
-  changes: true
+  changes: { missing: erase }
   record: { table: text }
 target: sqlite:///nowhere.db
 views:

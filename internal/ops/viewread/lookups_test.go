@@ -53,12 +53,11 @@ func TestLookupsOnPostgreSQL(t *testing.T) {
 	require.Len(t, lookUp("A1").Rows, 1, "a prepared statement no longer fits")
 	require.True(t, pipelined.Load())
 
-	f.exec("UPDATE waltz_high_water_marks SET stamp = -1")
-	page := lookUp("A1")
-	require.Equal(t, viewread.Broken, page.State)
-	require.Empty(t, page.Rows)
+	f.exec("UPDATE waltz_high_water_marks SET stamp = -1, applied = applied + 1")
+	_, err := r.Read(t.Context(), viewread.Query{View: "taken", Where: where("seat", "A1")})
+	require.ErrorIs(t, err, viewread.ErrBroken)
 
 	r.ExpireBatches()
-	_, err := r.Read(t.Context(), viewread.Query{View: "taken", Where: where("seat", "A1")})
+	_, err = r.Read(t.Context(), viewread.Query{View: "taken", Where: where("seat", "A1")})
 	require.ErrorIs(t, err, viewread.ErrSlow, "a lookup does not get its time twice")
 }

@@ -101,7 +101,12 @@ func TestRowsEqualTheMarksAcrossBatchesAndVersions(t *testing.T) {
 		f := newFixture(t, db, 2)
 		s := f.parse(counting(1))
 		stop := f.run(s)
-		r := f.reader(s) // it keeps the first file
+		last := testrun.Size(2, 3, 40)
+		source := viewread.OfSink(s) // it keeps the first file, but a decision needs the rules of the active version
+		for version := 2; version <= last; version++ {
+			source.Coverages = append(source.Coverages, *f.parse(counting(version)).Coverage())
+		}
+		r := openReader(t, source, viewread.Options{Log: f.log})
 		pool, err := sqldb.Open(db)
 		require.NoError(t, err)
 		defer pool.Close()
@@ -143,7 +148,7 @@ func TestRowsEqualTheMarksAcrossBatchesAndVersions(t *testing.T) {
 				return nil
 			})
 		}
-		for version := 2; version <= testrun.Size(2, 3, 40); version++ {
+		for version := 2; version <= last; version++ {
 			next := f.parse(counting(version))
 			stopNext := f.run(next)
 			err := sinks.ErrBehind

@@ -139,8 +139,7 @@ func TestBrokenViews(t *testing.T) {
 	onFirst(t, func(t *testing.T, system, db string) {
 		f := newFixture(t, db, 1)
 		fails := map[string]string{"sqlite": "json_extract(note, '$')", "postgresql": "CAST(note AS integer)", "mariadb": "9223372036854775806 + length(note)"}[system]
-		s := f.parse(seats + `errors: { views: mark_broken }
-derived:
+		s := f.parse(seats + `derived:
   - { view: kept, materialized: true, sql: "SELECT ` + fails + ` AS x, count(*) AS n FROM taken GROUP BY 1" }
   - { view: over_kept, sql: SELECT * FROM kept }
   - { view: computed, sql: "SELECT ` + fails + ` AS x FROM taken" }`)
@@ -150,10 +149,9 @@ derived:
 		require.Len(t, read(t, r, viewread.Query{View: "over_kept", After: f.end()}).Rows, 1)
 		f.add(0, `{"seat":"A2","note":"secret"}`)
 		for _, view := range []string{"kept", "over_kept", "computed"} {
-			page := read(t, r, viewread.Query{View: view, After: f.end()})
-			require.Equal(t, viewread.Broken, page.State, view)
-			require.Empty(t, page.Rows)
-			require.NotContains(t, page.Reason, "secret")
+			_, err := r.Read(t.Context(), viewread.Query{View: view, After: f.end()})
+			require.ErrorIs(t, err, viewread.ErrBroken, view)
+			require.NotContains(t, err.Error(), "secret")
 			requireUnfit(t, r, view, "broken")
 		}
 		require.Len(t, read(t, r, viewread.Query{View: "taken", Decision: true}).Rows, 2)

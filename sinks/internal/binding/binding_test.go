@@ -95,11 +95,11 @@ func TestSelectsAreRefusedAtTheirPlace(t *testing.T) {
 		},
 		sqldialect.SQLite: {
 			`SELECT ‸* FROM sales.orders NATURAL JOIN regions`: "list them instead of *",
-			`SELECT ifnull(id, 0)‸^2 FROM orders`:              "SQLite has no operator ^",
+			`SELECT ‸id # 2 FROM orders`:                       "may have another result in SQLite",
 		},
 		sqldialect.MySQL: {
-			`SELECT ifnull(note, '') ‸|| 'x' FROM orders`: "write concat",
-			`SELECT ‸cash FROM sums`:                      "change it to numeric",
+			`SELECT ‸id # 2 FROM orders`: "may have another result in MySQL",
+			`SELECT ‸cash FROM sums`:     "change it to numeric",
 		},
 	} {
 		for marked, want := range cases {

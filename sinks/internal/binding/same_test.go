@@ -38,10 +38,9 @@ var portable = []string{
 	`WITH orders AS (SELECT * FROM orders WHERE total > 5) SELECT note FROM orders`,
 	`WITH orders AS (SELECT 1 AS id) SELECT o.total FROM public.orders o JOIN orders USING (id)`,
 	`WITH c (n, i) AS (SELECT * FROM regions) SELECT i FROM c`,
-	`WITH RECURSIVE r AS (SELECT min(id) AS n FROM orders UNION ALL SELECT n + 1 FROM r WHERE n < 3) SELECT n FROM r`,
 	`SELECT country FROM (SELECT * FROM customers) s`,
 	`SELECT count(*) FROM (SELECT DISTINCT * FROM "user") s`,
-	`SELECT id FROM (SELECT * FROM customers ORDER BY 1 DESC LIMIT 1) s`,
+	`SELECT name FROM (SELECT * FROM customers ORDER BY 2 DESC LIMIT 1) s`,
 	`SELECT id AS total FROM orders ORDER BY total DESC LIMIT 1`,
 	`SELECT name FROM customers WHERE EXISTS (SELECT 1 FROM orders WHERE customer_id = customers.id AND country = 'NO')`,
 	`SELECT name, (SELECT max(total) FROM orders WHERE customer_id = c.id) FROM customers c`,
@@ -57,6 +56,8 @@ var portable = []string{
 // own are SELECTs that need PostgreSQL.
 var own = []string{
 	`TABLE customers`,
+	`WITH RECURSIVE r AS (SELECT min(id) AS n FROM orders UNION ALL SELECT n + 1 FROM r WHERE n < 3) SELECT n FROM r`,
+	`SELECT id FROM (SELECT * FROM customers ORDER BY 1 DESC LIMIT 1) s`,
 	`SELECT * FROM sales.orders NATURAL JOIN regions`,
 	`SELECT v, "V" FROM cases`,
 	`SELECT row_to_json(c)::text FROM customers c`,

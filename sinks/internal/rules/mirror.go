@@ -154,7 +154,7 @@ func (c *compiler) mirrored(f *file.View, m *mirror) {
 	name := f.Mirror.Table
 	switch e := c.sink.envelope; {
 	case e == nil:
-		c.list.Add(name.At, yamlfile.CodeMissing, "a mirror needs changes of rows: add changes: true to source")
+		c.list.Add(name.At, yamlfile.CodeMissing, "a mirror needs changes of rows: add changes: { missing: erase } or { missing: keep } to source")
 	case e.Table == nil && name.Value != "":
 		c.list.Add(name.At, yamlfile.CodeType, "with table: none, changes don't name their table: write mirror: true")
 	case len(e.Table) > 1 && strings.Count(name.Value, ".") < len(e.Table)-1:

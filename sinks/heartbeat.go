@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -11,14 +12,30 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 )
+
+// migrateMax is how long the first heartbeat waits for the migrations.
+const migrateMax = 10 * time.Second
 
 // errSeeOutput replaces the error with which a sink has ended, because that may quote its file or a row.
 var errSeeOutput = errors.New("see its log output")
 
+// migrateEarly creates the table of heartbeats before the first one, which would otherwise warn in a new database.
+// It leaves a failure to the installation of the sink's tables, which migrates, too.
+func (s *spec) migrateEarly(ctx context.Context) {
+	if s.external() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, migrateMax)
+	defer cancel()
+	_ = s.db.withRegistry(func(r *registry.Registry) error { return r.Migrate(ctx) })
+}
+
 // withHeartbeat writes heartbeats while run is under way. describe adds to each. Those of a captured sink
 // have the version 0, because its process outlives its versions.
 func (s *spec) withHeartbeat(ctx context.Context, o applier.Options, describe func(context.Context, *heartbeat.State), run func(context.Context, *heartbeat.Writer) error) error {
+	s.migrateEarly(ctx)
 	d, err := s.db.dialect()
 	if err != nil {
 		return err

@@ -96,6 +96,10 @@ func TestBackupOfARunningServiceSurvivesKills(t *testing.T) {
 		}
 		require.NoError(t, kills.Wait())
 		_, stderr, code := runHere([]string{"backup", "verify", "--from", store.String()})
+		if r, err := backup.Open(ctx, store); err == nil && r.Complete() == 0 { // the kills came before the first recovery point
+			require.Contains(t, stderr, "its first copy is not finished")
+			continue
+		}
 		require.Zero(t, code, stderr)
 	}
 

@@ -75,6 +75,7 @@ func serveWithPages(t *testing.T, args ...string) (pages string, stop func()) {
 	var output lines
 	running.Go(func() {
 		assert.NoError(t, run(ctx, append(args, "--metrics-listen", address), strings.NewReader(""), &output, &output))
+		assert.NotContains(t, output.String(), "waltz_heartbeats is missing")
 		if t.Failed() {
 			t.Log(output.String())
 		}
@@ -116,6 +117,7 @@ func TestTheLifeOfASinkThatCapturesItsSource(t *testing.T) {
 	s := newShop(t)
 	dir := filepath.Join(t.TempDir(), "log")
 	file := s.sinkFile(t, "own", "log: file://"+dir, totals)
+	replaceInFile(t, file, "derived:", "errors: { views: fail }\nderived:")
 	commandSays(t, 0, "is ready for the capture own", "source", "check", file)
 	commandSays(t, 1, "does not exist", "source", "status", file)
 	commandSays(t, 1, "has no source.capture", "log", "capture", file)
@@ -127,12 +129,12 @@ func TestTheLifeOfASinkThatCapturesItsSource(t *testing.T) {
 	commandSays(t, 1, "in use", "source", "remove", file)
 	pageShows(t, pages+"/metrics", http.StatusOK, `waltz_sink_source_lag_seconds{view="own"} 0`+"\n", `waltz_capture_slot_wal_bytes{capture="own"}`)
 
-	s.exec(t, "ALTER TABLE orders RENAME total TO amount")
+	s.exec(t, "ALTER TABLE orders DROP total")
 	pageShows(t, pages+"/healthz", http.StatusServiceUnavailable, "total")
 	pageShows(t, pages+"/metrics", http.StatusOK, `waltz_sink_source_problem{view="own"} 1`)
 	status := statustest.New(t, &built.Programs, "--sink", file)
 	status.Turns(runbook.Capture, "total")
-	s.exec(t, "ALTER TABLE orders RENAME amount TO total")
+	s.exec(t, "ALTER TABLE orders ADD total int")
 	pageShows(t, pages+"/healthz", http.StatusOK)
 	status.TurnsGreen()
 	stop()

@@ -78,7 +78,7 @@ func TestOnPostgreSQL(t *testing.T) {
 func checkCapture(t *testing.T, source, target string) {
 	require.NoError(t, sqldb.Exec(t.Context(), source, "CREATE TABLE orders (id int PRIMARY KEY)", "INSERT INTO orders VALUES (1)"))
 	file := filepath.Join(t.TempDir(), "totals.yaml")
-	text := fmt.Sprintf("sink: totals\nsource: { postgres: %q }\ntarget: %q\nderived: [ { view: total, materialized: true, sql: SELECT count(*) AS n FROM orders } ]\n", source, target)
+	text := fmt.Sprintf("sink: totals\nsource: { postgres: %q }\ntarget: %q\nerrors: { views: fail }\nderived: [ { view: total, materialized: true, sql: SELECT count(*) AS n FROM orders } ]\n", source, target)
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	w := newWorld(t, embedded.Options{}, Source{Sink: file})
 	w.await(PartCapture, Bad, "does not exist")
@@ -116,7 +116,7 @@ func checkCapture(t *testing.T, source, target string) {
 	require.Eventually(t, func() bool { return strings.Contains(wider.CaptureStatus().Detail, "another instance captures") }, patience, often)
 	stopWider()
 
-	require.NoError(t, sqldb.Exec(t.Context(), source, "ALTER TABLE orders RENAME TO sales"))
+	require.NoError(t, sqldb.Exec(t.Context(), source, "CREATE TABLE sales (id int PRIMARY KEY)", "DROP TABLE orders"))
 	w.await(PartViews, Bad, "FROM orders")
 	write(strings.Replace(text, "FROM orders", "FROM sales", 1))
 	corrected := w.await(PartViews, Bad, "start it again")
@@ -134,7 +134,7 @@ func checkRevoked(t *testing.T, source, target string) {
 	exec("CREATE TABLE orders (id int PRIMARY KEY)", "CREATE ROLE revoked LOGIN REPLICATION PASSWORD '"+dbtest.Password+"'",
 		"GRANT SELECT ON orders TO revoked", "CREATE PUBLICATION waltz_revoked FOR TABLE orders")
 	file := filepath.Join(t.TempDir(), "revoked.yaml")
-	const text = "sink: revoked\nsource: { postgres: %q, capture: revoked }\ntarget: %q\nderived: [ { view: total, materialized: true, sql: SELECT count(*) AS n FROM orders } ]\n"
+	const text = "sink: revoked\nsource: { postgres: %q, capture: revoked }\ntarget: %q\nerrors: { views: fail }\nderived: [ { view: total, materialized: true, sql: SELECT count(*) AS n FROM orders } ]\n"
 	reader := strings.Replace(source, "//"+dbtest.User, "//revoked", 1)
 	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, text, reader, target), 0o600))
 	w := newWorld(t, embedded.Options{}, Source{Sink: file})

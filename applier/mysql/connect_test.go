@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/killtest"
+	"github.com/waltz-log/waltz/internal/viewtuning"
 )
 
 // changeable returns the shared server. The test may change its global settings. They are

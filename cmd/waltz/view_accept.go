@@ -27,7 +27,7 @@ program. The command also accepts tables that an earlier release of Waltz has fi
 may lack fields. Verify those instead, unless no verification can pass, as on a trimmed log.
 It repairs nothing. The view records who has accepted the tables, when and why, and waltz
 status shows that.`,
-		Example: `  waltz view accept stock --reason "the log is trimmed; compared with the warehouse" --db postgres://app@localhost/stock`,
+		Example: `  waltz view accept stock --reason compared_by_hand --db postgres://app@localhost/stock`,
 		Args:    cobra.ExactArgs(1),
 	})
 	dbFlags(cmd)

@@ -279,6 +279,7 @@ func (d *database) DeadSince(context.Context, driver.Identity, time.Duration) (i
 
 func (d *database) Note(context.Context, driver.Ref, int64, string, string) error { return nil }
 func (d *database) Pool() (db *sql.DB, dialect sqldialect.Dialect)                { return nil, dialect }
+func (d *database) Rows(context.Context, string) ([]driver.Row, error)            { return nil, nil }
 func (d *database) Discards(context.Context, string) ([]driver.Letter, error)     { return nil, nil }
 func (d *database) LoadingDump(context.Context) (bool, error)                     { return false, nil }
 func (d *database) LogHas(context.Context, driver.Row) (bool, error)              { return false, nil }

@@ -176,21 +176,27 @@ func TestVerifyComparesWithASourceThatIsWritten(t *testing.T) {
 	})
 }
 
+func TestVerifyCannotJudgeRandomValues(t *testing.T) {
+	testrun.Long(t)
+	a := newAudited(t, servers.PostgreSQL(t).NewDatabase(t), "\n  - { view: drawn, sql: SELECT random() AS r FROM kinds }")
+	a.start()
+	require.Contains(t, a.verify(nil)["view drawn"].NotChecked, "another result each time")
+}
+
 func TestVerifyTellsWhatTheSourceCanJudge(t *testing.T) {
 	testrun.Long(t)
 	a := newAudited(t, "sqlite://"+t.TempDir()+"/view.db", `
-  - { view: own, materialized: true, sql: "SELECT ifnull(note, 'none') AS note FROM kinds" }
-  - { view: other_meaning, materialized: true, sql: "SELECT count(*) AS n FROM kinds WHERE code LIKE 'AB%'" }
-  - { view: drawn, sql: "SELECT random() AS r FROM kinds" }
+  - { view: own, materialized: true, sql: 'SELECT id * 2000000000 AS n FROM sales."Account"' } # too large for the source's integer
+  - { view: other_meaning, sql: "SELECT count(*) AS n FROM kinds WHERE note = 'none'" }
   - { view: total, materialized: true, sql: 'SELECT sum(balance) AS total FROM sales."Account"' }
 `)
 	a.start()
+	a.target.exec("DROP VIEW other_meaning", "CREATE VIEW other_meaning AS SELECT 1 AS n") // as after a wrong translation
 	results := a.verify(nil)
 	require.Contains(t, results["view own"].NotChecked, "the source can't run its SELECT")
 	require.Contains(t, results["view own"].Note, "what SQLite computes")
 	require.ElementsMatch(t, []string{"row n 0 is missing", "row n 1 is not in the result of the SELECT"}, results["view other_meaning"].Wrong)
 	require.Contains(t, results["view other_meaning"].Note, "the mirrors are right")
-	require.Contains(t, results["view drawn"].NotChecked, "another result each time")
 
 	// A truncate empties the table for older snapshots, too.
 	var once sync.Once

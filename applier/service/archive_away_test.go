@@ -55,9 +55,13 @@ func (s archivedSite) trim(r *running) {
 	require.Zero(s.t, importindex.Decode(index).Complete)
 }
 
-// trimAndRemove trims, stops the instance, and takes the archive away. The database is left without copies, as by release 0.4.0.
 func (s archivedSite) trimAndRemove(r *running) (putBack func()) {
 	s.trim(r)
+	return s.removeArchive(r)
+}
+
+// removeArchive stops the instance, and takes the archive away. The database is left without copies, as by release 0.4.0.
+func (s archivedSite) removeArchive(r *running) (putBack func()) {
 	require.NoError(s.t, r.stop())
 	require.NoError(s.t, sqldb.Exec(s.t.Context(), s.address, "DELETE FROM waltz_service_copies"))
 	require.NoError(s.t, os.Rename(s.archive, s.archive+".away"))
@@ -81,14 +85,21 @@ func TestAReactionWaitsAloneForTheArchive(t *testing.T) {
 	lane := reaction.Lane{Service: s.Name, Reaction: "announce"}
 	_, err := r.Log().Append(t.Context(), 0, waltz.Transaction{Header: reaction.Header, Key: lane.AskKey(time.Now()), Data: retry.Data(), Unseen: r.Status()[0].HighWaterMark + 1})
 	require.NoError(t, err)
-	putBack := s.trimAndRemove(r)
+	s.trim(r)
+	require.NoError(t, r.stop())
 
+	// A new reaction begins only after a check that needs the archive.
 	thanked := make(chan string, 1)
 	thank := service.Effect("thank", func(_ context.Context, _ string, l lent) (any, error) {
 		thanked <- l.Book
 		return nil, nil
 	})
-	r = s.start(append(events, thank)...)
+	events = append(events, thank)
+	r = s.start(events...)
+	r.put(order{})
+	putBack := s.removeArchive(r)
+
+	r = s.start(events...)
 	require.NoError(t, r.tryPutWithin(10*time.Second, lent{"a"}))
 	soon(t, "the instance is ready", func() bool { return r.Check(t.Context()) == nil })
 	soon(t, "the other reaction runs", func() bool { return len(thanked) == 1 })

@@ -161,6 +161,7 @@ func TestDecisionsCannotUseFollowedTables(t *testing.T) {
 		require.EqualValues(t, 1, n)
 		require.NoError(t, f.do(func(d *service.Decision) error {
 			planTotals.Prefetch(d, "a")
+			rowOf(d, wallets, "a")
 			_ = f.Read(d.Context(), func(ctx context.Context, v service.View) error {
 				return v.QueryRow(ctx, `SELECT count(*) FROM wallets`).Scan(new(int))
 			})
@@ -182,6 +183,7 @@ func TestDecisionsCannotQueryReportsOfFollowedTables(t *testing.T) {
 	s.requireJudged(f, ofFollowed, ofOwn)
 	decideWith := func(query string) error {
 		return f.do(func(d *service.Decision) error {
+			rowOf(d, wallets, "a")
 			err := f.Read(d.Context(), func(ctx context.Context, v service.View) error {
 				return v.QueryRow(ctx, query).Scan(new(int))
 			})
@@ -390,9 +392,11 @@ func TestDeploysOfAFollower(t *testing.T) {
 		Last   *string
 	}
 	noted := service.NewTable[string, notedTotal]("plan_totals")
-	s.refuses("now sets it", service.Follow("ordered", func(w *service.Writes, o seenOrder) {
+	noting := service.Follow("ordered", func(w *service.Writes, o seenOrder) {
 		noted.Upsert(w, o.Plans[0], func(p *notedTotal) { p.Last = new("x") })
-	}, noted))
+	}, noted)
+	require.Contains(t, s.findingsAt("refusal", noting), "now sets it")
+	s.refuses("has changed", noting)
 	s.start(wider.FromNowOn())
 }
 

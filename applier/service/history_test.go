@@ -124,7 +124,7 @@ func checkHistories(s site, random *rand.Rand) {
 	require.NoError(t, r.stop())
 
 	// The old events have locked "a", and now change "A".
-	r = s.fenced(1).version(2).start(savings(1, strings.ToUpper)...)
+	r = s.fenced(2).version(2).start(savings(1, strings.ToUpper)...)
 	counted := 0
 	for _, key := range []string{"A", "B"} {
 		steps, err := stepsOf(r, wallets, key)

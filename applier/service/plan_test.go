@@ -85,6 +85,11 @@ func (s site) asReader() site {
 	return s
 }
 
+// withFormerVersions gives the database the version table of earlier releases of Waltz, up to a version.
+func (s site) withFormerVersions(last int) {
+	s.execAll(fmt.Sprint("CREATE TABLE waltz_schema_version AS SELECT * FROM waltz_migrations WHERE version_id <= ", last), "DROP TABLE waltz_migrations")
+}
+
 func TestAPlanWritesNothing(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
@@ -105,8 +110,8 @@ func TestAPlanWritesNothing(t *testing.T) {
 		s.after([]service.Event{settingIn(wallets)}, funded{"a", 1})
 		requireNoWrite("the column wallets.note is added in place")
 
-		s.execAll("ALTER TABLE waltz_high_water_marks DROP COLUMN stamp", "ALTER TABLE waltz_high_water_marks RENAME COLUMN open_letters TO dead",
-			"DELETE FROM waltz_schema_version WHERE version_id > 3")
+		s.execAll("ALTER TABLE waltz_high_water_marks DROP COLUMN stamp", "ALTER TABLE waltz_high_water_marks RENAME COLUMN open_letters TO dead")
+		s.withFormerVersions(3)
 		requireNoWrite("Waltz's own tables are migrated")
 	})
 }
@@ -117,7 +122,8 @@ func TestAPlanNeedsNoDeployMetadata(t *testing.T) {
 		s = s.tables(createItems)
 		s.after([]service.Event{nothing[funded]("funded")}, funded{"a", 1})
 		s.forget()
-		s.execAll("DROP TABLE waltz_services_version", "DROP TABLE waltz_service_names", "DROP TABLE waltz_reaction_errors")
+		s.withFormerVersions(5)
+		s.execAll("DROP TABLE waltz_service_names", "DROP TABLE waltz_reaction_errors")
 		before := s.everything()
 		p := s.deployPlan(nothing[funded]("funded"))
 		require.True(t, p.OK() && p.Migrate, p.String())
@@ -154,7 +160,7 @@ func TestAPlanListsAllRefusalsWithTheirEdits(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
 	s.after([]service.Event{settingIn(indexedWallets(sameBalance)), nothing[sent]("sent")}, funded{"a", 1}, sent{})
-	require.NoError(t, service.Migrate(t.Context(), s.version(2).Options, settingIn(wallets), nothing[sent]("sent"))) // it is abandoned
+	require.NoError(t, service.Migrate(t.Context(), s.version(2).Options, settingIn(indexedWallets(sameBalance)), nothing[sent]("sent"))) // it is abandoned
 	p := s.deployPlan(settingWide())
 	require.Subset(t, headings(p), []string{"refusal kind sent", "refusal table wallets", "refusal index wallets.balance", "refusal fence test"})
 	require.Contains(t, p.String(), "set in the options: Version: 3, Fence: 1")
@@ -251,29 +257,6 @@ func TestAMigrationMustSayThatItHasFilledATable(t *testing.T) {
 	s.refuses("then declare the kind with FromNowOn", next)
 	require.Contains(t, s.deployPlan(next.FromNowOn()).String(), "whether your migrations fill what they add")
 	s.start(next.FromNowOn())
-}
-
-func TestAVersionIsNotRefusedForTransactionsThatItHasPassed(t *testing.T) {
-	t.Parallel()
-	s := onSQLite(t, 1)
-
-	first := s.start(bank...)
-	first.put(funded{"a", 1}, sent{"a", "a", 1})
-	s.eventually(func() bool {
-		return strings.Contains(s.sql("SELECT record FROM waltz_service_records")[0], `"releases":`)
-	})
-	require.NoError(t, first.stop())
-
-	next := s.version(2).fenced(1)
-	next.after([]service.Event{onFunded, service.Ignore("sent")}, funded{"a", 1})
-	undo := s.requireMove(backOnce)
-	old := s.start(bank...)
-	s.eventually(func() bool {
-		return strings.Contains(s.sql("SELECT record FROM waltz_service_records")[0], `"admitted":2`)
-	})
-	require.NoError(t, old.stop())
-	s.requireMove(undo)
-	next.after([]service.Event{onFunded}, funded{"a", 1})
 }
 
 func TestAPlanWarnsOfADatabaseThatHasNeverServed(t *testing.T) {

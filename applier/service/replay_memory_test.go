@@ -83,9 +83,9 @@ func TestVerdictsDontDependOnTheMemory(t *testing.T) {
 		require.NoError(t, r.stop())
 
 		requireSame := func(equal bool, program service.Event) {
-			v := s.verified(program)
+			v := s.inspected(program)
 			require.Equal(t, equal, v.OK(), "seed %d: %s", seed, v)
-			require.Equal(t, v, little.verified(program), "seed %d", seed)
+			require.Equal(t, v, little.inspected(program), "seed %d", seed)
 			require.Equal(t, s.deployPlan(program), little.deployPlan(program), "seed %d", seed)
 			require.Equal(t, s.version(2).deployPlan(program), little.version(2).deployPlan(program), "seed %d", seed)
 		}
@@ -164,11 +164,11 @@ func TestAPlanReadsTheLogOnce(t *testing.T) {
 	}), once*13/10, "with a new version of a shared table")
 
 	s.changeByHand(`DELETE FROM cards WHERE id LIKE '7%'`)
-	want := s.verified(onPlainCards)
+	want := s.inspected(onPlainCards)
 	var said warningLog
 	s.Logger = slog.New(slog.NewTextHandler(&said, nil))
 	t.Setenv("TMPDIR", t.TempDir()+"/missing")
-	require.Greater(t, s.bytesFromLog(func(s site) { require.Equal(t, want, s.verified(onPlainCards)) }), 3*once)
+	require.Greater(t, s.bytesFromLog(func(s site) { require.Equal(t, want, s.inspected(onPlainCards)) }), 3*once)
 	require.Equal(t, 1, strings.Count(said.String(), "set TMPDIR"))
 	require.True(t, s.version(2).deployPlan(onPlainCards).OK())
 }

@@ -67,7 +67,7 @@ func TestARenamedWildcardKeepsTheKeysOfCallers(t *testing.T) {
 	s := onSQLite(t, 2)
 	first := s.start(onParcelSent)
 	answer := first.parcelRoute("old", "ann")("a")
-	require.Empty(t, s.logged("waltz.route:"), "an unchanged program appends no record")
+	require.Len(t, s.logged("waltz.route:"), 1, "the log has the pattern before any rename")
 	require.Equal(t, answer, s.version(2).start(onParcelSent).parcelRoute("new", "ann")("a"))
 	require.Equal(t, answer, s.emptied().start(onParcelSent).parcelRoute("newer", "ann")("a"))
 	require.Equal(t, "1", first.parcelCount())

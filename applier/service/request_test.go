@@ -63,7 +63,8 @@ func TestStoredKeysStillCount(t *testing.T) {
 	for _, user := range []string{"", "ada"} {
 		require.Equal(t, `200 {"partition":0,"id":0,"already_done":true}`, send(mux, "POST /wallets/a", `{"Amount":1}`, "Idempotency-Key", "17", "User", user))
 	}
-	require.Equal(t, `200 {"partition":0,"id":1}`, send(mux, "POST /wallets/a", `{"Amount":2}`, "Idempotency-Key", "17", "User", "bob"))
+	require.Len(t, s.logged("waltz.route:"), 1)
+	require.Equal(t, `200 {"partition":0,"id":2}`, send(mux, "POST /wallets/a", `{"Amount":2}`, "Idempotency-Key", "17", "User", "bob"))
 }
 
 func TestARepeatGetsTheSameAnswer(t *testing.T) {

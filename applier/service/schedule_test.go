@@ -43,6 +43,7 @@ func TestScheduleRunsOnceForEachInstant(t *testing.T) {
 		s.advanceTo(time.March, 25, 12)
 		events := striking("30 2 * * *")
 		instances := []*running{s.start(events...), s.start(events...)}
+		s.awaitKeys("waltz.schedule:", 1)
 		s.advanceTo(time.March, 26, 12)
 		require.Equal(t, []string{"Mar 26 02:30 CET"}, s.struck(1), "nothing for the past")
 		for _, r := range instances {
@@ -67,6 +68,7 @@ func TestChangedScheduleMakesUpOnlyWhatBothHave(t *testing.T) {
 
 	s.advanceTo(time.January, 1, 14)
 	r = s.start(striking("0 10-16 * * *")...)
+	s.awaitKeys("waltz.schedule:", 2)
 	s.advanceTo(time.January, 1, 15)
 	require.Equal(t, []string{"Jan 1 12:00 CET", "Jan 1 16:00 CET"}, s.struck(2))
 	require.NoError(t, r.stop())
@@ -74,6 +76,7 @@ func TestChangedScheduleMakesUpOnlyWhatBothHave(t *testing.T) {
 	// A rollback is a change, too.
 	s.advanceTo(time.January, 2, 8)
 	s.start(striking("0 6,12 * * *")...)
+	s.awaitKeys("waltz.schedule:", 3)
 	s.advanceTo(time.January, 2, 12)
 	require.Equal(t, "Jan 2 12:00 CET", s.struck(3)[2])
 }

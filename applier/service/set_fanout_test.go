@@ -37,6 +37,7 @@ func TestARowOfAFanOutFromAnotherSetIsDeadLettered(t *testing.T) {
 		s.emptied().only(home).start(c.events()...)
 		s.awaitKeys("waltz.aside:", 1)
 		s.ask(reaction.Discard, "greet")
-		s.outcomes("greet", 1)
+		s.awaitKeys("waltz.aside:", 2) // the task is kept, because it may not have run
+		require.Empty(t, s.logged("waltz.done:test:greet"))
 	})
 }

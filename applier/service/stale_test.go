@@ -127,6 +127,7 @@ func TestStaleReadsOfTablesThatAreBehind(t *testing.T) {
 	// A decision's query relies on seeing all that is committed.
 	ctx, staleness = service.AllowStale(t.Context(), 0)
 	_, err = r.Decide(ctx, "", func(d *service.Decision) error {
+		rowOf(d, wallets, "a")
 		var balance int32
 		err := r.Read(d.Context(), func(ctx context.Context, v service.View) error {
 			return v.QueryRow(ctx, `SELECT balance FROM wallets`).Scan(&balance)

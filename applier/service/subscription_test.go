@@ -132,14 +132,16 @@ func TestDeadLetterBlocksASubscription(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1).leased(time.Hour)
 	want := s.fundRaw(0, 2)
+	s.after(bank, sent{"a", "a", 0}) // new tables with a dead letter would not serve
 	s.raw(0, "funded", `{"Wallet":"unlocked"}`)
+	letter := waltz.ID(len(s.log.All(0)) - 1)
 	later := s.fundRaw(2, 4)
 
 	var got receiver
 	r := s.start(bankWith(got.subscribe(funded{}).FromBeginning())...)
 	soon(t, "it is blocked", func() bool { return r.Stats().Reactions[0].Failures > 1 })
 	got.awaits(t, want...)
-	s.discard(2)
+	s.discard(letter)
 	got.awaits(t, append(want, later...)...)
 }
 

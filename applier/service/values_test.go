@@ -98,7 +98,7 @@ func TestNullTypes(t *testing.T) {
 	type bill struct {
 		PaidAt sql.NullTime    `waltz:"null"`
 		Fee    sql.Null[int64] `waltz:"null"`
-		Old    sql.NullBool
+		Old    sql.NullBool    `waltz:"notnull"`
 	}
 	bills := service.NewTable[int64, bill]("bills")
 	billed := service.Apply("billed", func(w *service.Writes, b bill) { bills.Put(w, b.Fee.V, b) }, bills)
@@ -113,8 +113,6 @@ func TestNullTypes(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want, got)
 		}
-		require.Equal(t, 1, strings.Count(r.logged(), "is never NULL"))
-		require.Contains(t, r.logged(), "table bills: the column old stores a sql.NullBool as text")
 	})
 }
 

@@ -123,15 +123,17 @@ func TestATableThatTheProgramHasGivenUpMayBeDropped(t *testing.T) {
 	})
 }
 
-func TestAServiceRecordsItsRowsWithoutTheTableOfVerdicts(t *testing.T) {
+func TestAVerificationWithoutTheTableOfVerdictsSaysThatItRecordsNothing(t *testing.T) {
 	t.Parallel()
 	onAnySystem(t, 1, func(t *testing.T, s site) {
 		s.after([]service.Event{onSale}, sale{"A1", 1})
 		s.changeByHand("DROP TABLE waltz_heartbeats", "DELETE FROM sales")
 
-		require.False(t, s.recorded(onSale).OK())
+		v := s.recorded(onSale)
 
-		require.Contains(t, statustest.Inspect(t, s.address), damagedRows)
+		require.False(t, v.OK())
+		require.NotEmpty(t, v.NotRecorded)
+		require.Contains(t, v.String(), "waltz status does not know this result")
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -99,7 +100,7 @@ func (c candidate) openOwnVersion(ctx context.Context) (*sql.DB, error) {
 	delete(pools, c.options.Version)
 	survey.Close(pools)
 	if own == nil {
-		return nil, fmt.Errorf("the database has no version %d of service %s", c.options.Version, c.name)
+		return nil, preflight.ErrNoTables
 	}
 	return own, nil
 }

@@ -22,6 +22,14 @@ func (s site) verified(events ...service.Event) *service.Verification {
 	return v
 }
 
+// inspected is like verified, but records nothing.
+func (s site) inspected(events ...service.Event) *service.Verification {
+	s.t.Helper()
+	v, err := service.VerifyReadOnly(s.t.Context(), s.Options, events...)
+	require.NoError(s.t, err)
+	return v
+}
+
 func (s site) requireVerified(events ...service.Event) *service.Verification {
 	s.t.Helper()
 	v := s.verified(events...)

@@ -62,15 +62,20 @@ func TestGetThatCannotTakeItsLockIsReported(t *testing.T) {
 			if c.otherService {
 				read = s.emptied().named("other").start(onFunded)
 			}
-			require.NoError(t, r.do(func(d *service.Decision) error {
+			err := r.do(func(d *service.Decision) error {
 				for i := range c.rows {
 					if _, err := byOwner.Get(t.Context(), read.Service, fmt.Sprint(i)); !errors.Is(err, service.ErrNotFound) {
 						return err
 					}
 				}
 				return d.Put(funded{"a", 1})
-			}))
-			require.Contains(t, read.logged(), "no lock protects that")
+			})
+			if c.otherService { // without the decision's context, that service can only warn
+				require.NoError(t, err)
+				require.Contains(t, read.logged(), "no lock protects that")
+			} else {
+				require.ErrorContains(t, err, "no lock protects that")
+			}
 		})
 	}
 }
@@ -116,6 +121,9 @@ func TestLockTheParentThenQueryItsChildren(t *testing.T) {
 				})
 				if err != nil {
 					return err
+				}
+				if queryFirst {
+					rowOf(d, halls, name)
 				}
 				return putIf(d, n < 3, reservation{int64(i), name})
 			})

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -57,14 +58,19 @@ func (w *world) restore() {
 func (w *world) resume(lost []*request) {
 	calls := w.provider.requests()
 	w.current = w.nextVersion(w.current)
-	w.hold = true
 	held := w.startVersion(w.current, 0)
-	w.hold = false
 	kept := slices.DeleteFunc(w.callers.receipts(), func(r *request) bool { return !r.acknowledged })
 	for _, r := range slices.Concat(kept[max(0, len(kept)-sales):], lost) {
 		w.callers.send(r, held)
 	}
 	require.Equal(w.t, calls, w.provider.requests(), "reactions are held")
+
+	var partitions []waltz.Partition
+	for p := range waltz.Partition(held.Log().Partitions()) {
+		partitions = append(partitions, p)
+	}
+	require.NoError(w.t, tasks.Release(w.t.Context(), held.Log(), serviceName, partitions))
+
 	w.callers.start()
 	w.start(w.current, 1)
 	w.replace(held, w.current)

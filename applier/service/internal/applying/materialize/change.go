@@ -92,7 +92,7 @@ func (k *keeper) restoreIndexes(ctx context.Context) error {
 		return nil
 	}
 	seen, err := k.look(ctx, sqltable.Standard(k.db))
-	if err != nil || seen.stamp != k.stamp { // then the fill creates them
+	if err != nil || !seen.keepsAll(k.plan) { // then the fill creates them
 		return err
 	}
 

@@ -68,11 +68,14 @@ func withReplayable(ctx context.Context, c *Candidate, do func(*inspection) erro
 	return do(f)
 }
 
+// ErrNoTables means that the program's version has never started in the database.
+var ErrNoTables = errors.New("the database has no tables of this version: check the address and Options.Version, or start the service first")
+
 // replayable returns why the transactions of a version can't be replayed, or nil.
 func (f *inspection) replayable(v *survey.Version) error {
 	switch {
 	case !v.Opened():
-		return errors.New("the database has no tables of this version: check the address and Options.Version, or start the service first")
+		return ErrNoTables
 	case v.Record.Format == 0:
 		return errors.New("the database has no deploy metadata that this user may read: start the service once, and see waltz migrate grants")
 	case !v.Follows(f.Log.LogID()):

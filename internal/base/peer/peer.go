@@ -3,8 +3,8 @@ package peer
 
 import (
 	"errors"
-
-	"golang.org/x/mod/semver"
+	"fmt"
+	"slices"
 )
 
 // Oldest is the oldest release that may run beside this one. Stored data of every release opens.
@@ -22,8 +22,15 @@ var ErrTooOld = errors.New("it runs a release of Waltz before " + Oldest + ", wh
 
 // Check returns [ErrTooOld] unless a release, such as v0.9.0, is recent enough. The oldest ones don't tell theirs.
 func Check(release string) error {
-	if semver.Compare(release, Oldest) >= 0 {
+	if release == Oldest || slices.Compare(numbers(release), numbers(Oldest)) > 0 { // v0.9.0-dev comes before v0.9.0
 		return nil
 	}
 	return ErrTooOld
+}
+
+// numbers returns the three numbers of a release. Package semver would add a module to every client.
+func numbers(release string) []int {
+	n := make([]int, 3)
+	_, _ = fmt.Sscanf(release, "v%d.%d.%d", &n[0], &n[1], &n[2]) // what is missing stays 0
+	return n
 }

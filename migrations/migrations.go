@@ -221,7 +221,10 @@ func (m *Migrator) alignVersions(ctx context.Context) error {
 		return err
 	}
 
-	statements := []string{fmt.Sprintf("DELETE FROM %s WHERE id > 0 AND version_id > %d", m.table, latest(applied))}
+	var statements []string
+	if version := latest(applied); latest(recorded) > version {
+		statements = append(statements, fmt.Sprintf("DELETE FROM %s WHERE id > 0 AND version_id > %d", m.table, version))
+	}
 	adopted := slices.DeleteFunc(applied, func(version int64) bool { return slices.Contains(recorded, version) })
 	if len(adopted) > 0 {
 		statements = append(statements, m.insertVersions(adopted...))

@@ -125,7 +125,7 @@ func TestNamesAreFreeOnMySQL(t *testing.T) {
 	require.NoError(t, err)
 	files, err := m.SQL(1, 0, migrations.Plain)
 	require.NoError(t, err)
-	comments := regexp.MustCompile(`(?m)^--.*$|'[^']*'`)
+	comments := regexp.MustCompile(`(?m)--.*$|'[^']*'`)
 	words := regexp.MustCompile(`\w+`)
 	for _, f := range files {
 		for _, word := range words.FindAllString(comments.ReplaceAllString(f.SQL, ""), -1) {

@@ -96,7 +96,7 @@ func tamper(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 }
 
-// foreign implements "foreign LOG HEADER DATA". It appends a transaction that is not the
+// foreign implements "foreign LOG HEADER DATA [LOCK...]". It appends a transaction that is not the
 // ledger's.
 func foreign(ts *testscript.TestScript, _ bool, args []string) {
 	client, err := waltz.Dial(context.Background(), args[0], waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme}})
@@ -104,7 +104,11 @@ func foreign(ts *testscript.TestScript, _ bool, args []string) {
 	defer client.Close()
 	header, err := strconv.Atoi(args[1])
 	ts.Check(err)
-	_, err = client.Append(context.Background(), 0, waltz.Transaction{Header: waltz.Header(header), Data: []byte(args[2])})
+	tx := waltz.Transaction{Header: waltz.Header(header), Data: []byte(args[2])}
+	for _, name := range args[3:] {
+		tx.Locks = append(tx.Locks, waltz.LockName(name).ID(1).Append())
+	}
+	_, err = client.Append(context.Background(), 0, tx)
 	ts.Check(err)
 }
 

@@ -53,7 +53,9 @@ func auditLog(ctx context.Context, client *waltz.Client, letters view.Letters) (
 // auditView builds a second view from the log, up to the same high-water marks, and compares
 // the two.
 func auditView(ctx context.Context, client *waltz.Client, db view.Database, r *Report) error {
-	s, err := newScratch(ctx, client)
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	s, err := newScratch(ctx, client, view.StopAtWait(stop))
 	if err != nil {
 		return fmt.Errorf("open scratch view: %w", err)
 	}
@@ -74,6 +76,9 @@ func auditView(ctx context.Context, client *waltz.Client, db view.Database, r *R
 		}
 		return err
 	}, s.view.Run)
+	if cause := context.Cause(ctx); errors.Is(cause, applier.ErrOutdated) {
+		err = cause
+	}
 	return errors.Join(err, s.close())
 }
 
@@ -100,7 +105,7 @@ type scratch struct {
 	dir  string
 }
 
-func newScratch(ctx context.Context, client *waltz.Client) (s *scratch, err error) {
+func newScratch(ctx context.Context, client *waltz.Client, changed func(applier.PartitionStatus)) (s *scratch, err error) {
 	s = &scratch{log: newLogUpTo(applier.FromClient(client))}
 	defer func() {
 		if err != nil {
@@ -115,7 +120,7 @@ func newScratch(ctx context.Context, client *waltz.Client) (s *scratch, err erro
 		return s, err
 	}
 	// Transactions that can't be applied are missing in both views. The report names them.
-	v, err := db.Open(ctx, s.log, applier.Options{Policy: applier.PolicyDeadLetter, DeadMax: math.MaxInt})
+	v, err := db.Open(ctx, s.log, applier.Options{Policy: applier.PolicyDeadLetter, DeadMax: math.MaxInt, Hooks: applier.Hooks{Changed: changed}})
 	if err != nil {
 		return s, err
 	}

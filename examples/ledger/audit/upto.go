@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -43,12 +44,16 @@ func (l *logUpTo) end(p waltz.Partition) (end waltz.ID, moved <-chan struct{}) {
 	return l.ends[p], l.moved
 }
 
-// blankVoids removes the entries of a batch's void transactions.
-func (l *logUpTo) blankVoids(b waltz.Batch) waltz.Batch {
+// onlyEntries removes the entries of a batch's void transactions, and the locks of all that is no entry. The other
+// view has passed those transactions, but a view without its Options.Ignore would wait before their locks.
+func (l *logUpTo) onlyEntries(b waltz.Batch) waltz.Batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, c := range b.Transactions {
-		b.Transactions[i] = l.voids.blank(c)
+		if c = l.voids.blank(c); !ledger.IsHeader(c.Header) {
+			c = waltz.Committed{Partition: c.Partition, ID: c.ID, Stamp: c.Stamp, Header: headerBlank, Time: c.Time, Key: c.Key}
+		}
+		b.Transactions[i] = c
 	}
 	return b
 }
@@ -89,7 +94,7 @@ func (f *feedUpTo) Next(ctx context.Context, most int) (waltz.Batch, error) {
 				return waltz.Batch{}, context.Cause(ctx)
 			}
 		case f.held.HighWaterMark > f.mark:
-			return f.log.blankVoids(f.take(end)), nil
+			return f.log.onlyEntries(f.take(end)), nil
 		default:
 			var err error
 			if f.held, err = f.Feed.Next(ctx, most); err != nil {

@@ -9,8 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/examples/ledger/command"
 	"github.com/waltz-log/waltz/examples/ledger/service"
+	"github.com/waltz-log/waltz/examples/ledger/view"
 	"github.com/waltz-log/waltz/txcontext"
 )
 
@@ -103,13 +105,22 @@ func importFile(c *cobra.Command, f importFlags, file string) error {
 	if o.Database, err = command.Database(f.db); err != nil {
 		return err
 	}
-	s, err := service.New(c.Context(), o)
+
+	// A server waits for a release that knows a transaction. An import ends, so that its caller notices.
+	ctx, stop := context.WithCancelCause(c.Context())
+	defer stop(nil)
+	o.Changed = view.StopAtWait(stop)
+
+	s, err := service.New(ctx, o)
 	if err != nil {
 		return err
 	}
 	began := time.Now()
 	i := &importer{Service: s, importFlags: f, stderr: c.ErrOrStderr(), queues: queues(rows)}
-	err = s.While(c.Context(), false, func(ctx context.Context) error { return i.run(ctx, len(rows)) })
+	err = s.While(ctx, false, func(ctx context.Context) error { return i.run(ctx, len(rows)) })
+	if cause := context.Cause(ctx); errors.Is(cause, applier.ErrOutdated) {
+		err = cause
+	}
 	if err = errors.Join(err, s.Close()); err != nil {
 		return err
 	}

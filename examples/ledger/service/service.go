@@ -38,7 +38,8 @@ type Options struct {
 	Policy   applier.Policy        // for transactions that can't be applied
 	Ignore   []string              // the kinds of other services, which the view may skip
 	Metrics  prometheus.Registerer // gets the metrics of client, runner and applier; nil: no metrics
-
+	// Changed is called when the state of one of the view's partitions changes. It may be nil.
+	Changed func(applier.PartitionStatus)
 }
 
 // Service is the ledger in one process. All methods may be called concurrently.
@@ -81,6 +82,7 @@ func (s *Service) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	applying := applier.Options{Ignore: o.Ignore, Logger: o.Logger, Policy: o.Policy, Linger: linger}
+	applying.Hooks.Changed = o.Changed
 	if s.View, err = o.Database.Open(ctx, applier.FromClient(s.Client), applying); err != nil {
 		return err
 	}

@@ -103,3 +103,13 @@ func keys(r waltz.Record[ledger.Entry]) (all []string) {
 	}
 	return all
 }
+
+// StopAtWait returns a hook for a command that must end instead of waiting for a release that knows a transaction.
+// The cause that it gives to stop is an [applier.ErrOutdated].
+func StopAtWait(stop context.CancelCauseFunc) func(applier.PartitionStatus) {
+	return func(p applier.PartitionStatus) {
+		if p.State == applier.StateWaiting {
+			stop(p.Err)
+		}
+	}
+}

@@ -262,7 +262,7 @@ func TestAUserWithoutTheGrantHasAStatusAndCantRecord(t *testing.T) {
 		require.Contains(t, withVerdicts, "note: It may have been migrated")
 
 		scratch := b.newScratch()
-		b.address = b.asUser(grants...)
+		b.address = b.asUser(append(grants, "GRANT SELECT ON accounts TO {user}", "GRANT SELECT ON moves TO {user}")...)
 		b.options.Migrate = applier.MigrateCheck
 		result, err := b.tryVerify(verify.Options{Scratch: scratch})
 		require.NoError(t, err)

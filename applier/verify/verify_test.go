@@ -214,7 +214,7 @@ func TestVerifyRefusesAReleaseThatLacksAField(t *testing.T) {
 	later := waltz.Transaction{Header: moved.Header, Data: []byte(`{"Account":0,"Amount":1,"Fee":2}`)}
 	b.start()
 	b.log.Append(0, later)
-	b.exec("UPDATE waltz_high_water_marks SET high_water_mark = 0") // as a later release would
+	b.exec(`UPDATE waltz_high_water_marks SET high_water_mark = 0 WHERE "partition" = 0`) // as a later release would
 
 	_, err := b.tryVerify(verify.Options{Scratch: b.newScratch()})
 

@@ -136,9 +136,12 @@ func (d *database) Read(ctx context.Context, r driver.Ref) (driver.Row, error) {
 	return s.row(r), nil
 }
 
-func (d *database) ReadView(ctx context.Context, _ driver.Identity, known []driver.Row) ([]driver.Row, error) {
-	row, err := d.Read(ctx, known[0].Ref)
-	return []driver.Row{row}, err
+func (d *database) ReadView(ctx context.Context, v driver.Identity, _ []driver.Row) ([]driver.Row, error) {
+	row, err := d.Read(ctx, driver.Ref{Identity: v})
+	if err != nil {
+		return nil, err
+	}
+	return []driver.Row{row}, nil
 }
 
 func (d *database) List(ctx context.Context, _ driver.Ref, q driver.LetterQuery) ([]driver.Letter, error) {

@@ -22,6 +22,8 @@ type fixture struct {
 	system string
 	dir    string
 
+	creator *release // if set, it creates Waltz's tables in each new database
+
 	log    string  // address of the log, once it is served
 	server *daemon // serves that log
 
@@ -94,6 +96,14 @@ func requireNoted[T any](f *fixture, name string, value T) {
 func (f *fixture) database(name string) string { return f.databaseOn(f.system, name) }
 
 func (f *fixture) databaseOn(system, name string) string {
+	address := f.provideDatabase(system, name)
+	if f.creator != nil {
+		run(f.t, f.creator.waltz(f.t), "migrate", "up", "--db", address)
+	}
+	return address
+}
+
+func (f *fixture) provideDatabase(system, name string) string {
 	if system == "sqlite" {
 		return "sqlite://" + f.path(name+".db")
 	}

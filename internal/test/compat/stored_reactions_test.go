@@ -155,7 +155,9 @@ func openSubscription(f *fixture) {
 	p.keyOf(feeder, "after")
 
 	require.Equal(f.t, []string{"blocking", "behind", "after"}, p.called())
-	requireNoted(f, "message", p.keyOf(feeder, "blocking"))
+	if f.runs.name == checkout.name { // after a rollback, 0.9.0 makes keys from positions again
+		requireNoted(f, "message", p.keyOf(feeder, "blocking"))
+	}
 }
 
 // newHall returns the hall, with its log and its tables in one database of PostgreSQL.

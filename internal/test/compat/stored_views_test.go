@@ -180,7 +180,10 @@ func openDroppedField(f *fixture) {
 	deploy(f.t, "till", f.log, db).run(f.runs, "paid")
 	requireRows(f.t, db, amounts, "1", "2")
 
-	f.refuses("waltz view accept till", "status", "--log", f.log, "--db", db)
+	status, err := f.tryWaltz("status", "--log", f.log, "--db", db)
+	require.Error(f.t, err)
+	require.Contains(f.t, status, "waltz view accept till")
+
 	f.waltz("view", "accept", "till", "--reason", "no handler needs the field", "--db", db)
 	require.Contains(f.t, f.waltz("status", "--log", f.log, "--db", db), "no handler needs the field")
 }

@@ -53,6 +53,9 @@ func handOver(t *testing.T, name, system string, writer, opener release) {
 	// The subtest drops the writer's databases when it ends, and with them their replication slots.
 	require.True(t, t.Run("write", func(t *testing.T) {
 		f := newFixture(t, system, writer)
+		if writer.name == checkout.name { // only a database that was upgraded can be rolled back
+			f.creator = &opener
+		}
 		scenarios[name].write(f)
 		f.save(archive)
 	}))

@@ -72,7 +72,7 @@ func TestDisaster(t *testing.T) {
 	saved := must(program, "backup", "verify", "--from", backup).Transactions
 
 	restored := planServers(t, o)
-	restored.Create = slices.Concat([]string{"restore", "--from", backup, "--zk", restored.ZooKeeper.Address}, localcluster.TLSFlags(certs, "admin"))
+	restored.Create = slices.Concat([]string{"restore", "--from", backup, "--until", "end", "--zk", restored.ZooKeeper.Address}, localcluster.TLSFlags(certs, "admin"))
 	for _, p := range restored.Storages {
 		restored.Create = append(restored.Create, "--storage", p.Name+"="+p.Address)
 	}

@@ -240,7 +240,7 @@ func TestLedgerFailsFastWithoutItsLog(t *testing.T) {
 	require.Equal(t, http.StatusCreated, opened.status, opened.text)
 }
 
-// A transaction with one of the ledger's headers that can't be decoded stops an instance.
+// A transaction with one of the ledger's headers that can't be decoded makes an instance wait.
 // If the instance may set it aside, it goes on, and the operator finds the transaction
 // among the dead letters.
 func TestLedgerSetsPoisonAside(t *testing.T) {
@@ -250,13 +250,12 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 	waltz := command(t, "./cmd/waltz")
 	_, stderr, code := output(t, waltz, "log", "append", "--log", log.url(), "--kind", "10", "garbage")
 	require.Zero(t, code, stderr)
-	_, stderr, code = output(t, command(t, "./examples/ledger"), "serve", "--log", log.url(), "--db", db, "--listen", dbtest.FreeAddress(t))
-	require.Equal(t, 1, code)
-	require.Contains(t, stderr, "stopped before transaction 0 (header 10, ledger.posted)")
-	status := statustest.New(t, &commands, "--log", log.url(), "--db", db)
-	status.Turns(runbook.DeadLetters, "stopped before transaction 0")
-
 	l := newLedger(t, log, db)
+	l.launch()
+	status := statustest.New(t, &commands, "--log", log.url(), "--db", db)
+	status.Turns(runbook.DeadLetters, `waits before transaction 0.*can't decode it as the kind "ledger.posted"`)
+	l.process.kill()
+
 	l.argv = append(l.argv, "--on-poison", "dead-letter")
 	l.launch()
 	defer http.DefaultClient.CloseIdleConnections()

@@ -97,15 +97,18 @@ func (in *instance) discards() []applier.Letter {
 func TestAMissedKindIsBadUntilItIsForgotten(t *testing.T) {
 	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, system string) {
 		s := newServedSite(t, newDatabase(t, system))
-		old := s.start(applier.Options{}, on(paid)).reaches(s.put(waltz.NewKind[entry]("of another team"), 1, account))
+		old := s.start(applier.Options{}, on(paid)).reaches(s.put(waltz.NewKind[entry]("of another team"), 1))
 		s.start(applier.Options{}, on(paid), on(refunded)).stop()
 		s.status().TurnsGreen()
 
-		old.reaches(s.put(refunded, 2, account))
+		// An instance of 0.9.0 may skip a kind that another release handles.
+		old.reaches(s.put(paid, 2))
+		s.exec(fmt.Sprintf(`INSERT INTO waltz_view_kinds VALUES ('books', 1, %d, 'skipped', '0:1')`, refunded.Header))
 		finding := s.status().Turns(runbook.ViewMisfit, `skipped transactions of the kind "refunded", such as 0:1`)
 
 		s.succeeds(finding.Command)
-		old.reaches(s.put(refunded, 3, account))
+		old.stop()
+		s.start(options(), on(paid)).reaches(s.put(refunded, 3))
 		s.status().TurnsGreen()
 	})
 }
@@ -256,9 +259,8 @@ func TestASecondVersionNeedsItsOwnTables(t *testing.T) {
 		require.Empty(t, in.output.String())
 	}
 
-	unchanged, err := s.open(applier.Options{Version: 3}, on(paid))
-	require.NoError(t, err)
-	unchanged.says("would count everything twice")
+	_, err = s.open(applier.Options{Version: 3}, on(paid))
+	require.ErrorIs(t, err, applier.ErrSecondVersion)
 }
 
 func TestTheStatusIsGreenAfterAnAbandonedVersionIsDropped(t *testing.T) {

@@ -103,6 +103,9 @@ func TestWithoutGrantsAViewIsToldTheCommand(t *testing.T) {
 		require.ErrorContains(t, err, "waltz migrate grants")
 
 		owner.exec("GRANT SELECT, INSERT, UPDATE, DELETE ON waltz_view_kinds TO " + user)
+		if system == "mariadb" { // it hides the tables on which the user has no privilege
+			owner.exec("GRANT SELECT ON * TO " + user)
+		}
 		limited.start(applier.Options{}, on(paid)).reaches(owner.append(waltz.Transaction{Header: 7})).stop()
 		require.Equal(t, []int{7}, column[int](owner, `SELECT header FROM waltz_view_kinds WHERE fact = 'skipped'`))
 	})

@@ -165,7 +165,8 @@ func TestADroppedVersionNeverAppliesTheLogAgain(t *testing.T) {
 		last := s.put(paid, 1)
 		running := s.start(o, on(paid)).reaches(last)
 
-		require.Contains(t, s.succeeds(`waltz view drop books --version 2 --idle 0s --db "$DB"`), "--tables-empty")
+		require.Contains(t, s.fails(`waltz view drop books --version 2 --idle 0s --db "$DB"`), "an instance may still run it")
+		require.Contains(t, s.succeeds(`waltz view drop books --version 2 --force --db "$DB"`), "--tables-empty")
 
 		const remedy = "waltz view drop books --version 2 --tables-empty"
 		require.ErrorContains(t, <-running.ended, remedy)

@@ -120,10 +120,9 @@ func TestAnInstanceWithoutAFeedUnderstandsAPrefix(t *testing.T) {
 // meteredLog counts the data that its feeds deliver.
 type meteredLog struct {
 	applier.Log
-	client    *waltz.Client
-	oldServer bool
-	bytes     atomic.Int64
-	feeds     atomic.Int64
+	client *waltz.Client
+	bytes  atomic.Int64
+	feeds  atomic.Int64
 }
 
 func (l *meteredLog) Kinds(ctx context.Context) (map[waltz.Header]string, error) {
@@ -132,7 +131,6 @@ func (l *meteredLog) Kinds(ctx context.Context) (map[waltz.Header]string, error)
 
 func (l *meteredLog) Subscribe(ctx context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
 	l.feeds.Add(1)
-	o.OmitNone = o.OmitNone && !l.oldServer
 	feed, err := l.Log.Subscribe(ctx, o)
 	return meteredFeed{feed, l}, err
 }
@@ -152,30 +150,26 @@ func (f meteredFeed) Next(ctx context.Context, most int) (waltz.Batch, error) {
 
 func TestAViewJudgesOtherKindsWithoutTheirData(t *testing.T) {
 	t.Parallel()
-	for name, oldServer := range map[string]bool{"this server": false, "a server without OmitNone": true} {
-		t.Run(name, func(t *testing.T) {
-			s := newSite(t, newSQLite(t))
-			s.declare(ticketOpened)
-			large := strings.Repeat("x", 100_000)
-			s.putJSON(ticketOpened, large, account)
-			s.putJSON(refunded, large, account)
-			s.put(paid, 1)
-			s.append(waltz.Transaction{Header: 7, Key: "a key", Data: []byte(large)})
-			s.put(paid, 2)
-			locked := s.append(waltz.Transaction{Header: 8, Data: []byte(large), Locks: []waltz.Lock{account}})
+	s := newSite(t, newSQLite(t))
+	s.declare(ticketOpened)
+	large := strings.Repeat("x", 100_000)
+	s.putJSON(ticketOpened, large, account)
+	s.putJSON(refunded, large, account)
+	s.put(paid, 1)
+	s.append(waltz.Transaction{Header: 7, Key: "a key", Data: []byte(large)})
+	s.put(paid, 2)
+	locked := s.append(waltz.Transaction{Header: 8, Data: []byte(large), Locks: []waltz.Lock{account}})
 
-			log := &meteredLog{Log: applier.FromClient(s.client), client: s.client, oldServer: oldServer}
-			o := options("support.*", "refunded")
-			o.Name = "books"
-			o.Internal.LettersEvery = 10 * time.Millisecond
-			v, err := sqlite.OpenLog(t.Context(), log, s.db, o, on(paid).sqlite)
-			require.NoError(t, err)
-			in := (&instance{view: v, t: t, output: &output{}}).run()
-			defer in.stop()
+	log := &meteredLog{Log: applier.FromClient(s.client), client: s.client}
+	o := options("support.*", "refunded")
+	o.Name = "books"
+	o.Internal.LettersEvery = 10 * time.Millisecond
+	v, err := sqlite.OpenLog(t.Context(), log, s.db, o, on(paid).sqlite)
+	require.NoError(t, err)
+	in := (&instance{view: v, t: t, output: &output{}}).run()
+	defer in.stop()
 
-			in.waitsBefore(locked)
-			require.Equal(t, []int{1, 2}, s.amounts())
-			require.Equal(t, oldServer, log.bytes.Load() > int64(len(large)))
-		})
-	}
+	in.waitsBefore(locked)
+	require.Equal(t, []int{1, 2}, s.amounts())
+	require.Less(t, log.bytes.Load(), int64(len(large)))
 }

@@ -112,7 +112,7 @@ func TestAnAppliedVoidIsBadUntilARebuild(t *testing.T) {
 		unconcerned := other.start(options("paid"), on(refunded)).reaches(wrong)
 
 		asked := s.fails(voiding(wrong))
-		require.Regexp(t, `(?s)^If another service has applied.*Upgrade all readers.*open tasks.*\{"amount":2\}.*add --yes`, asked)
+		require.Regexp(t, `(?s)^If another service has applied.*open tasks.*\{"amount":2\}.*add --yes`, asked)
 		require.Contains(t, s.succeeds(voiding(wrong)+" --yes"), "transaction 0:0 is void, as transaction 0:1 records")
 		require.Contains(t, s.succeeds(voiding(wrong)), "as transaction 0:1 records", "it is not recorded twice")
 

@@ -464,30 +464,30 @@ func TestLogThatDiscards(t *testing.T) {
 		require.ErrorAs(t, err, new(*waltz.UnknownError), "I4, I8")
 		gone(err)
 
-		// A client of version 1 would try again forever after a reason that it does not know.
+		// A client that tells no version gets the same reason.
 		conn, err := grpc.NewClient("passthrough:///front", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.Front().Clients.Dial))
 		require.NoError(t, err)
 		defer conn.Close()
-		old := clientpb.NewWaltzClient(conn)
-		feed, err := old.Subscribe(w.ctx, &clientpb.SubscribeRequest{HighWaterMark: -1})
+		plain := clientpb.NewWaltzClient(conn)
+		feed, err := plain.Subscribe(w.ctx, &clientpb.SubscribeRequest{HighWaterMark: -1})
 		require.NoError(t, err)
 		_, feedErr := feed.Recv()
-		read, err := old.Read(w.ctx, &clientpb.ReadRequest{})
+		read, err := plain.Read(w.ctx, &clientpb.ReadRequest{})
 		require.NoError(t, err)
 		_, readErr := read.Recv()
-		_, atErr := old.At(w.ctx, &clientpb.AtRequest{})
+		_, atErr := plain.At(w.ctx, &clientpb.AtRequest{})
 		for _, err := range []error{feedErr, readErr, atErr} {
 			reason, _ := wire.ReasonOf(wire.FromStatus(err))
-			require.Equal(t, wire.Invalid, reason)
+			require.Equal(t, wire.Trimmed, reason)
 		}
-		appends, err := old.Append(w.ctx)
+		appends, err := plain.Append(w.ctx)
 		require.NoError(t, err)
 		require.NoError(t, appends.Send(&clientpb.AppendRequest{Transactions: []*clientpb.Transaction{
 			{RequestIdLo: 1, Resend: true, ClientHighWaterMark: -1, SentHighWaterMark: -1},
 		}}))
 		answer, err := appends.Recv()
 		require.NoError(t, err)
-		require.Equal(t, clientpb.Reason_REASON_CORRUPT, answer.GetRefused()[0].GetReason())
+		require.Equal(t, clientpb.Reason_REASON_TRIMMED, answer.GetRefused()[0].GetReason())
 	})
 }
 
@@ -538,44 +538,21 @@ func TestReadAheadStopsAtTheLocalStart(t *testing.T) {
 	})
 }
 
-func TestTrimmingWaitsForTheUpgrade(t *testing.T) {
+func TestTrimmingRaisesTheFormatAndDoesNotWaitForAFailedNode(t *testing.T) {
 	withRetention(t, metadata.Retention{}, func(t *testing.T, w *retained) {
-		waits := func(whom ...string) {
-			t.Helper()
-			require.Zero(t, w.settled().LocalStart)
-			leader, _ := w.Front().Leader(0)
-			require.True(t, strings.HasSuffix(leader.TrimWaitsFor, ": "+strings.Join(whom, ", ")), leader.TrimWaitsFor)
-		}
-		announceOld := func() metadata.Store {
-			old := w.Meta.Session()
-			_, err := metadata.AnnounceServer(w.ctx, old, metadata.Server{Name: "old", Address: "old:1"})
-			require.NoError(t, err)
-			return old
-		}
 		w.add(200)
-		old := announceOld()
-		w.Storages[2].Stop()
-		w.set(archived)
-		waits("server old", "storage node s3 (it does not answer)")
-		w.Storages[2].Start()
-		waits("server old")
 		raised, err := metadata.FormatRaised(w.ctx, w.Meta)
 		require.NoError(t, err)
 		require.False(t, raised)
 
-		require.NoError(t, old.Close())
-		w.settled()
+		w.Storages[2].Stop()
+		w.set(archived)
+		w.pack(w.packs, 0, 99)
+
+		require.EqualValues(t, 100, w.settled().LocalStart)
 		raised, err = metadata.FormatRaised(w.ctx, w.Meta)
 		require.NoError(t, err)
 		require.True(t, raised)
-		old = announceOld() // it was frozen
-		w.pack(w.packs, 0, 99)
-		waits("server old")
-
-		require.NoError(t, old.Close())
-		w.Storages[2].Stop()
-		w.failOver()
-		require.EqualValues(t, 100, w.settled().LocalStart, "a failed node no longer matters")
 	})
 }
 

@@ -19,7 +19,8 @@ var received = waltz.NewKind[Delivery]("received")
 
 // receive is the handler for deliveries.
 func receive(ctx context.Context, tx sqlite.Tx, r waltz.Record[Delivery]) error {
-	_, err := tx.ExecContext(ctx, "UPDATE stock SET quantity = quantity + ? WHERE item = ?", r.Value.Quantity, r.Value.Item)
+	const add = "INSERT INTO stock VALUES (?, ?) ON CONFLICT (item) DO UPDATE SET quantity = quantity + excluded.quantity"
+	_, err := tx.ExecContext(ctx, add, r.Value.Item, r.Value.Quantity)
 	return err
 }
 
@@ -67,7 +68,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer db.Close()
-	_, err = db.Exec("CREATE TABLE stock (item INTEGER PRIMARY KEY, quantity INTEGER NOT NULL); INSERT INTO stock VALUES (17, 0)")
+	_, err = db.Exec("CREATE TABLE stock (item INTEGER PRIMARY KEY, quantity INTEGER NOT NULL)")
 	if err != nil {
 		log.Fatal(err)
 	}

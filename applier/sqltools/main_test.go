@@ -123,10 +123,10 @@ func (w warehouse[Tx, S]) test(t *testing.T) {
 	// The guards see the tool's queries, and its context.
 	sellWithoutLock := func(queries func(context.Context) context.Context) error {
 		return run(func(ctx context.Context, view S, b *txcontext.Builder) error {
-			if _, err := w.quantity(queries(ctx), view, 19); err != nil {
+			if _, err := w.quantity(queries(ctx), view, 18); err != nil {
 				return err
 			}
-			return sold.Put(b, Goods{Item: 19})
+			return sold.Put(b, Goods{Item: 18})
 		})
 	}
 	require.ErrorIs(t, sellWithoutLock(func(ctx context.Context) context.Context { return ctx }), txcontext.ErrNoLock)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"path/filepath"
 	"testing"
 
@@ -33,4 +34,24 @@ func TestAChargeMustFitTheLimit(t *testing.T) {
 	s.Given(charged, Charge{Card: 7, Dollars: 60})
 	require.Equal(t, Charge{Card: 7, Dollars: 40}, s.Commits(Charge{Card: 7, Dollars: 40}.decide, charged))
 	require.EqualError(t, s.Declines(Charge{Card: 7, Dollars: 1}.decide), "over the limit")
+}
+
+// reports collects the errors that would fail a test.
+type reports struct {
+	testing.TB
+	text string
+}
+
+func (r *reports) Errorf(format string, args ...any) { r.text += fmt.Sprintf(format, args...) }
+
+func TestAScenarioFindsAnEventWithoutTheLock(t *testing.T) {
+	failures := &reports{TB: t}
+	s := startCredit(t, waltztest.New(failures, 1), newDatabase(t, createCharges))
+	s.Commits(Charge{Card: 7, Dollars: 40}.decide, charged)
+
+	s.Given(imported, Charge{Card: 7, Dollars: 1}, cardLock.ID(7))
+	require.Empty(t, failures.text)
+
+	s.Given(imported, Charge{Card: 7, Dollars: 1})
+	require.Contains(t, failures.text, "A lock is missing")
 }

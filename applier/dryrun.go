@@ -15,7 +15,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
-	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -55,7 +54,7 @@ func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committe
 		f, _ := g.a.db.Fault(err)
 		g.a.logger.Warn(dryrun.Refused, "kind", kind, "reason", why, "code", f.Code, "detail", f.Text)
 	}
-	return fmt.Errorf("%w: %s", txcontext.ErrUnfit, why)
+	return &dryrun.UnfitError{Why: why}
 }
 
 // stored has all that the handlers of a transaction may store. Each field has limits of its own in an envelope.

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/dryrun"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -58,9 +58,9 @@ func (a Answers) Status(err error) (status int, text string) {
 		return http.StatusUnprocessableEntity, "this Idempotency-Key was used for another request: use a new key for each request"
 	case errors.Is(err, txcontext.ErrVoid):
 		return http.StatusGone, "what this Idempotency-Key has done was declared void: to do it again, use a new key"
-	case errors.Is(err, txcontext.ErrUnfit):
-		_, why, _ := strings.Cut(err.Error(), txcontext.ErrUnfit.Error())
-		return http.StatusBadRequest, txcontext.ErrUnfit.Error() + why
+	case has[*dryrun.UnfitError](err):
+		unfit, _ := errors.AsType[*dryrun.UnfitError](err)
+		return http.StatusBadRequest, unfit.Error()
 	case errors.Is(err, waltz.ErrNotUTF8):
 		return http.StatusBadRequest, waltz.ErrNotUTF8.Error()
 	case has[*txcontext.IncompleteError](err):

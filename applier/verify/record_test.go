@@ -279,7 +279,7 @@ func TestAVerdictEndsWithTheMarksOfItsView(t *testing.T) {
 func TestAUserWithoutTheGrantHasAStatusAndCantRecord(t *testing.T) {
 	onEachSystem(t, func(t *testing.T, b *bank) {
 		if b.system == "sqlite" {
-			t.Skip("SQLite has no users")
+			return // it has no users
 		}
 		b.damage()
 		b.record(verify.Options{})

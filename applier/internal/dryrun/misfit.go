@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/txcontext"
 )
 
 // What is wrong with a value, in words for the caller.
@@ -46,6 +47,12 @@ func (t Tables) Misfit(err error) string {
 	}
 	return ""
 }
+
+// UnfitError is a [txcontext.ErrUnfit]. Its text has no value and no name of a column, so a caller may see it.
+type UnfitError struct{ Why string }
+
+func (e *UnfitError) Error() string { return txcontext.ErrUnfit.Error() + ": " + e.Why }
+func (e *UnfitError) Unwrap() error { return txcontext.ErrUnfit }
 
 // Refused is logged for the first value of a kind that does not fit.
 const Refused = "a request was refused, because it does not fit the tables: let the decision check that, or change the column or its index"

@@ -281,6 +281,7 @@ func TestArrowsNameRealPackages(t *testing.T) {
 var lightModules = []string{
 	module,
 	"github.com/cenkalti/backoff/v7",
+	"github.com/google/uuid",        // gRPC's module requires it, too
 	"github.com/klauspost/cpuid/v2", // xxh3's
 	"github.com/zeebo/xxh3",
 	"golang.org/x/net",

@@ -15,8 +15,8 @@ import (
 // messageReaders has the ends of the paths of the files that may search the text of an error.
 var messageReaders = []string{
 	// The text comes from a database or a library.
-	"applier/foreign.go", "deploy/grants.go", "ownsql/misfit.go", "sqlite/faults.go", "/detach.go", "/blame.go", "zk/link.go", "sqlviews/errors.go", "viewdb/viewdb.go",
-	"sqlcatalog/missing.go", "serve/run.go",
+	"applier/foreign.go", "deploy/grants.go", "sqlite/faults.go", "/detach.go", "/blame.go", "zk/link.go", "sqlviews/errors.go", "viewdb/viewdb.go",
+	"sqlcatalog/missing.go", "serve/run.go", "dryrun/misfit.go", "waltz/kind.go",
 	// gRPC or a driver passes only the text on, and the same package writes that text.
 	"secure/errors.go", "sqlviews/postgres.go", "rpc/wire/errors.go",
 	// They only avoid saying something twice.

@@ -82,6 +82,8 @@ var (
 var notRemedies = []string{
 	// flags of supabase and of unshare
 	"--experimental", "--map-root-user", "--mount", "--propagation",
+	// a flag that has gone, whose message says to delete it
+	"--edition",
 	// words of SQL, HTTP, database/sql and S3
 	"DateStyle", "InnoDB", "charset", "RawBytes", "AccessDenied", "ExpiredToken", "RequestError",
 	// names of locks, of sessions, and of the purposes of keys

@@ -92,7 +92,7 @@ func (w *run[S]) first(ctx context.Context) (*waltz.Committed, error) {
 	case found[0].Key != w.work.Key:
 		return nil, waltz.ErrDiverged
 	case !w.isSameRequest(&found[0]):
-		return nil, fmt.Errorf("%w: it belongs to transaction %d", ErrKeyReused, id)
+		return nil, fmt.Errorf("%w, or by another program: it belongs to transaction %d:%d; use a new key, with a prefix of your own if others share the log", ErrKeyReused, p, id)
 	default:
 		first = &found[0]
 	}

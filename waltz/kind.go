@@ -39,6 +39,7 @@ func (jsonCodec[T]) Encode(v T) ([]byte, error) {
 
 	data, err := jsonv2.Marshal(v, encoding)
 	if err != nil && strings.Contains(err.Error(), "invalid UTF-8") { // that error has no type
+		_, err = jsonv2.Marshal(v, encoding, json.ReportErrorsWithLegacySemantics(false)) // then the error names the field
 		return nil, fmt.Errorf("%w: %w", ErrNotUTF8, err)
 	}
 	return data, err

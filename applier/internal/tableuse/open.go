@@ -55,6 +55,9 @@ func Open(ctx context.Context, o Options) (*Tables, error) {
 	if t.facts, err = t.readFacts(ctx); err != nil {
 		return nil, err
 	}
+	if t.facts.Has(0, viewstate.Refusing) {
+		t.put(viewstate.KindFact{Fact: viewstate.Refusing}, "")
+	}
 	if err := t.findFilled(ctx, tables); err != nil {
 		return nil, err
 	}
@@ -88,7 +91,7 @@ func hidingTables(ctx context.Context, pool *sql.DB, d sqldialect.Dialect, table
 		}
 
 		const form = "row security may hide rows from %s: run ALTER TABLE %s DISABLE ROW LEVEL SECURITY, or, %s"
-		text := fmt.Sprintf(form, user, d.Quote(table), rowsecurity.Remedy)
+		text := fmt.Sprintf(form, user, d.Quote(table), rowsecurity.RemedyFor(d.Quote(table), d.Quote(user)))
 		if !slices.Contains(tables, table) { // it is one of Waltz's own
 			return nil, errors.New(text)
 		}

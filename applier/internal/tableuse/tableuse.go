@@ -88,7 +88,16 @@ func (t *Tables) Adopt() {
 func (t *Tables) Check(text string) (undone bool, _ error) {
 	s := t.parse(text)
 	permanent := func(table string) bool { return slices.Contains(t.permanent, table) }
-	return !slices.ContainsFunc(s.written, permanent), t.problem(s)
+	return !slices.ContainsFunc(s.written, permanent), t.refusal(s)
+}
+
+// refusal is like problem, and shows a problem in the status until the next start.
+func (t *Tables) refusal(s *statement) error {
+	err := t.problem(s)
+	if err != nil {
+		t.put(viewstate.KindFact{Fact: viewstate.Refusing}, err.Error())
+	}
+	return err
 }
 
 // Query returns why a query of a context must not be executed. Otherwise it notes the tables.
@@ -97,7 +106,7 @@ func (t *Tables) Query(text string) error {
 	if s.noted.Load() && !t.HasProblems() {
 		return nil
 	}
-	if err := t.problem(s); err != nil {
+	if err := t.refusal(s); err != nil {
 		return err
 	}
 	t.note(s)

@@ -124,6 +124,9 @@ func (in *inspector) judgeKinds(ctx context.Context, v *View, db viewdb.DB) erro
 			"Only if no verification can pass, as on a trimmed log, accept the tables as they are:"
 		v.addWith(runbook.ViewMisfit, Bad, text, in.viewCommand(v, "accept")+` --reason "${WHY:?}"`)
 	}
+	if why := facts[viewstate.KindFact{Fact: viewstate.Refusing}]; why != "" {
+		v.addWith(runbook.ViewMisfit, Bad, "It refuses decisions, because "+why+". Then restart the program.", "")
+	}
 	for _, text := range facts.Alarms() {
 		text += " Correct the program, and check the decisions that it has made. Then end this alarm:"
 		v.addWith(runbook.ViewMisfit, Bad, text, in.viewCommand(v, "accept")+` --reason "${WHY:?}"`)

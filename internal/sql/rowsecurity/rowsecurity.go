@@ -22,6 +22,11 @@ import (
 // Remedy says how to let a service see all rows.
 const Remedy = "as the table's owner, run CREATE POLICY waltz ON table TO user USING (true), and exempt the user from restrictive policies"
 
+// RemedyFor is [Remedy] with the quoted names of a table and a user.
+func RemedyFor(table, user string) string {
+	return strings.Replace(Remedy, "ON table TO user", "ON "+table+" TO "+user, 1)
+}
+
 const (
 	refuse  = `set_config('row_security', 'off', true)`
 	applies = `EXISTS (SELECT FROM unnest(polroles) AS r WHERE r = 0 OR pg_has_role(r, 'USAGE'))`

@@ -13,6 +13,8 @@ const (
 	Served Fact = "served"
 	// Filled lists the tables that had rows before the view's first transaction. The detail has their names, as JSON.
 	Filled Fact = "filled"
+	// Refusing means that an instance has refused a decision because of a table. The detail says why. Each start empties it.
+	Refusing Fact = "refusing"
 )
 
 // The prefixes of the facts that have a hash.

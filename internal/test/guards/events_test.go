@@ -41,7 +41,7 @@ func TestAnEventThatWouldLoseDataIsNotCommitted(t *testing.T) {
 		"the field dollars":           puttingAs(lowerCase{7, 10}),
 		"the field cents":             puttingAs(struct{ Dollars money }{money{10}}),
 		"only the embedded time.Time": puttingAs(stamped{time.Now(), 7}),
-		"not UTF-8":                   puttingAs(charge{Note: "M\xfcller"}),
+		`within "/Note"`:              puttingAs(charge{Note: "M\xfcller"}),
 		"Put twice":                   twice,
 		"could not read":              puttingAs(later{7, 1}),
 	} {

@@ -116,6 +116,7 @@ func TestRowSecurityThatHidesRowsIsRefused(t *testing.T) {
 
 	_, err = limited.open(applier.Options{})
 	require.ErrorContains(t, err, "DISABLE ROW LEVEL SECURITY")
+	require.ErrorContains(t, err, `CREATE POLICY waltz ON "charges" TO "`+user+`"`)
 
 	s.exec("CREATE POLICY waltz ON charges TO " + user + " USING (true)")
 	limited.start(applier.Options{}).commit(charging(seven, card.ID(7)))
@@ -130,7 +131,9 @@ func TestANewViewWritesNoTableThatHasRows(t *testing.T) {
 
 		require.Equal(t, waltz.None, s.end())
 		in.stop()
+		require.Contains(t, statustest.Inspect(t, s.db), "bad: It refuses decisions, because the table charges had rows")
 		s.start(applier.Options{SeededTables: []string{"charges"}}).commit(charging(seven, card.ID(7)))
+		require.NotContains(t, statustest.Inspect(t, s.db), "refuses decisions")
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/decisive"
 	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/fingerprint"
@@ -91,9 +92,10 @@ func (w *run[S]) first(ctx context.Context) (*waltz.Committed, error) {
 		return nil, &waltz.UnknownError{Partition: p, Err: err}
 	case found[0].Key != w.work.Key:
 		return nil, waltz.ErrDiverged
-	case !w.isSameRequest(&found[0]):
-		return nil, fmt.Errorf("%w, or by another program: it belongs to transaction %d:%d; use a new key, with a prefix of your own if others share the log", ErrKeyReused, p, id)
 	default:
+		if err := w.compare(ctx, &found[0]); err != nil {
+			return nil, err
+		}
 		first = &found[0]
 	}
 
@@ -107,9 +109,30 @@ func (w *run[S]) first(ctx context.Context) (*waltz.Committed, error) {
 	return first, nil
 }
 
-func (w *run[S]) isSameRequest(first *waltz.Committed) bool {
+// compare returns an error unless the run's request may have committed a transaction.
+func (w *run[S]) compare(ctx context.Context, first *waltz.Committed) error {
 	if first.Took(hasFingerprint) {
-		return w.request.SameBody(first)
+		if w.request.SameBody(first) {
+			return nil
+		}
+		return fmt.Errorf("%w: it belongs to transaction %d:%d; use a new key, with a prefix of your own if others share the log", ErrKeyReused, w.work.Partition, first.ID)
 	}
-	return w.guard.Handles(first.Header)
+	if w.guard.Handles(first.Header) {
+		return nil
+	}
+
+	// A program may also put kinds that only others handle. An execution tells, and its transaction is dropped.
+	var b *Builder
+	err := w.view.Snapshot(decisive.Mark(ctx), w.work.Partition, "", func(ctx context.Context, s S, _ State) error {
+		b = &Builder{of: w}
+		return w.work.Execute(ctx, s, b)
+	})
+	if _, declined := errors.AsType[*decline](err); err != nil && !declined {
+		return &waltz.UnknownError{Partition: w.work.Partition, Err: err}
+	}
+	if err == nil && b.puts > 0 && b.last.Header == first.Header {
+		return nil
+	}
+	return fmt.Errorf("%w: it belongs to transaction %d:%d, whose kind the view does not handle, and the context does not put; "+
+		"if others share the log, give your keys a prefix", ErrKeyReused, w.work.Partition, first.ID)
 }

@@ -56,6 +56,9 @@ func TestConnectionsAreSettled(t *testing.T) {
 	v.wait(1, 49)
 	require.Equal(t, []int64{49, 49}, killtest.ExactHits(t, check, 2))
 	require.Contains(t, out.String(), "innodb_flush_log_at_trx_commit=2")
+	letters, err := OpenLetters(t.Context(), addr)
+	require.NoError(t, err)
+	require.NoError(t, letters.Close())
 	d := v.Database().(*database)
 	for pool, level := range map[string]string{"writes": "READ-COMMITTED", "reads": "REPEATABLE-READ"} {
 		db := d.writes

@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"fmt"
+	"log/slog"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
@@ -15,7 +16,7 @@ func OpenLetters(ctx context.Context, addr string) (driver.Letters, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, err := a.database(ctx, applier.Options{})
+	d, err := a.database(ctx, applier.Options{Logger: slog.New(slog.DiscardHandler)}) // the warnings are for those who apply
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", a.text, err)
 	}

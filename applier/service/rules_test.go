@@ -164,6 +164,7 @@ func TestTheLocksOfWaltzsOwnToolsBlockNothing(t *testing.T) {
 	require.NoError(t, r.Log().DeclareKinds(t.Context(), "waltz.capture.shop.commit"))
 	s.raw(0, "waltz.capture.shop.commit", "{}", waltz.LockName("waltz.capture").Text("shop"))
 	s.log.Append(0, waltz.Transaction{Header: 7, Locks: waltz.TraceContext{}.Locks()})
+	s.raw(0, "viewed", "{}", waltz.LockName(txn.FingerprintLock).ID(0), waltz.LockName("the request of a context").ID(7))
 	r.put(funded{"a", 1})
 	require.Equal(t, []string{"a|1"}, r.rows(2, allWallets))
 }

@@ -97,6 +97,19 @@ func TestAKeyWithoutAFingerprintIsDone(t *testing.T) {
 	require.Equal(t, "earlier", s.start(applier.Options{}).noteOf(keyed("k", seven)))
 }
 
+func TestAKeyWithoutAFingerprintIsDoneIfTheContextPutsItsKind(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "sqlite", 1)
+	viewed := waltz.NewKind[charge]("viewed") // only others handle it
+	s.append(viewed, "k", seven)
+
+	result, err := s.start(applier.Options{}).run(work{key: "k", request: seven, execute: putting(viewed, seven)})
+
+	require.NoError(t, err)
+	require.True(t, result.AlreadyDone)
+	require.EqualValues(t, 0, s.end())
+}
+
 func TestAnIDFollowsFromTheKeyAlone(t *testing.T) {
 	t.Parallel()
 	in, restored := newSite(t, "sqlite", 1).start(applier.Options{}), newSite(t, "sqlite", 1).start(applier.Options{})

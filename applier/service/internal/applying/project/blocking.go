@@ -58,7 +58,7 @@ func (d *Decoder) rowLocks(c *waltz.Committed) []uint64 {
 	markers, _ := model.Markers(c)
 	others := []uint64{
 		d.Signature.Service.Hash(), d.Signature.Version.Hash(), model.CountLock(markers).Hash(),
-		model.EntriesMarker().Hash(), model.ByHandLock().Hash(), bookkeeping().Hash(), uint64(txn.HashKey([]byte(c.Key))),
+		model.EntriesMarker().Hash(), model.ByHandLock().Hash(), bookkeeping().Hash(), fingerprinted().Hash(), uint64(txn.HashKey([]byte(c.Key))),
 	}
 	for name := range d.Program.Subjects {
 		others = append(others, model.Marker(name).Hash())
@@ -82,6 +82,9 @@ func (d *Decoder) checkUnsigned(t *model.Transaction) {
 
 func bookkeeping() waltz.LockID { return waltz.LockName(txn.BookkeepingLock).ID(0) }
 
+// fingerprinted marks the transactions of contexts with a key. They have one more lock, for their request.
+func fingerprinted() waltz.LockID { return waltz.LockName(txn.FingerprintLock).ID(0) }
+
 // mayLockRows reports whether an unsigned transaction has a lock that is not known to be Waltz's own.
 func (d *Decoder) mayLockRows(c *waltz.Committed) bool {
 	if c.Took(bookkeeping()) {
@@ -90,6 +93,9 @@ func (d *Decoder) mayLockRows(c *waltz.Committed) bool {
 	unknown := len(d.rowLocks(c))
 	if trace, traced := c.TraceContext(); traced {
 		unknown -= len(trace.Locks())
+	}
+	if c.Took(fingerprinted()) {
+		unknown--
 	}
 	return unknown > 0
 }

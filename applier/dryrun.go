@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/envelope"
 	"github.com/waltz-log/waltz/applier/internal/guard"
 	"github.com/waltz-log/waltz/applier/internal/tableuse"
+	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -22,6 +23,20 @@ import (
 type triedKind struct {
 	*dryrun.Kind
 	tablesChecked atomic.Bool // its handlers have used no table that is refused
+}
+
+// checkKnown refuses a transaction at which the view itself would wait, because it has locks and no handler.
+func (g *guards) checkKnown(ctx context.Context, tx *waltz.Transaction) error {
+	a := g.a
+	if a.handledKind(tx.Header) != "" {
+		return nil
+	}
+	rules := a.newReading(a.kinds.Latest())
+	if !concern.WillTakeLocks(tx) || rules.ignoresKind(tx.Header) || a.learnKind(ctx, tx.Header) {
+		return nil
+	}
+	return fmt.Errorf("view %s has no handler for the kind %q, and would wait at this transaction: pass one from applier.On to Open; if the tables don't need the kind, list it in Options.Ignore",
+		a.o.Name, concern.KindName(ctx, a.log, tx.Header))
 }
 
 // checkApplies returns why the view could not apply a transaction that is about to be appended.

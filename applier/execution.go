@@ -88,6 +88,10 @@ func (e *execution) Admit(ctx context.Context, tx *waltz.Transaction) error {
 			txcontext.ErrNoLock, e.decided.Kind, e.g.panel.Show(e.queried))
 	}
 
+	if err := e.g.checkKnown(ctx, tx); err != nil {
+		return err
+	}
+
 	c := waltz.Committed{Partition: e.decided.Partition, Header: tx.Header, Key: tx.Key, Data: tx.Data, DataLen: len(tx.Data)}
 	if err := e.g.checkApplies(ctx, e.decided.Kind, c); err != nil {
 		return err

@@ -52,9 +52,9 @@ asks. Where the log has roles, it needs read, append and admin.
 
 ` + voidAdvice + `
 
-The command lists the later transactions that have taken one of the same locks for write or
-append, and needs --keep-later if there are any. If one of them must go, too, declare it
-void first. The log does not remember who has only read.
+The command lists the later transactions that have taken one of the same locks for write
+or append, and needs --keep-later if there are any. If one of them must go, too, declare
+it void first. The log does not remember who has only read.
 
 With --discards-of, the command declares void what waltz dead discard has discarded in one
 view, with the reasons that were given then. It leaves out the kinds that the view does

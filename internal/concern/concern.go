@@ -33,6 +33,20 @@ func TakesLocks(c *waltz.Committed) bool {
 	return len(locks) > harmless
 }
 
+// WillTakeLocks is like [TakesLocks], for the transaction of a context. The log does not store its read locks.
+func WillTakeLocks(tx *waltz.Transaction) bool {
+	fingerprint := waltz.LockName(txn.FingerprintLock).ID(0)
+	for _, lock := range tx.Locks {
+		if lock.LockID == fingerprint { // the application's locks come first
+			return false
+		}
+		if lock.Mode != waltz.LockRead {
+			return true
+		}
+	}
+	return false
+}
+
 // httpRoute matches the key of an HTTP request, after the name of its service.
 var httpRoute = regexp.MustCompile(`^[A-Z]+ `)
 

@@ -71,7 +71,7 @@ func (t *Tables) addFlaws(all []sqlcatalog.Flaw) {
 			t.permanent = append(t.permanent, table)
 		}
 		if _, own := t.isView[table]; own && !slices.Contains(t.Unchecked, table) {
-			const text = "the table %s is not safe for a view: %s; if the view does not use the table, or is safe in spite of that, add it to Options.UncheckedTables"
+			const text = "the table %s is not safe for a view: %s; then start the program again; if the view does not use the table, or is safe in spite of that, add it to Options.UncheckedTables"
 			t.flaws[table] = &Error{fmt.Sprintf(text, f.Table, f.Text)}
 		}
 	}

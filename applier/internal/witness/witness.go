@@ -190,7 +190,8 @@ func (v *View) describe(d Decision, q Query, applied []waltz.Committed) string {
 		changer = fmt.Sprintf("transaction %d:%d of the kind %q", applied[0].Partition, applied[0].ID, kinds[0])
 	}
 	return fmt.Sprintf("A lock is missing. A decision for the kind %q in partition %d has read %s with locks named %q, and %s has changed the result "+
-		"without one of those locks in that partition. Let both take the same lock. If the decision may use a stale result, pass txcontext.Unguarded(ctx) to the query.",
+		"without one of those locks in that partition. Let both take a lock with the same name and ID, and let the one that changes the rows call Write or Append, not Read. "+
+		"If the decision may use a stale result, pass txcontext.Unguarded(ctx) to the query.",
 		d.Kind, d.Partition, v.Show(q.Text), locks, changer)
 }
 

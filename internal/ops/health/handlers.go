@@ -125,7 +125,7 @@ func (in *inspector) judgeKinds(ctx context.Context, v *View, db viewdb.DB) erro
 		v.addWith(runbook.ViewMisfit, Bad, text, in.viewCommand(v, "accept")+` --reason "${WHY:?}"`)
 	}
 	if why := facts[viewstate.KindFact{Fact: viewstate.Refusing}]; why != "" {
-		v.addWith(runbook.ViewMisfit, Bad, "It refuses decisions, because "+why+". Then restart the program.", "")
+		v.addWith(runbook.ViewMisfit, Bad, "It refuses decisions, because "+why+". The next start ends this.", "")
 	}
 	for _, text := range facts.Alarms() {
 		text += " Correct the program, and check the decisions that it has made. Then end this alarm:"

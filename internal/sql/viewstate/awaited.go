@@ -58,7 +58,7 @@ func AwaitedAfter(mark txn.ID, code string) (a Awaited, waits bool) {
 func ExplainWait(what, kind string, handled bool) string {
 	if field, is := strings.CutPrefix(what, AwaitsField); is {
 		return fmt.Sprintf("because the running release does not know the field %q of the kind %q: "+
-			"deploy the release that has the field, or, if the tables will never need it, one whose handler is declared with Ignoring(%[1]q)", field, kind)
+			"deploy the release that has the field, under its old JSON name if you have renamed it, or, if the tables will never need it, one whose handler is declared with Ignoring(%[1]q)", field, kind)
 	}
 	if what == AwaitsCodec {
 		return fmt.Sprintf("because the running release can't decode it as the kind %q: deploy a release that can", kind)

@@ -53,6 +53,22 @@ func TestAnEventThatWouldLoseDataIsNotCommitted(t *testing.T) {
 	in.commit(puttingAs(charge{Note: "\ufffd <b>"}))
 }
 
+func TestAKindAtWhichTheViewWouldWaitIsNotCommitted(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "sqlite", 1)
+	freeze := func(_ context.Context, _ query, b *txcontext.Builder) error {
+		b.Write(card.ID(7))
+		return waltz.NewKind[charge]("card.frozen").Put(b, seven)
+	}
+	in := s.start(applier.Options{})
+
+	require.ErrorContains(t, in.try(freeze), "has no handler for the kind")
+
+	require.Equal(t, waltz.None, s.end())
+	in.stop()
+	s.start(applier.Options{Ignore: []string{"card.frozen"}}).commit(freeze)
+}
+
 func TestAValueThatAColumnRefusesIsNotCommitted(t *testing.T) {
 	onSystems(t, []string{"postgresql", "mariadb"}, func(t *testing.T, s *site) {
 		in := s.start(applier.Options{})

@@ -2,6 +2,7 @@ package app
 
 import (
 	"encoding/json"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 func TestHistory(t *testing.T) {
@@ -93,7 +95,13 @@ func TestJSONOutputStaysValidWithBytesThatAreNotUTF8(t *testing.T) {
 		p := notes(nil, strings.Clone)
 		table := service.NewTable[int64, rawNote]("notes")
 		p.routes = func(s *service.Service, mux *http.ServeMux) {
-			mux.Handle("POST /notes", service.Handle(s, func(d *service.Decision, n rawNote) error { return d.Put(n) }))
+			mux.HandleFunc("POST /notes", func(w http.ResponseWriter, r *http.Request) { // a decision would refuse these bytes
+				data, _ := io.ReadAll(r.Body)
+				tx := waltz.Transaction{Header: waltz.NewKind[rawNote]("noted").Header, Data: data, Locks: []waltz.Lock{waltz.LockName("notes").ID(1).Append()}}
+				if _, err := s.Log().Append(r.Context(), 0, tx); err != nil {
+					http.Error(w, err.Error(), http.StatusInternalServerError)
+				}
+			})
 		}
 		p.events = []service.Event{service.Apply("noted", func(w *service.Writes, n rawNote) { table.Put(w, n.ID, rawNote{ID: n.ID}) }, table)}
 		return p

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/envelope"
 	"github.com/waltz-log/waltz/applier/internal/guard"
 	"github.com/waltz-log/waltz/applier/internal/tableuse"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -53,9 +54,11 @@ func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committe
 		return err
 	}
 
-	err = g.dry.Try(ctx, tried.Kind, c, storable(c.Key, buckets), g.applyAside)
-	if err == nil && g.tables.HasProblems() && !tried.tablesChecked.Load() {
-		err = g.checkTables(ctx, tried, c)
+	// A migration may keep a table locked. The decision then waits, as its queries would.
+	err = g.try(ctx, tried, c, buckets)
+	pauses := retry.Backoff{Min: g.a.o.Internal.RetryMin, Max: g.a.o.Internal.RetryMax}
+	for g.dry.Interrupted(ctx, kind, err) != nil && pauses.Wait(ctx) == nil {
+		err = g.try(ctx, tried, c, buckets)
 	}
 
 	if refusal, is := errors.AsType[*tableuse.Error](err); is {
@@ -70,6 +73,15 @@ func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committe
 		g.a.logger.Warn(dryrun.Refused, "kind", kind, "reason", why, "code", f.Code, "detail", f.Text)
 	}
 	return &dryrun.UnfitError{Why: why}
+}
+
+// try makes the dry runs that a transaction needs.
+func (g *guards) try(ctx context.Context, k *triedKind, c waltz.Committed, buckets []bucket) error {
+	err := g.dry.Try(ctx, k.Kind, c, storable(c.Key, buckets), g.applyAside)
+	if err == nil && g.tables.HasProblems() && !k.tablesChecked.Load() {
+		return g.checkTables(ctx, k, c)
+	}
+	return err
 }
 
 // stored has all that the handlers of a transaction may store. Each field has limits of its own in an envelope.

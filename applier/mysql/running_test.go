@@ -25,6 +25,7 @@ func run(t *testing.T, log applier.Log, url string, o applier.Options, handlers 
 	if o.Name == "" {
 		o.Name = "hits"
 	}
+	o.SeededTables = append(o.SeededTables, "sums")
 	if o.Internal.RetryMin == 0 {
 		o.Internal.RetryMin, o.Internal.RetryMax = time.Millisecond, 50*time.Millisecond
 	}

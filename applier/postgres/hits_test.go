@@ -52,6 +52,7 @@ func (h *hits) exact(partitions int) {
 // runView runs a view until the test's end.
 func runView(t *testing.T, log applier.Log, address string, o applier.Options, handlers ...Handler) *View {
 	t.Helper()
+	o.SeededTables = append(o.SeededTables, "sums")
 	view, err := OpenLog(t.Context(), log, address, o, handlers...)
 	require.NoError(t, err)
 	start(t, view)

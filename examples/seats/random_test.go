@@ -115,7 +115,7 @@ func (e *exchange) booking() (b Booking, valid bool) {
 	body := json.NewDecoder(strings.NewReader(e.body))
 	body.DisallowUnknownFields()
 	err := body.Decode(&b)
-	return b, err == nil && b.Customer > 0 && b.Seat != "" && utf8.RuneCountInString(b.Seat) <= 255 && !strings.Contains(b.Seat, "\x00")
+	return b, err == nil && utf8.ValidString(e.body) && b.Customer > 0 && b.Seat != "" && utf8.RuneCountInString(b.Seat) <= 255 && !strings.Contains(b.Seat, "\x00")
 }
 
 // judge checks each answer, and returns the seats that were sold.

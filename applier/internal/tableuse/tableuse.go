@@ -88,12 +88,11 @@ func (t *Tables) Adopt() {
 func (t *Tables) Check(text string) (undone bool, _ error) {
 	s := t.parse(text)
 	permanent := func(table string) bool { return slices.Contains(t.permanent, table) }
-	return !slices.ContainsFunc(s.written, permanent), t.refusal(s)
+	return !slices.ContainsFunc(s.written, permanent), t.refuse(t.problem(s))
 }
 
-// refusal is like problem, and shows a problem in the status until the next start.
-func (t *Tables) refusal(s *statement) error {
-	err := t.problem(s)
+// refuse returns a problem, and shows it in the status until the next start.
+func (t *Tables) refuse(err error) error {
 	if err != nil {
 		t.put(viewstate.KindFact{Fact: viewstate.Refusing}, err.Error())
 	}
@@ -106,7 +105,10 @@ func (t *Tables) Query(text string) error {
 	if s.noted.Load() && !t.HasProblems() {
 		return nil
 	}
-	if err := t.refusal(s); err != nil {
+	if len(s.written) > 0 { // the snapshot refuses it, and says why
+		return nil
+	}
+	if err := t.refuse(t.problem(s)); err != nil {
 		return err
 	}
 	t.note(s)

@@ -144,6 +144,10 @@ func (i *importer) account(ctx context.Context, queue []Row, p *command.Progress
 		switch {
 		case errors.Is(err, ledger.ErrOverdraft):
 			return fmt.Errorf("line %d: account %d would go below zero, because others have used it meanwhile: the import has stopped; to allow it, run it again with --allow-overdraft", row.Line, row.Account)
+		case errors.Is(err, txcontext.ErrVoid): // an operator has withdrawn the row, so it is not booked again
+			i.alreadyDone.Add(1)
+		case errors.Is(err, txcontext.ErrKeyReused):
+			return fmt.Errorf("line %d: the ledger has another row with the ID %d: the import has stopped; give the rows of this file IDs of their own", row.Line, row.TransID)
 		case err != nil:
 			return fmt.Errorf("line %d: %w", row.Line, err)
 		case res.AlreadyDone:

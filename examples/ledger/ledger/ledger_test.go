@@ -30,7 +30,7 @@ func TestTransferWithinPartition(t *testing.T) {
 		{LockID: waltz.LockID{Name: "debits", ID: 2}, Mode: waltz.LockWrite},
 		{LockID: waltz.LockID{Name: "standing", ID: 4}, Mode: waltz.LockRead},
 		{LockID: waltz.LockID{Name: "credits", ID: 4}, Mode: waltz.LockAppend},
-	}, b.logs[0][res.ID].Locks)
+	}, b.logs[0][res.ID].Locks[:4], "the request's fingerprint follows")
 
 	again, err := b.Transfer(t.Context(), order("k", 2, 4, 60))
 	require.NoError(t, err)

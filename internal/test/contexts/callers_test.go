@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -50,6 +51,7 @@ type callers struct {
 	stop    func() // nil while they rest
 	sent    sync.WaitGroup
 	history []event
+	voiding atomic.Bool // a site may have applied a void event, and then decides nothing in its partition
 
 	mu       sync.Mutex
 	random   *rand.Rand
@@ -185,7 +187,11 @@ func (c *callers) traffic() {
 
 // send notes the outcome of a request. Only an instance that is doomed may fail to commit or decline it.
 func (c *callers) send(in *instance, e entry) int {
+	voiding := c.voiding.Load()
 	status, body := call(c.t.Context(), http.MethodPost, in.url+"/"+e.Kind, e)
+	if (voiding || c.voiding.Load()) && bytes.Contains(body, []byte("this attempt did nothing: some transactions could not be applied")) {
+		return status
+	}
 	if !c.note(e, status, body) && c.t.Context().Err() == nil {
 		assert.True(c.t, in.doomed.Load(), "request %+v has failed: %d %s\n%s", e, status, body, process.Tail(in.output, 10))
 		c.locked(func() { c.doubts = append(c.doubts, e) })

@@ -39,6 +39,7 @@ func (d *drill) awaitAppliedVoid(s *site) {
 }
 
 // repairVoids does what the status says for each reader that has applied a void transaction, according to its model.
+// From then on, no request may be refused.
 // The next check finds any other reader whose status is bad.
 func (d *drill) repairVoids() {
 	voids := d.voidEvents()
@@ -49,6 +50,7 @@ func (d *drill) repairVoids() {
 			d.rebuild(s, s.release)
 		}
 	}
+	d.callers.voiding.Store(false)
 	if slices.ContainsFunc(voids, d.sink.model.has) {
 		d.replaceSink(runbook.DeadLetters, appliedVoid)
 	}
@@ -100,6 +102,7 @@ func (d *drill) badEventForOne(own, other *site) {
 	d.checkSink()
 
 	d.callers.start()
+	d.callers.voiding.Store(true)
 	d.voidAsPrinted(refusing)
 	d.start(refusing)
 	d.repairVoids()
@@ -125,6 +128,7 @@ func (d *drill) restoreDumps(own, other *site) {
 
 	d.fillBatch()
 	d.callers.traffic()
+	d.callers.voiding.Store(true)
 	d.declareVoid(at)
 	d.start(other)
 	d.awaitAppliedVoid(own)
@@ -151,6 +155,7 @@ func (d *drill) recordDiscards(own, other *site) {
 
 	// Earlier stories may have discarded events of a kind that only the other service handles. Those must still count.
 	d.callers.start()
+	d.callers.voiding.Store(true)
 	d.mustRun(own, d.waltz, "log", "void", "--log", d.log, "--discards-of", "wallet", "--db", own.db, "--yes", "--keep-later")
 	d.voids[at] = true
 	d.repairVoids()
@@ -168,6 +173,7 @@ func (d *drill) loseTail(own, other *site) {
 	backup := d.backUpLog()
 	kept := len(d.callers.history)
 
+	d.callers.voiding.Store(true)
 	d.declareVoid(at)
 	d.callers.traffic()
 	d.callers.settle()
@@ -175,6 +181,7 @@ func (d *drill) loseTail(own, other *site) {
 	d.sink.status.Turns(runbook.DeadLetters, appliedVoid)
 
 	d.stop(own)
+	d.callers.voiding.Store(false)
 	d.stopSink()
 	d.restoreLog(backup)
 	d.callers.history = d.callers.history[:kept]

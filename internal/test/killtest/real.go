@@ -44,9 +44,9 @@ func (d Database[Tx, S]) ContextsOnTheRealLog(t *testing.T) {
 	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
 	require.NoError(t, err)
 
-	log.Append(0, waltz.Transaction{Header: other.Header, Data: []byte("{}"), Key: "buy-0-3"}) // no handler wants it, but it has its key
+	log.Append(0, waltz.Transaction{Header: other.Header, Data: []byte("{}"), Key: "buy-0-3"}) // no handler wants it, but the view stores its key
 	var mu sync.Mutex
-	sold, refused, already := 0, 0, 0
+	sold, refused, reused := 0, 0, 0
 	var wg sync.WaitGroup
 	for w := range 8 {
 		wg.Go(func() {
@@ -54,9 +54,9 @@ func (d Database[Tx, S]) ContextsOnTheRealLog(t *testing.T) {
 				res, err := runner.Run(t.Context(), d.buy(waltz.Partition(w%2), fmt.Sprintf("buy-%d-%d", w, n)), txcontext.WaitApplied())
 				mu.Lock()
 				switch {
-				case err == nil && res.AlreadyDone:
-					already++
-				case err == nil:
+				case errors.Is(err, txcontext.ErrKeyReused):
+					reused++
+				case err == nil && !res.AlreadyDone:
 					sold++
 				case errors.Is(err, errEmpty):
 					refused++
@@ -68,7 +68,7 @@ func (d Database[Tx, S]) ContextsOnTheRealLog(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	require.Equal(t, 1, already)
+	require.Equal(t, 1, reused)
 	require.Equal(t, stock, sold, "refused %d", refused)
 	left := int64(-1)
 	require.NoError(t, view.Snapshot(t.Context(), 0, "", func(ctx context.Context, s S, _ txcontext.State) error {

@@ -77,7 +77,7 @@ func appliersCheck(t *testing.T, address string) {
 		require.NoError(t, v.Close())
 	}
 
-	require.NoError(t, sqldb.Exec(t.Context(), address, "INSERT INTO waltz_schema_version (version_id, is_applied) VALUES (99, true)"))
+	require.NoError(t, sqldb.Exec(t.Context(), address, "INSERT INTO waltz_migrations (version_id, is_applied) VALUES (99, true)"))
 	for _, mode := range []applier.MigrateMode{applier.MigrateCheck, applier.MigrateAuto} {
 		_, err := openView(t, address, log, mode)
 		require.ErrorContains(t, err, "version 99, newer than")
@@ -97,8 +97,8 @@ func withoutDDL(t *testing.T, address string) string {
 	statements := []string{
 		"CREATE ROLE " + user + " LOGIN PASSWORD 'secret'",
 		"GRANT USAGE ON SCHEMA public TO " + user,
-		"GRANT SELECT, INSERT, UPDATE, DELETE ON waltz_high_water_marks, waltz_keys, waltz_dead_letters TO " + user,
-		"GRANT SELECT ON waltz_schema_version TO " + user,
+		"GRANT SELECT, INSERT, UPDATE, DELETE ON waltz_high_water_marks, waltz_keys, waltz_dead_letters, waltz_view_kinds, waltz_heartbeats TO " + user,
+		"GRANT SELECT ON waltz_migrations TO " + user,
 	}
 	if mysql.IsURL(address) {
 		statements = []string{

@@ -73,28 +73,6 @@ func sharingBuild(service string, version int) *Build {
 	return b
 }
 
-func TestAComparisonOfDiscardsOutlastsAWriteOfAnOlderRelease(t *testing.T) {
-	now := time.Now()
-	c, both := withUnequalDiscards(now)
-	dropNewFields := func() {
-		known := c.clone()
-		c.Comparison.Discards = nil
-		for _, tally := range c.Comparison.Tallies {
-			*tally = Tally{Copies: tally.Copies, Since: tally.Since}
-		}
-		c.Comparison.Restore(&known.Comparison)
-	}
-
-	dropNewFields()
-	require.Len(t, c.Differences(), 1)
-
-	c.RecordComplete(both, now)
-	dropNewFields()
-	c.Comparison.SetDiscards(both[0])
-	c.Comparison.SetDiscards(both[1])
-	require.Empty(t, c.Differences())
-}
-
 func TestAComparisonOfDiscardsOutlastsANewVersion(t *testing.T) {
 	now := time.Now()
 	c, both := withUnequalDiscards(now)

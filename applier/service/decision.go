@@ -9,10 +9,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 )
 
 // Decision is one execution of a function that decides. It reads rows with [Table.Read] and entities with

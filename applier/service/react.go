@@ -12,9 +12,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/expiry"
-	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"

@@ -13,11 +13,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
-	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )

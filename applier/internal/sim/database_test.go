@@ -282,13 +282,17 @@ func (d *database) DeadSince(context.Context, driver.Identity, time.Duration) (i
 
 func (d *database) Note(context.Context, driver.Ref, int64, string, string) error { return nil }
 func (d *database) Pool() (db *sql.DB, dialect sqldialect.Dialect)                { return nil, dialect }
-func (d *database) Rows(context.Context, string) ([]driver.Row, error)            { return nil, nil }
-func (d *database) Discards(context.Context, string) ([]driver.Letter, error)     { return nil, nil }
-func (d *database) LoadingDump(context.Context) (bool, error)                     { return false, nil }
-func (d *database) LogHas(context.Context, driver.Row) (bool, error)              { return false, nil }
-func (d *database) Invalidate(context.Context, driver.Ref, string, bool) error    { return nil }
-func (d *database) ReadState(context.Context, func(viewstate.Store) error) error  { return nil }
-func (d *database) EditState(context.Context, func(viewstate.Store) error) error  { return nil }
-func (d *database) SkipStatement(viewstate.View, viewstate.KindFacts) string      { return "" }
-func (d *database) StartHeartbeat(heartbeat.Options) func(error)                  { return func(error) {} }
-func (d *database) Close() error                                                  { return nil }
+
+func (d *database) Rows(context.Context, string) ([]driver.Row, error) { return nil, nil }
+
+func (d *database) Discards(context.Context, string) ([]driver.Letter, error) { return nil, nil }
+
+func (d *database) LoadingDump(context.Context) (bool, error) { return false, nil }
+
+func (d *database) LogHas(context.Context, driver.Row) (bool, error)             { return false, nil }
+func (d *database) Invalidate(context.Context, driver.Ref, string, bool) error   { return nil }
+func (d *database) ReadState(context.Context, func(viewstate.Store) error) error { return nil }
+func (d *database) EditState(context.Context, func(viewstate.Store) error) error { return nil }
+func (d *database) SkipStatement(viewstate.View, viewstate.KindFacts) string     { return "" }
+func (d *database) StartHeartbeat(heartbeat.Options) func(error)                 { return func(error) {} }
+func (d *database) Close() error                                                 { return nil }

@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/internal/dryrun"
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/dryrun"
 	"github.com/waltz-log/waltz/applier/internal/envelope"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"

@@ -45,6 +45,9 @@ func (a *engine) openGuards(ctx context.Context) (*guards, error) {
 	}
 
 	tables, err := tableuse.Open(ctx, tableuse.Options{DB: a.db, View: a.kinds.View, Logger: a.logger, Seeded: a.o.SeededTables, Unchecked: a.o.UncheckedTables})
+	if fault, _ := a.db.Fault(err); err != nil && fault.Class == ClassConfiguration {
+		return nil, fmt.Errorf("view %s: %w; if a privilege is missing: %s", a.o.Name, err, viewstate.OwnerRemedy)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("view %s: %w", a.o.Name, err)
 	}

@@ -20,6 +20,7 @@ import (
 const sinkFile = `sink: books
 source:
   log: %s
+  ignore: [card_issued, card_expired, noted]
   kinds:
     booked: { ID: text, Account: int64, Amount: int64 }
 target: %s

@@ -225,6 +225,7 @@ func options(ignore ...string) applier.Options { return applier.Options{Ignore: 
 func (s *site) open(o applier.Options, handlers ...handler) (_ *instance, err error) {
 	in := &instance{t: s.t, output: &output{}}
 	o.Name = cmp.Or(o.Name, "books")
+	o.SeededTables = []string{"entries"} // several views write to it
 	o.Internal.LettersEvery = 10 * time.Millisecond
 	o.Logger = slog.New(slog.NewTextHandler(in.output, &slog.HandlerOptions{Level: slog.LevelWarn}))
 

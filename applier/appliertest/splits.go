@@ -99,6 +99,9 @@ func (s *suite[Tx, S]) splits() {
 func (s *suite[Tx, S]) splitting(name string, size int, h applier.Handler[Tx]) *instance[Tx, S] {
 	o := s.options()
 	o.Name, o.BatchTransactionsMax = name, size
+	for i := range s.KeyTypes {
+		o.SeededTables = append(o.SeededTables, fmt.Sprintf("%s_%d", name, i))
+	}
 	return s.open(o, h).start()
 }
 

@@ -187,7 +187,7 @@ func (s *suite[Tx, S]) handlers() []applier.Handler[Tx] {
 // options returns options with short pauses between retries.
 func (s *suite[Tx, S]) options() applier.Options {
 	return applier.Options{
-		Name: "bank", SeededTables: []string{"accounts", "entries", "family"}, LeaseDuration: 300 * time.Millisecond,
+		Name: "bank", SeededTables: []string{"accounts", "chains", "entries", "family"}, LeaseDuration: 300 * time.Millisecond,
 		Logger:   slog.New(slog.DiscardHandler),
 		Internal: viewtuning.Options{RetryMin: time.Millisecond, RetryMax: 20 * time.Millisecond},
 	}

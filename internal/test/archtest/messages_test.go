@@ -16,7 +16,7 @@ import (
 var messageReaders = []string{
 	// The text comes from a database or a library.
 	"applier/foreign.go", "deploy/grants.go", "sqlite/faults.go", "/detach.go", "/blame.go", "zk/link.go", "sqlviews/errors.go", "viewdb/viewdb.go",
-	"sqlcatalog/missing.go", "serve/run.go", "dryrun/misfit.go", "waltz/kind.go",
+	"sqlcatalog/missing.go", "serve/run.go", "dryrun/misfit.go", "ownsql/misfit.go", "waltz/kind.go",
 	// gRPC or a driver passes only the text on, and the same package writes that text.
 	"secure/errors.go", "sqlviews/postgres.go", "rpc/wire/errors.go",
 	// They only avoid saying something twice.

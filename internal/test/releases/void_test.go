@@ -253,7 +253,8 @@ func TestMemoryForgetsAVoidTransaction(t *testing.T) {
 	// The tables have not met the record, so nobody can answer.
 	_, err = read(brief(t), record)
 	require.Error(t, err)
-	in.run().reaches(record)
+	in.run().becomes(applier.StateApplying) // until then, a wait ends with the error of the first run
+	in.reaches(record)
 	sum, err = read(patient(t), record)
 	require.NoError(t, err)
 	require.Equal(t, 1, sum)

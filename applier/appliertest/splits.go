@@ -100,7 +100,7 @@ func (s *suite[Tx, S]) splitting(name string, size int, h applier.Handler[Tx]) *
 	o := s.options()
 	o.Name, o.BatchTransactionsMax = name, size
 	for i := range s.KeyTypes {
-		o.SeededTables = append(o.SeededTables, fmt.Sprintf("%s_%d", name, i))
+		o.UncheckedTables = append(o.UncheckedTables, fmt.Sprintf("%s_%d", name, i)) // some keys ignore case
 	}
 	return s.open(o, h).start()
 }

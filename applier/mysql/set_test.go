@@ -386,7 +386,7 @@ func TestPartitionsShareRowsWithoutDeadlocks(t *testing.T) {
 		}
 	}
 	summary := Upsert{Table: "summary", Key: []string{"id"}, Add: []string{"n"}}
-	v := run(t, log, url, applier.Options{BatchTransactionsMax: 60}, applier.OnBatch(killtest.HitKind, func(ctx context.Context, tx *Tx, rs []waltz.Record[killtest.Hit]) error {
+	v := run(t, log, url, applier.Options{BatchTransactionsMax: 60, UncheckedTables: []string{"summary"}}, applier.OnBatch(killtest.HitKind, func(ctx context.Context, tx *Tx, rs []waltz.Record[killtest.Hit]) error {
 		set := summary.For(tx)
 		for _, r := range rs {
 			set.Add(fmt.Sprintf("row-%d", r.Value.Row), r.Value.Add)

@@ -44,6 +44,7 @@ func TestCutInCommit(t *testing.T) {
 	log := appliertest.NewLog("cut", 1)
 	var unknown atomic.Int32
 	o := quick()
+	o.Internal.NoGuards = true // they commit what they have learned, and might take a batch's cut
 	o.Hooks.Retrying = func(_ waltz.Partition, f applier.Fault, _ time.Duration) {
 		if f.Class == applier.ClassUnknown {
 			unknown.Add(1)
@@ -229,6 +230,7 @@ func TestDeadlockVictim(t *testing.T) {
 	log := appliertest.NewLog("deadlock", 1)
 	appendHits(log, 0, 20) // takes rows 0 to 4 in order
 	o := quick()
+	o.Internal.NoGuards = true // they wait for the batch's lock, and only the batch may wait here
 	victim := make(chan applier.Fault, 100)
 	o.Hooks.Retrying = func(_ waltz.Partition, f applier.Fault, _ time.Duration) { victim <- f }
 	view := runView(t, log, address, o, applier.On(killtest.HitKind, kills.ApplyHit))

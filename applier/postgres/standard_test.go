@@ -78,7 +78,7 @@ func TestStandardMethodsLetNothingOut(t *testing.T) {
 			},
 			"row": func(ctx context.Context, db guard.DBTX) error { return db.QueryRowContext(ctx, query).Scan() },
 			"prepare": func(ctx context.Context, db guard.DBTX) error {
-				_, err := db.PrepareContext(ctx, query) //nolint:sqlclosecheck // it fails
+				_, err := db.PrepareContext(ctx, query)
 				return err
 			},
 		} {

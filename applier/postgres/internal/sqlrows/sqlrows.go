@@ -31,7 +31,7 @@ func (r Result) Rows() (*sql.Rows, error) {
 	db := sql.OpenDB(&source{result: r})
 	defer db.Close()
 	// pgx watches the query's context. database/sql would close the rows from another goroutine.
-	return db.QueryContext(context.Background(), "")
+	return db.QueryContext(context.Background(), "") //nolint:sqlclosecheck // the caller closes them
 }
 
 // Row returns the result as sql.DB.QueryRowContext does.

@@ -54,10 +54,11 @@ const storeMax = 2 * time.Second
 
 // Keep stores new facts until ctx ends, and then a last time.
 func (t *Tables) Keep(ctx context.Context) {
-	for ctx.Err() == nil {
+	for last := false; !last; {
 		select {
 		case <-t.changed:
 		case <-ctx.Done():
+			last = true
 		}
 		for !t.Store(context.WithoutCancel(ctx)) && retry.Sleep(ctx, storeMax) == nil {
 			t.Logger.Debug("trying again to store which tables the view uses")

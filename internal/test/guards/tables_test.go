@@ -130,6 +130,7 @@ func TestANewViewWritesNoTableThatHasRows(t *testing.T) {
 		require.ErrorContains(t, in.try(charging(seven, card.ID(7))), "Options.SeededTables")
 
 		require.Equal(t, waltz.None, s.end())
+		s.awaitFact("fact = 'refusing'")
 		in.stop()
 		require.Contains(t, statustest.Inspect(t, s.db), "bad: It refuses decisions, because the table charges had rows")
 		s.start(applier.Options{SeededTables: []string{"charges"}}).commit(charging(seven, card.ID(7)))

@@ -17,12 +17,19 @@
 - step: Delete `Edition`, `StableEffectKeys`, `BlockUnknownKinds` and `--edition 2`.
   edits:
     - { files: ["*.md"], find: ' --edition 2\b', replace: '' }
-    - { files: ["*.go", "*.md"], find: ', Edition: 2\b|\bEdition: +2, ?|\to\.Edition = 2\n', replace: '' }
+    - { files: ["*.go", "*.md"], find: ', Edition: 2\b|\bEdition: +2, ?|\t(o|box)\.Edition = .*\n', replace: '' }
+    - { files: ["examples/stock/*_test.go"], find: '\{Edition: 2\}', replace: '{}' }
     - { files: ["examples/ledger/service/service.go"], find: 'Edition: o\.Edition, ', replace: '' }
     - { files: ["examples/ledger/view/*.go"], find: '\bo\.Edition\b|v\.Status\(\)\[0\]\.Edition', replace: '2' }
 - step: Delete the flags `--services`, `--sinks`, `--heartbeats` and `--kinds` of `waltz migrate`
   edits:
     - { files: ["*.md"], find: '(waltz migrate .*) --(services|sinks|heartbeats|kinds)\b', replace: '${1}' }
+- step: name that in your own grants instead of `waltz_schema_version`
+  edits:
+    - { files: ["*.md"], find: '\bwaltz_schema_version\b', replace: 'waltz_migrations' }
+- step: must ignore fields that it does not know, such as `stamp`
+  edits:
+    - { files: ["client-protocol.md"], find: '(?m)^( {6})("count": 1|"partition": 1)\n', replace: "${1}${2},\n${1}\"stamp\": \"…\"\n" }
 - step: Delete `Heartbeat`, `PipelineExec` and `NoKinds` from `applier.Options`, and `Record` from the options of a verification.
   edits:
     - { files: ["*.go", "*.md"], find: '(?m)^\t(options\.Heartbeat =|o\.Heartbeat =|Heartbeat \*applier).*\n|, Heartbeat: o\.Heartbeat', replace: '' }

@@ -10,11 +10,13 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
@@ -34,7 +36,7 @@ type Query struct {
 
 // Read calls visit for each step, until that returns an error. Then it compares the result with the table.
 func Read(ctx context.Context, q Query, visit func(*replay.Step) error) error {
-	row, err := replay.StartRow(ctx, q.Options, q.Row, project.LoadRows)
+	row, err := q.start(ctx)
 	if err != nil {
 		return err
 	}
@@ -47,6 +49,28 @@ func Read(ctx context.Context, q Query, visit func(*replay.Step) error) error {
 		err = fmt.Errorf("%w: %s", ErrInexact, row.Doubt())
 	}
 	return err
+}
+
+// settleMax is how long a history waits for tables that are behind the log.
+const settleMax = time.Second
+
+// start reads the stored row. An event that was committed just before is worth a short wait.
+func (q *Query) start(ctx context.Context) (*replay.Row, error) {
+	end, err := q.Log.HighWaterMark(ctx, q.Partition)
+	if err != nil {
+		return nil, err
+	}
+
+	began := time.Now()
+	for pauses := (retry.Backoff{Min: 10 * time.Millisecond, Max: settleMax / 4}); ; {
+		row, err := replay.StartRow(ctx, q.Options, q.Row, project.LoadRows)
+		if err != nil || row.Mark(q.Partition) >= end || time.Since(began) >= settleMax {
+			return row, err
+		}
+		if err := pauses.Wait(ctx); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // partition returns the partition that has the row's events.

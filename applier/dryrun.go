@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/envelope"
 	"github.com/waltz-log/waltz/applier/internal/guard"
 	"github.com/waltz-log/waltz/applier/internal/tableuse"
+	"github.com/waltz-log/waltz/applier/internal/values"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -41,11 +42,7 @@ func (g *guards) checkKnown(ctx context.Context, tx *waltz.Transaction) error {
 }
 
 // checkApplies returns why the view could not apply a transaction that is about to be appended.
-func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committed) error {
-	buckets, err := g.a.decodeAlone(c)
-	if err != nil {
-		return fmt.Errorf("the handler of the kind %q could not read this transaction, and the view would stop at it: %w", kind, err)
-	}
+func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committed, buckets []bucket) error {
 	if len(buckets) == 0 {
 		return nil
 	}
@@ -78,7 +75,7 @@ func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committe
 // try makes the dry runs that a transaction needs.
 func (g *guards) try(ctx context.Context, k *triedKind, c waltz.Committed, buckets []bucket) error {
 	err := g.dry.Try(ctx, k.Kind, c, storable(c.Key, buckets), g.applyAside)
-	if err == nil && g.tables.HasProblems() && !k.tablesChecked.Load() {
+	if err == nil && (g.tables.HasProblems() || g.a.values != nil) && !k.tablesChecked.Load() {
 		return g.checkTables(ctx, k, c)
 	}
 	return err
@@ -122,6 +119,7 @@ func has[E error](err error) bool {
 // decodeAlone returns a bucket with one transaction for each of its handlers.
 func (a *engine) decodeAlone(c waltz.Committed) (all []bucket, err error) {
 	defer recoverInto(&err)
+	var last bucket
 	for i := range a.handlers {
 		h := &a.handlers[i]
 		if h.headers != nil && !slices.Contains(h.headers, c.Header) {
@@ -131,10 +129,10 @@ func (a *engine) decodeAlone(c waltz.Committed) (all []bucket, err error) {
 			return nil, err
 		}
 		b := h.bucket()
-		if err := b.add(c); err != nil {
+		if err := b.add(c, last); err != nil {
 			return nil, err
 		}
-		all = append(all, b)
+		all, last = append(all, b), b
 	}
 	return all, nil
 }
@@ -183,7 +181,7 @@ func (g *guards) applyAside(ctx context.Context, c waltz.Committed) error {
 		}
 		return err
 	})
-	return g.a.aside(ctx, func(ctx context.Context, tx any) (err error) {
+	work := func(ctx context.Context, tx any) (err error) {
 		defer recoverInto(&err)
 		for _, b := range buckets {
 			if err := b.apply(ctx, tx, 0, 1); err != nil {
@@ -191,5 +189,9 @@ func (g *guards) applyAside(ctx context.Context, c waltz.Committed) error {
 			}
 		}
 		return nil
-	})
+	}
+	if g.a.values != nil {
+		ctx, work = g.a.withWrites(ctx, &values.Writes{Set: g.a.values, Singly: true}, work)
+	}
+	return g.a.aside(ctx, work)
 }

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/applier/internal/values"
 	"github.com/waltz-log/waltz/applier/internal/witness"
 	"github.com/waltz-log/waltz/internal/decision"
 	"github.com/waltz-log/waltz/txcontext"
@@ -15,25 +18,37 @@ import (
 
 // execution implements [decision.Execution].
 type execution struct {
+	decision.Start
 	g       *guards
+	claimed atomic.Bool      // its snapshot is open
 	witness *witness.Witness // nil unless it was sampled
 
 	mu      sync.Mutex // a context may read further snapshots concurrently
 	decided witness.Decision
-	queried string // its first query that needs a lock, or ""
-	refusal error  // of a table
+	refusal error // of a table
+	attempt
+}
+
+// attempt is the last call of Execute in an execution.
+type attempt struct {
+	queried    string        // its first query that needs a lock, or ""
+	lazy       *lazySnapshot // nil if the snapshot has begun before
+	reads      *values.Reads // nil unless the view has values
+	readValues bool
+	ownLock    bool     // it has taken a lock for read or write
+	buckets    []bucket // with its transaction; nil until that was decoded
 }
 
 // queriesMax limits the queries of an execution that are repeated.
 const queriesMax = 16
 
 // Begin implements [decision.Guard].
-func (g *guards) Begin(ctx context.Context, p waltz.Partition) (context.Context, decision.Execution) {
+func (g *guards) Begin(ctx context.Context, s decision.Start) (context.Context, decision.Execution) {
 	if g.test != nil { // another program or the test itself may have changed the tables
 		g.panel.Examine(ctx)
 	}
-	e := &execution{g: g, decided: witness.Decision{Partition: p}}
-	return guard.WithWatcher(ctx, e.watch), e
+	e := &execution{Start: s, g: g, decided: witness.Decision{Partition: s.Partition}}
+	return guard.WithWatcher(context.WithValue(ctx, executionKey{}, e), e.watch), e
 }
 
 func (e *execution) watch(ctx context.Context, text string, args []any) error {
@@ -41,7 +56,7 @@ func (e *execution) watch(ctx context.Context, text string, args []any) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.refusal = cmp.Or(e.refusal, err)
-	if decision.IsUnguarded(ctx) {
+	if decision.IsUnguarded(ctx) || values.IsOwn(ctx) {
 		return err
 	}
 
@@ -53,12 +68,17 @@ func (e *execution) watch(ctx context.Context, text string, args []any) error {
 }
 
 // Judge implements [decision.Execution].
-func (e *execution) Judge(ctx context.Context, epoch int64, locks []waltz.Lock) error {
+func (e *execution) Judge(ctx context.Context, tx *waltz.Transaction, b *decision.Basis) error {
 	if e.refusal != nil {
 		return e.refusal
 	}
-	p := e.decided.Partition
-	discards, err := e.g.discardsAt(ctx, p, epoch)
+	if e.lazy != nil && b.InMemory == nil {
+		if err := e.confirm(ctx, tx, b); err != nil {
+			return err
+		}
+	}
+	p := e.Partition
+	discards, err := e.g.discardsAt(ctx, p, b.Epoch)
 	if err != nil {
 		return err
 	}
@@ -69,8 +89,9 @@ func (e *execution) Judge(ctx context.Context, epoch int64, locks []waltz.Lock) 
 	if e.queried == "" {
 		return nil
 	}
-	for _, lock := range locks {
-		if lock.Mode != waltz.LockAppend {
+	e.ownLock = slices.ContainsFunc(tx.Locks, func(l waltz.Lock) bool { return l.Mode.Checks() })
+	for _, lock := range slices.Concat(tx.Locks, b.Locks) {
+		if lock.Mode.Checks() {
 			e.decided.Locks = append(e.decided.Locks, lock.LockID)
 		}
 	}
@@ -82,8 +103,8 @@ func (e *execution) Judge(ctx context.Context, epoch int64, locks []waltz.Lock) 
 
 // Admit implements [decision.Execution].
 func (e *execution) Admit(ctx context.Context, tx *waltz.Transaction) error {
-	e.decided.Kind = cmp.Or(e.g.a.handledKind(tx.Header), fmt.Sprint(tx.Header))
-	if e.queried != "" && len(e.decided.Locks) == 0 {
+	e.decided.Kind = e.kindOf(tx)
+	if e.queried != "" && !e.ownLock {
 		return fmt.Errorf("%w: the decision for the kind %q has read %s: call Read or Write of the Builder; if it may use a stale result, pass txcontext.Unguarded(ctx) to the query",
 			txcontext.ErrNoLock, e.decided.Kind, e.g.panel.Show(e.queried))
 	}
@@ -92,12 +113,37 @@ func (e *execution) Admit(ctx context.Context, tx *waltz.Transaction) error {
 		return err
 	}
 
-	c := waltz.Committed{Partition: e.decided.Partition, Header: tx.Header, Key: tx.Key, Data: tx.Data, DataLen: len(tx.Data)}
-	if err := e.g.checkApplies(ctx, e.decided.Kind, c); err != nil {
+	buckets, err := e.decode(tx)
+	if err != nil {
+		return err
+	}
+	if err := e.g.checkApplies(ctx, e.decided.Kind, e.asCommitted(tx), buckets); err != nil {
 		return err
 	}
 	e.witness = e.g.panel.Sample(ctx, e.decided)
 	return nil
+}
+
+func (e *execution) kindOf(tx *waltz.Transaction) string {
+	if kind := e.g.a.handledKind(tx.Header); kind != "" {
+		return kind
+	}
+	return fmt.Sprint(tx.Header)
+}
+
+func (e *execution) asCommitted(tx *waltz.Transaction) waltz.Committed {
+	return waltz.Committed{Partition: e.Partition, Header: tx.Header, Key: tx.Key, Data: tx.Data, DataLen: len(tx.Data)}
+}
+
+// decode returns the execution's transaction as its handlers will get it.
+func (e *execution) decode(tx *waltz.Transaction) (_ []bucket, err error) {
+	if e.buckets == nil {
+		e.buckets, err = e.g.a.decodeAlone(e.asCommitted(tx))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the handler of the kind %q could not read this transaction, and the view would stop at it: %w", e.kindOf(tx), err)
+	}
+	return e.buckets, nil
 }
 
 // Committed implements [decision.Execution].

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,7 +17,9 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/witness"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/timely"
 	"github.com/waltz-log/waltz/internal/decision"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
@@ -34,7 +37,8 @@ type guards struct {
 	ordinary atomic.Pointer[envelope.Ordinary] // nil until the first decision
 	tried    sync.Map                          // a *triedKind for each header
 
-	discards []atomic.Pointer[discards] // for each partition of the log
+	discards    []atomic.Pointer[discards] // for each partition of the log
+	connections *timely.Semaphore          // for the snapshots of contexts
 }
 
 // openGuards returns nil for a service or a sink, which has guards of its own, and for a database without SQL.
@@ -52,6 +56,10 @@ func (a *engine) openGuards(ctx context.Context) (*guards, error) {
 		return nil, fmt.Errorf("view %s: %w", a.o.Name, err)
 	}
 	g := &guards{a: a, tables: tables, discards: make([]atomic.Pointer[discards], a.log.Partitions())}
+	if err := g.checkValueTables(dialect); err != nil {
+		return nil, fmt.Errorf("view %s: %w", a.o.Name, err)
+	}
+	g.connections = timely.New(cmp.Or(a.snapshotsMax, math.MaxInt))
 	g.dry = dryrun.Tables{Dialect: dialect, Fault: a.db.Fault, LogEnd: a.log.HighWaterMark, WaitFor: a.WaitFor}
 	if log, has := a.log.(interface{ Extension() any }); has {
 		g.test, _ = log.Extension().(decision.Test)
@@ -63,6 +71,19 @@ func (a *engine) openGuards(ctx context.Context) (*guards, error) {
 	}
 	g.panel = witness.NewPanel(view, g.report, g.test != nil)
 	return g, nil
+}
+
+// checkValueTables refuses a value whose table has a flaw.
+func (g *guards) checkValueTables(d sqldialect.Dialect) error {
+	if g.a.values == nil {
+		return nil
+	}
+	for _, t := range g.a.values.Tables {
+		if err := g.tables.Query("SELECT * FROM " + d.Quote(t.Table)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Guard is for package txcontext.

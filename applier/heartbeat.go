@@ -15,7 +15,7 @@ func (a *engine) runWithHeartbeat(ctx context.Context) error {
 	stop := a.db.StartHeartbeat(heartbeat.Options{
 		Subject:  heartbeat.Subject{Kind: heartbeat.View, Name: a.o.Name, Version: a.o.Version},
 		Instance: a.o.Instance, Board: board, Logger: a.logger,
-		State: func(context.Context) heartbeat.State { return heartbeat.State{Release: version.Own().Release} },
+		State: a.heartbeatState,
 	})
 
 	if err := a.runPartitions(retry.WithBoard(ctx, board)); err != nil {
@@ -24,4 +24,12 @@ func (a *engine) runWithHeartbeat(ctx context.Context) error {
 	}
 	stop(nil)
 	return nil
+}
+
+func (a *engine) heartbeatState(context.Context) heartbeat.State {
+	state := heartbeat.State{Release: version.Own().Release}
+	if a.values != nil {
+		state.Values, state.Risks = a.values.Digest, a.values.Risks()
+	}
+	return state
 }

@@ -29,23 +29,38 @@ type Applier[Tx, S any] struct {
 // If the log was restored from the view's log, the view continues with it: see [Descendant].
 // If the view has more than was restored, the error is [ErrDiverged].
 func Open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o Options, handlers ...Handler[Tx]) (*Applier[Tx, S], error) {
-	untyped := make([]handler, len(handlers))
+	all := make([]handler, len(handlers))
 	for i, h := range handlers {
-		untyped[i] = h.handler
-	}
-	applyStep := func(ctx context.Context, s *driver.Step[any]) error {
-		return db.Apply(ctx, &driver.Step[Tx]{Change: s.Change, Work: func(ctx context.Context, tx Tx) error { return s.Work(ctx, tx) }})
+		all[i] = h.handler
 	}
 
-	aside := func(ctx context.Context, work func(context.Context, any) error) error {
-		return db.Aside(ctx, false, func(ctx context.Context, tx Tx) error { return work(ctx, tx) })
-	}
-
-	e, err := open(ctx, log, db, applyStep, aside, o, untyped)
+	e, err := open(ctx, log, db, withoutTypes(db), o, all)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return &Applier[Tx, S]{engine: e, typed: db}, nil
+}
+
+func withoutTypes[Tx, S any](db driver.Database[Tx, S]) untyped {
+	methods := untyped{
+		applyStep: func(ctx context.Context, s *driver.Step[any]) error {
+			return db.Apply(ctx, &driver.Step[Tx]{Change: s.Change, Work: func(ctx context.Context, tx Tx) error { return s.Work(ctx, tx) }})
+		},
+		aside: func(ctx context.Context, work workFunc) error {
+			return db.Aside(ctx, false, func(ctx context.Context, tx Tx) error { return work(ctx, tx) })
+		},
+		readEarly: func(ctx context.Context, r driver.Ref, key string, read reader) error {
+			return db.Snapshot(ctx, r, key, func(ctx context.Context, s S, at txcontext.State) error { return read(ctx, s, at) })
+		},
+	}
+
+	if lazy, can := db.(lookup.Lazy[S]); can {
+		methods.snapshotsMax = lazy.SnapshotsMax()
+		methods.readLazily = func(ctx context.Context, r driver.Ref, start lookup.Start, read func(context.Context, any) error) error {
+			return lazy.LazySnapshot(ctx, r, start, func(ctx context.Context, s S) error { return read(ctx, s) })
+		}
+	}
+	return methods
 }
 
 // Database returns the database of the view, for tools that need more than the
@@ -71,38 +86,7 @@ func (a *Applier[Tx, S]) Database() driver.Database[Tx, S] { return a.typed }
 // While this instance waits before a transaction that its release does not know, so does Snapshot. If ctx
 // ends first, the error wraps an [*OutdatedError].
 func (a *Applier[Tx, S]) Snapshot(ctx context.Context, p waltz.Partition, key string, read func(ctx context.Context, s S, at txcontext.State) error) error {
-	ref, note, err := a.beforeSnapshot(ctx, p, key)
-	if err != nil {
-		return err
-	}
-	return a.typed.Snapshot(ctx, ref, key, func(ctx context.Context, s S, at txcontext.State) error {
-		if err := note(at); err != nil {
-			return err
-		}
-		return read(ctx, s, at)
-	})
-}
-
-// LazySnapshots is for package txcontext: see its option LazySnapshot. It returns nil if the database's driver
-// has no such snapshots, or unless view is a itself, as [Applier.Lookups] does.
-func (a *Applier[Tx, S]) LazySnapshots(view any) func(context.Context, waltz.Partition, string, func(txcontext.State) error, func(context.Context, S) error) error {
-	db, can := a.db.(lookup.Lazy[S])
-	if !can || view != any(a) {
-		return nil
-	}
-
-	return func(ctx context.Context, p waltz.Partition, key string, accept func(txcontext.State) error, read func(context.Context, S) error) error {
-		ref, note, err := a.beforeSnapshot(ctx, p, key)
-		if err != nil {
-			return err
-		}
-		return db.LazySnapshot(ctx, ref, key, func(at txcontext.State) error {
-			if err := note(at); err != nil {
-				return err
-			}
-			return accept(at)
-		}, read)
-	}
+	return a.snapshot(ctx, p, key, func(ctx context.Context, s any, at txcontext.State) error { return read(ctx, handleOf[S](s), at) })
 }
 
 // Lookups is for the packages memory and service. It returns a function that reads a snapshot in one round

@@ -35,6 +35,7 @@ type Program struct {
 }
 
 // Up creates or updates Waltz's tables, and then the program's.
+// Running instances of a view with values stop deciding in memory meanwhile, so it may first wait for three seconds.
 // Several processes may call it at the same time. It notes a rollback as [Program.Check] does.
 func (p Program) Up(ctx context.Context, db *sql.DB) error {
 	own, err := p.provider(db)
@@ -63,7 +64,7 @@ func (p Program) Up(ctx context.Context, db *sql.DB) error {
 		if err := p.checkMarkLocks(ctx, db, own); err != nil {
 			return err
 		}
-		if _, err := own.Up(ctx); err != nil {
+		if err := p.upWithoutValues(ctx, db, own); err != nil {
 			return fmt.Errorf("migrate the program's tables: %w", err)
 		}
 		return nil

@@ -218,7 +218,7 @@ suite_arm64() {
 
 # The short tests of the formats, the storage, the client and the applier, for Linux arm64 under qemu-user.
 suite_arm64_short() {
-	local formats=(./internal/base/{record,txn,shape,vfs} ./internal/{archive,rpc/wire,rpc/storagewire,sql/schema} ./metadata/local ./applier/service/internal/declaring/rowtype)
+	local formats=(./internal/base/{record,txn,shape,vfs} ./internal/{archive,rpc/wire,rpc/storagewire,sql/schema} ./metadata/local ./applier/internal/rowtype)
 	scripts/install-deps.sh arm64
 	export WALTZ_TEST_EMULATOR=qemu-aarch64
 	GOARCH=arm64 scripts/test.sh -exec "$WALTZ_TEST_EMULATOR" -short -p 2 -timeout 20m \

@@ -16,7 +16,7 @@ func (w *run[S]) behind(ctx context.Context, declined error) (bool, error) {
 	if w.declineAtOnce {
 		return false, declined
 	}
-	mark := waltz.End{ID: w.res.Mark, Stamp: w.stamp}
+	mark := waltz.End{ID: w.basis.Mark, Stamp: w.basis.Stamp}
 
 	// A view that catches up may apply lost transactions, about which an earlier answer says nothing.
 	if !w.asked || exceeds(mark, w.end) {
@@ -30,14 +30,14 @@ func (w *run[S]) behind(ctx context.Context, declined error) (bool, error) {
 
 		// The view has reached the earlier end, and need not chase a log that keeps growing. But if a new
 		// store session has begun, only the view can find out whether its mark has survived.
-		if w.asked && !stampsDiffer(mark, end) {
+		if w.asked && !stampsDiffer(mark, end) && w.basis.Oldest >= w.end.ID {
 			return false, declined
 		}
 		w.end = end
 		w.asked = true
 	}
 
-	if mark.ID >= w.end.ID {
+	if w.basis.Oldest >= w.end.ID {
 		return false, declined
 	}
 	if err := w.waitFor(ctx, w.end.ID); err != nil {

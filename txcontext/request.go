@@ -61,9 +61,9 @@ func (w *run[S]) seed() string {
 }
 
 // sign adds the fingerprint to a transaction.
-func (w *run[S]) sign(b *Builder) {
+func (w *run[S]) sign(tx *waltz.Transaction) {
 	if w.request != nil {
-		b.Append(hasFingerprint, slices.Concat(w.request.Sparse, w.request.Locks)[0])
+		tx.Locks = append(tx.Locks, hasFingerprint.Append(), slices.Concat(w.request.Sparse, w.request.Locks)[0].Append())
 	}
 }
 
@@ -99,7 +99,7 @@ func (w *run[S]) first(ctx context.Context) (*waltz.Committed, error) {
 		first = &found[0]
 	}
 
-	void, err := w.guard.IsVoid(ctx, p, w.epoch, id)
+	void, err := w.guard.IsVoid(ctx, p, w.basis.Epoch, id)
 	if err != nil {
 		return nil, &waltz.UnknownError{Partition: p, Err: err}
 	}

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/timely"
 	"github.com/waltz-log/waltz/internal/decision"
-	"github.com/waltz-log/waltz/txcontext/internal/turns"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -17,17 +17,13 @@ import (
 type Runner[S any] struct {
 	log  Log
 	view View[S]
-	lazy lazySnapshot[S] // nil unless the options ask for it and the view has it
 	o    Options
 
 	guard  decision.Guard
 	hosted bool // a service runs it, which compares repeated requests itself
 
-	reservers map[waltz.Partition]*reserver // never changes
-	lines     turns.Lines
-
-	places  chan struct{} // has one token for each context in flight
-	closing chan struct{} // closed when the runner accepts no more contexts
+	flights sync.Map // an *inflight.Partition for each waltz.Partition
+	places  *timely.Semaphore
 
 	mu struct {
 		sync.Mutex
@@ -44,13 +40,8 @@ func NewRunner[S any](log Log, view View[S], o Options) (*Runner[S], error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Runner[S]{log: log, view: view, o: o, reservers: newReservers(log), guard: decision.GuardOf(view)}
+	r := &Runner[S]{log: log, view: view, o: o, places: timely.New(o.InFlightMax), guard: decision.GuardOf(view)}
 	_, r.hosted = log.(serviceLog)
-	if o.LazySnapshot {
-		r.lazy = lazySnapshotOf(view)
-	}
-	r.places = make(chan struct{}, o.InFlightMax)
-	r.closing = make(chan struct{})
 	r.mu.idle = make(chan struct{})
 	return r, nil
 }
@@ -77,13 +68,13 @@ func (r *Runner[S]) Run(ctx context.Context, w Work[S], opts ...Option) (Result,
 	defer cancel(nil)
 	one := r.newRun(w, opts)
 	one.cancel = cancel
-	if err := one.identify(); err != nil {
-		return one.res, err
-	}
 	if err := r.enter(ctx, one); err != nil {
 		return Result{Partition: w.Partition, ID: waltz.None, Mark: waltz.None}, refused(w.Partition, err)
 	}
 	defer r.leave(one) // also if Execute panics and the caller recovers, as net/http does
+	if err := one.identify(); err != nil {
+		return one.res, err
+	}
 	return one.do(ctx)
 }
 
@@ -123,7 +114,7 @@ func (r *Runner[S]) stopTaking() (inFlight int) {
 	defer r.mu.Unlock()
 	if !r.mu.closed {
 		r.mu.closed = true
-		close(r.closing)
+		r.places.Close(ErrClosed)
 		r.o.Logger.Debug("transaction context runner stops", "in_flight", len(r.mu.inFlight))
 		if len(r.mu.inFlight) == 0 {
 			r.retireLocked()
@@ -142,18 +133,14 @@ func (r *Runner[S]) cancelAll() {
 }
 
 // enter counts a context as in flight. It waits if there are too many.
-func (r *Runner[S]) enter(ctx context.Context, w *run[S]) error {
-	select {
-	case r.places <- struct{}{}:
-	case <-r.closing:
-		return ErrClosed
-	case <-ctx.Done():
-		return context.Cause(ctx)
+func (r *Runner[S]) enter(ctx context.Context, w *run[S]) (err error) {
+	if w.place, err = r.places.Acquire(ctx, false); err != nil {
+		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.closed {
-		<-r.places
+		w.place.Release()
 		return ErrClosed
 	}
 	w.index = len(r.mu.inFlight)
@@ -162,7 +149,7 @@ func (r *Runner[S]) enter(ctx context.Context, w *run[S]) error {
 }
 
 func (r *Runner[S]) leave(w *run[S]) {
-	w.vacate()
+	w.place.Release()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := len(r.mu.inFlight) - 1

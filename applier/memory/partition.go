@@ -33,6 +33,10 @@ type partition[S any] struct {
 	stamp    atomic.Int64 // of position, or of a later transaction
 	tables   atomic.Int64 // the tables have had everything up to here
 
+	era    atomic.Uint64 // see [Reads.Era]
+	resets atomic.Int64  // calls of [View.Forget]
+	swept  int           // the last slot that a comparison has taken in turn
+
 	cold      atomic.Int32  // for how many more executions the partition counts as cold
 	lookedUp  chan struct{} // has a token after a key was looked up in the tables
 	requested atomic.Bool   // one of those keys belonged to a request or a task
@@ -70,6 +74,7 @@ func newPartition[S any](v *View[S], n waltz.Partition) *partition[S] {
 	}
 	p.values = newValues(max(1, share))
 	p.tables.Store(int64(waltz.None))
+	p.era.Store(eras.Add(1))
 	p.letters = letters{epoch: -1}
 	p.loads.reading = map[*request]waltz.ID{}
 	p.loads.gathers = v.gatherer != nil
@@ -135,7 +140,7 @@ func (p *partition[S]) advance(b waltz.Batch) {
 		t, err := p.read(c)
 		voids := c.Header == void.Header // the tables may lack a transaction that the values have counted
 		unreadable = unreadable || err != nil || voids
-		if len(t.changes) > 0 || t.key != "" {
+		if len(t.changes) > 0 || t.key != "" || len(t.locks) > 0 {
 			news = append(news, t)
 		}
 	}
@@ -163,6 +168,7 @@ func (p *partition[S]) advance(b waltz.Batch) {
 // forget forgets everything up to the present position, so it must come from the tables. p.mu must be
 // locked.
 func (p *partition[S]) forget() {
+	p.era.Store(eras.Add(1))
 	reserved := p.values.reserved
 	p.values = newValues(p.values.bytesMax)
 	p.values.reserve(reserved)
@@ -188,6 +194,10 @@ func (p *partition[S]) trim(mark waltz.ID) {
 // read returns what the view remembers of a transaction.
 func (p *partition[S]) read(c *waltz.Committed) (past, error) {
 	t := past{id: c.ID, bytes: len(c.Data), key: strings.Clone(c.Key)} // it shares memory with all that has arrived with it
+	if p.v.o.KeepLocks {
+		t.locks = c.LockHashes()
+		t.bytes += 8 * len(t.locks)
+	}
 	if p.v.judge != nil && !p.v.judge.Understands(c) {
 		return t, applier.ErrOutdated
 	}
@@ -221,6 +231,10 @@ func (p *partition[S]) tellMissingLock(c *waltz.Committed, change Change) {
 		return
 	}
 	p.told = time.Now()
+	if p.v.o.Unlocked != nil {
+		p.v.o.Unlocked(change.entity.kind.name, c.Header)
+		return
+	}
 	p.v.o.Logger.Error("a transaction has changed an entity without taking its lock: decisions of that moment may be wrong; the program that appended it must take the lock for write or append",
 		"entity", change.entity.String(), "lock", fmt.Sprintf("%s/%d", change.lock.Name, change.lock.ID), "partition", c.Partition, "transaction_id", c.ID, "header", c.Header, "kind", p.v.o.Kinds[c.Header])
 }

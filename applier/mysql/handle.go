@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/applier/internal/merge"
 	"github.com/waltz-log/waltz/applier/mysql/internal/multi"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -24,13 +25,14 @@ type Tx struct {
 	h *guard.Handle
 	c *conn
 	facts
-	texts *multi.Cache
+	texts   *multi.Cache
+	inserts *merge.Cache // may be nil
 }
 
 func (d *database) tx(ctx context.Context, c *conn, told func()) *Tx {
-	h := d.handle(ctx, c, told)
+	h := d.handle(ctx, c.Conn, told)
 	h.Flush = c.flush
-	return &Tx{h: h, c: c, facts: c.facts, texts: &d.texts}
+	return &Tx{h: h, c: c, facts: c.facts, texts: &d.texts, inserts: d.inserts}
 }
 
 // ExecContext executes a statement. It usually queues the statement, and does not wait for the answer
@@ -44,6 +46,9 @@ func (d *database) tx(ctx context.Context, c *conn, told func()) *Tx {
 func (t *Tx) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
 	if t.c.pipe.on {
 		if s, single := t.texts.Parse(query); single {
+			if t.inserts != nil {
+				s.Insert = t.inserts.Find(sqldialect.MySQL, query)
+			}
 			return t.send(ctx, s, args)
 		}
 	}
@@ -74,7 +79,7 @@ type Snapshot struct {
 	h      *guard.Handle
 	server server
 
-	c     *conn
+	c     *conn // nil until a lazy snapshot has its connection
 	texts *multi.Cache
 	start *start // nil once the snapshot has begun
 }
@@ -91,7 +96,7 @@ func (s *Snapshot) begin() error {
 
 // beginWith lets a query take the start of the snapshot along, if both can share a text.
 func (s *Snapshot) beginWith(query string, args []any) {
-	if s.start == nil || !s.c.link.multi || s.h.Open() != nil {
+	if s.h.Connected() != nil || s.start == nil || !s.c.link.multi {
 		return
 	}
 	if parsed, single := s.texts.Parse(query); single && parsed.Placeholders == len(args) {
@@ -124,12 +129,12 @@ func (s *Snapshot) PrepareContext(ctx context.Context, query string) (*sql.Stmt,
 }
 
 // handle returns the handle for a handler or reader.
-func (d *database) handle(ctx context.Context, c *conn, told func()) *guard.Handle {
+func (d *database) handle(ctx context.Context, c *sql.Conn, told func()) *guard.Handle {
 	verb := func(query string) error {
 		if err := d.CheckWrite(query); err != nil {
 			return err
 		}
 		return guard.Verb(sqldialect.MySQL, query)
 	}
-	return guard.NewHandle(c.ctx, c.Conn, &guard.Guard{Watcher: guard.WatcherOf(ctx), Text: verb, Told: told, One: true, Watched: true})
+	return guard.NewHandle(ctx, c, &guard.Guard{Watcher: guard.WatcherOf(ctx), Text: verb, Told: told, One: true, Watched: true})
 }

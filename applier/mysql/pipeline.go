@@ -112,10 +112,16 @@ type result struct {
 }
 
 func (r result) wait() error {
-	if r.answer.Known {
-		return r.answer.Err
+	if !r.answer.Known {
+		if err := r.tx.h.Wait(); err != nil {
+			return err
+		}
 	}
-	return r.tx.h.Wait()
+	if r.answer.Err == nil && r.answer.Merged != nil { // the step is done again, with single statements
+		r.tx.c.pipe.failed = r.answer.Merged.Refuse()
+		return r.tx.h.Fail(r.tx.c.pipe.failed)
+	}
+	return r.answer.Err
 }
 
 // RowsAffected implements sql.Result.

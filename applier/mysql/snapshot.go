@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 
 	"github.com/waltz-log/waltz/applier/driver"
@@ -29,7 +30,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		return nil
 	}
 
-	return d.LazySnapshot(ctx, r, key, keep, func(ctx context.Context, s *Snapshot) error {
+	return d.LazySnapshot(ctx, r, lookup.Start{Key: key, Accept: keep}, func(ctx context.Context, s *Snapshot) error {
 		if err := s.h.Wait(); err != nil {
 			return err
 		}
@@ -43,19 +44,40 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 }
 
 // LazySnapshot implements lookup.Lazy.
-func (d *database) LazySnapshot(ctx context.Context, r driver.Ref, key string, accept func(txcontext.State) error, read func(context.Context, *Snapshot) error) error {
-	return d.withReader(ctx, func(s *Snapshot) error {
-		args, _ := multi.Convert(s.c.link, tables.WithRow(r, []byte(key))) // they are numbers and texts
-		s.start = &start{args: args, accept: accept}
-		s.h.Flush = s.begin
-
-		err := read(ctx, s)
-		if failed := s.h.End(nil); hasNumber(failed, []uint16{definitionChanged}) { // read may have taken it for a missing row
-			return fmt.Errorf("%w: %w", txcontext.ErrSchemaChanged, failed)
+func (d *database) LazySnapshot(ctx context.Context, r driver.Ref, begin lookup.Start, read func(context.Context, *Snapshot) error) error {
+	s := &Snapshot{h: d.handle(ctx, nil, nil), texts: &d.texts}
+	var taken *reader
+	defer func() {
+		if failed := s.h.End(nil); taken != nil {
+			taken.failed = failed != nil
+			d.readers.give(taken)
 		}
-		return s.end(ctx, err)
-	})
+	}()
+
+	s.h.Flush = s.begin
+	s.h.Connect = func() (*sql.Conn, error) {
+		if err := begin.Wait(); err != nil {
+			return nil, err
+		}
+		one, err := d.readers.take(ctx)
+		if err != nil {
+			return nil, err
+		}
+		taken, s.c, s.server = one, one.conn, one.facts.server
+		args, _ := multi.Convert(s.c.link, tables.WithRow(r, []byte(begin.Key))) // they are numbers and texts
+		s.start = &start{args: args, accept: begin.Accept}
+		return s.c.Conn, nil
+	}
+
+	err := read(ctx, s)
+	if failed := s.h.End(nil); hasNumber(failed, []uint16{definitionChanged}) { // read may have taken it for a missing row
+		return fmt.Errorf("%w: %w", txcontext.ErrSchemaChanged, failed)
+	}
+	return s.end(ctx, err)
 }
+
+// SnapshotsMax implements lookup.Lazy.
+func (d *database) SnapshotsMax() int { return readsMax }
 
 // end ends the handle, and returns the error of the snapshot. returned is the error of its reader.
 func (s *Snapshot) end(ctx context.Context, returned error) error {
@@ -113,7 +135,7 @@ func (d *database) withReader(ctx context.Context, use func(*Snapshot) error) er
 	}
 	defer d.readers.give(r)
 
-	h := d.handle(ctx, r.conn, nil)
+	h := d.handle(ctx, r.Conn, nil)
 	defer func() { r.failed = h.End(nil) != nil }()
 	return use(&Snapshot{h: h, server: r.facts.server, c: r.conn, texts: &d.texts})
 }

@@ -8,6 +8,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/merge"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 )
 
@@ -31,6 +32,14 @@ const finish = "UPDATE waltz_high_water_marks SET stamp = -1 - stamp, lease_unti
 
 // Apply implements driver.Database.
 func (d *database) Apply(ctx context.Context, step *driver.Step[*Tx]) error {
+	for {
+		if err := d.apply(ctx, step); !errors.Is(err, merge.ErrNoticed) {
+			return err
+		}
+	}
+}
+
+func (d *database) apply(ctx context.Context, step *driver.Step[*Tx]) error {
 	c, err := connect(ctx, d.writes)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -44,7 +45,7 @@ func (h *handle) queueGuessed(ctx context.Context, call guess.Call, query string
 	}
 
 	h.sentAt = time.Now()
-	if err := h.s.advance(); err != nil {
+	if err := cmp.Or(h.endRun(), h.s.advance()); err != nil {
 		return h.g.Fail(err)
 	}
 	return nil

@@ -19,26 +19,39 @@ type opening struct {
 	query    string // reads the state
 	args     []any
 	accept   func(txcontext.State) error
-	joinable bool // it may share a batch with a query
+	connect  func() (*session, error)
+	joinable bool // it may share a batch with a query; connect sets it
 }
 
 // LazySnapshot implements lookup.Lazy.
-func (d *database) LazySnapshot(ctx context.Context, r driver.Ref, key string, accept func(txcontext.State) error, read func(context.Context, *Snapshot) error) error {
-	c, err := d.readers.take(ctx, d)
-	if err != nil {
-		return err
-	}
-	defer d.readers.give(ctx, c)
-	clear(c.used)
+func (d *database) LazySnapshot(ctx context.Context, r driver.Ref, start lookup.Start, read func(context.Context, *Snapshot) error) error {
+	var c *reader
+	defer func() {
+		if c != nil {
+			d.readers.give(ctx, c)
+		}
+	}()
 
-	// The driver describes a batch's queries before it runs them, and behind a pooler only the SQL transaction has the search path.
-	first := &opening{accept: accept, joinable: c.lease.SetPath() == "" && d.guards.Load() == nil}
-	first.query, first.args = d.stateQuery(r, key)
-	return c.read(ctx, func(s *Snapshot) error {
-		s.h.start = first
-		return read(ctx, s)
-	})
+	first := &opening{accept: start.Accept}
+	first.connect = func() (_ *session, err error) {
+		if err := start.Wait(); err != nil {
+			return nil, err
+		}
+		if c, err = d.readers.take(ctx, d); err != nil {
+			return nil, err
+		}
+		clear(c.used)
+
+		// The driver describes a batch's queries before it runs them, and behind a pooler only the SQL transaction has the search path.
+		first.joinable = c.lease.SetPath() == "" && d.guards.Load() == nil
+		first.query, first.args = d.stateQuery(r, start.Key)
+		return c.session, nil
+	}
+	return (&handle{start: first}).read(ctx, func(s *Snapshot) error { return read(ctx, s) })
 }
+
+// SnapshotsMax implements lookup.Lazy.
+func (d *database) SnapshotsMax() int { return cap(d.readers.places) }
 
 // sendAlone begins the snapshot in a round trip of its own.
 func (st *opening) sendAlone(ctx context.Context, s *session) error {

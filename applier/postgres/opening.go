@@ -24,7 +24,7 @@ func (d *database) OpenSnapshot(ctx context.Context, o lookup.Opening[*Snapshot]
 			return err
 		}
 
-		readErr = c.read(ctx, func(s *Snapshot) error { return read(ctx, s) })
+		readErr = (&handle{s: c.session}).read(ctx, func(s *Snapshot) error { return read(ctx, s) })
 		return nil
 	})
 	if err != nil {
@@ -52,7 +52,7 @@ func (r *reader) accept(ctx context.Context, o lookup.Opening[*Snapshot], checks
 func (r *reader) acceptStepByStep(ctx context.Context, o lookup.Opening[*Snapshot]) error {
 	err := r.beginReading(ctx)
 	if err == nil {
-		err = r.read(ctx, func(s *Snapshot) error { return o.Accept(ctx, s) })
+		err = (&handle{s: r.session}).read(ctx, func(s *Snapshot) error { return o.Accept(ctx, s) })
 	}
 
 	if r.failed != nil {

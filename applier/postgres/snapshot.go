@@ -55,7 +55,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		return err
 	}
 	at := c.state()
-	return c.read(ctx, func(s *Snapshot) error {
+	return (&handle{s: c.session}).read(ctx, func(s *Snapshot) error {
 		if at.Open > 0 && digest.Wanted(ctx) {
 			if err := s.QueryRow(ctx, readDigest, r.Number).Scan(&at.Digest); err != nil {
 				return err
@@ -79,16 +79,15 @@ func (s *session) state() txcontext.State {
 	return txcontext.State{Mark: waltz.ID(s.row[0]), Open: int(s.row[1]), Epoch: s.row[2], Done: waltz.ID(s.row[3]), Stamp: waltz.Stamp(s.row[4])}
 }
 
-// read calls use with the snapshot that has begun, and returns its error. If use has got results that can't be
+// read calls use with the handle of a snapshot, and returns its error. If use has got results that can't be
 // trusted, that is the error instead, whatever use has made of them.
-func (s *session) read(ctx context.Context, use func(*Snapshot) error) error {
-	h := &handle{s: s}
+func (h *handle) read(ctx context.Context, use func(*Snapshot) error) error {
 	h.g.Watcher = guard.WatcherOf(ctx)
 	defer h.end(nil) //nolint:errcheck // only for a panic
 
 	err := use(&Snapshot{h})
-	if failed := h.end(nil); failed != nil { // the reader may have continued after an error
-		if changed := s.blameMigration(ctx, cmp.Or(h.doubt, failed)); changed != nil {
+	if failed := h.end(nil); failed != nil && h.s != nil { // the reader may have continued after an error
+		if changed := h.s.blameMigration(ctx, cmp.Or(h.doubt, failed)); changed != nil {
 			return changed
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/admission"
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/inflight"
 	"github.com/waltz-log/waltz/applier/service/internal/running/vitals"
+	"github.com/waltz-log/waltz/internal/inflight"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/inflight"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/internal/inflight"
 )
 
 // ErrDuplicate is in the error of a decision that was declined because two rows would have the same

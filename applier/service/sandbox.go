@@ -9,11 +9,11 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/commute"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/txcontext"

@@ -3,8 +3,8 @@ package service
 import (
 	"reflect"
 
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 )
 
 // given applies a transaction that has happened before.

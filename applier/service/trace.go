@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/internal/spans"
-	"github.com/waltz-log/waltz/applier/service/internal/deciding/inflight"
+	"github.com/waltz-log/waltz/internal/inflight"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -28,7 +30,10 @@ type database struct {
 	spare   chan *session // one more, for urgent reads
 }
 
-var _ driver.Database[Tx, Snapshot] = (*database)(nil)
+var (
+	_ driver.Database[Tx, Snapshot] = (*database)(nil)
+	_ lookup.Lazy[Snapshot]         = (*database)(nil)
+)
 
 // now is the database's clock, in milliseconds.
 const now = `CAST(unixepoch('subsec') * 1000 AS INTEGER)`
@@ -84,28 +89,90 @@ SELECT high_water_mark, open_letters, epoch,
 	CASE WHEN open_letters = 0 OR NOT ? THEN 0 ELSE (` + tables.DigestUpTo + `m.high_water_mark) END, max(stamp, 0)
 FROM waltz_high_water_marks m WHERE ` + tables.IsRow
 
-// Snapshot implements driver.Database. The first read of a deferred transaction
-// decides which state it sees until its end.
+// Snapshot implements driver.Database.
 func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read func(context.Context, Snapshot, txcontext.State) error) error {
-	var inner error
-	err := d.read(ctx, func(s *session) error {
-		if _, err := s.exec("BEGIN"); err != nil {
+	var at txcontext.State
+	keep := func(state txcontext.State) error {
+		at = state
+		return nil
+	}
+
+	return d.LazySnapshot(ctx, r, lookup.Start{Key: key, Accept: keep}, func(ctx context.Context, s Snapshot) error {
+		if err := s.h.Connected(); err != nil {
 			return err
 		}
-		row, err := s.integers(readState, tables.WithRow(r, key, digest.Wanted(ctx)), 6)
-		if err != nil {
-			return errors.Join(err, rollBack(s))
-		}
-		h := s.handle(ctx, nil)
-		defer func() { _ = h.End(inner) }() // also if read panics
-		inner = read(ctx, Snapshot{h, s}, txcontext.State{Mark: waltz.ID(row[0]), Open: int(row[1]), Epoch: row[2], Done: waltz.ID(row[3]), Digest: row[4], Stamp: waltz.Stamp(row[5])})
-		_ = h.End(inner) // a reader may continue after some errors
-		inner = h.SnapshotError(ctx, inner, guard.Failures{Fault: fault, Write: refusedWrite})
-		return errors.Join(rollBack(s), s.detach())
+		return read(ctx, s, at)
 	})
-	if inner != nil {
-		return inner
+}
+
+// reader is the connection of one snapshot.
+type reader struct {
+	*session
+	home  chan *session // nil until it has taken its place
+	begun bool
+}
+
+// LazySnapshot implements lookup.Lazy.
+func (d *database) LazySnapshot(ctx context.Context, r driver.Ref, start lookup.Start, read func(context.Context, Snapshot) error) (err error) {
+	c := new(reader)
+	h := guard.NewHandle(ctx, nil, &guard.Guard{Watcher: guard.WatcherOf(ctx)})
+	defer func() { // also if read panics
+		_ = h.End(nil)
+		err = cmp.Or(err, c.end())
+	}()
+
+	h.Connect = func() (*sql.Conn, error) {
+		if err := start.Wait(); err != nil {
+			return nil, err
+		}
+		if err := d.take(ctx, c); err != nil {
+			return nil, err
+		}
+		at, err := c.begin(r, start.Key, digest.Wanted(ctx))
+		if err == nil {
+			err = start.Accept(at)
+		}
+		if err != nil {
+			return nil, err
+		}
+		h.Text, h.Direct = c.allowed, c.run
+		return c.pooled, nil
 	}
+
+	err = read(ctx, Snapshot{h, c})
+	_ = h.End(err) // a reader may continue after some errors
+	return h.SnapshotError(ctx, err, guard.Failures{Fault: fault, Write: refusedWrite})
+}
+
+// SnapshotsMax implements lookup.Lazy.
+func (d *database) SnapshotsMax() int { return snapshotsMax }
+
+// begin begins a deferred transaction. Its first read decides which state it sees until its end.
+func (c *reader) begin(r driver.Ref, key string, withDigest bool) (txcontext.State, error) {
+	if _, err := c.exec("BEGIN"); err != nil {
+		return txcontext.State{}, err
+	}
+	row, err := c.integers(readState, tables.WithRow(r, key, withDigest), 6)
+	if err != nil {
+		return txcontext.State{}, err
+	}
+	c.begun = true
+	return txcontext.State{Mark: waltz.ID(row[0]), Open: int(row[1]), Epoch: row[2], Done: waltz.ID(row[3]), Digest: row[4], Stamp: waltz.Stamp(row[5])}, nil
+}
+
+// end gives the connection back. After an error, it is replaced.
+func (c *reader) end() (err error) {
+	if c.home == nil {
+		return nil
+	}
+	if c.begun {
+		err = errors.Join(rollBack(c.session), c.detach())
+	}
+	if c.session != nil && (err != nil || !c.begun) {
+		c.discard()
+		c.session = nil
+	}
+	c.home <- c.session
 	return err
 }
 
@@ -114,41 +181,28 @@ func rollBack(s *session) error {
 	return err
 }
 
-// read calls do with a connection that reads. After an error, the connection is
-// replaced.
-func (d *database) read(ctx context.Context, do func(*session) error) error {
+// take gives a reader its connection. The caller must end the reader, also after an error.
+func (d *database) take(ctx context.Context, c *reader) (err error) {
 	var spare chan *session
 	if connlimit.IsUrgent(ctx) {
 		spare = d.spare
 	}
 
-	var s *session
-	home := d.readers
 	select {
-	case s = <-d.readers:
-	case s = <-spare:
-		home = spare
+	case c.session = <-d.readers:
+		c.home = d.readers
+	case c.session = <-spare:
+		c.home = spare
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	ok := false // if do panics, its transaction must not stay open
-	defer func() {
-		if !ok && s != nil {
-			s.discard()
-			s = nil
-		}
-		home <- s
-	}()
-	if s == nil {
-		var err error
-		if s, err = openSession(d.DB); err != nil {
-			return err
-		}
-		if _, err := s.exec("PRAGMA query_only = 1"); err != nil {
-			return err
-		}
+	if c.session != nil {
+		return nil
 	}
-	err := do(s)
-	ok = err == nil
+
+	if c.session, err = openSession(d.DB); err != nil {
+		return err
+	}
+	_, err = c.exec("PRAGMA query_only = 1")
 	return err
 }

@@ -43,8 +43,8 @@ func (t Tx) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error)
 // Snapshot reads one consistent state of the view. Use it only in one goroutine, and
 // only until the function that got it returns. It has the same methods as [Tx].
 type Snapshot struct {
-	h       *guard.Handle
-	session *session
+	h      *guard.Handle
+	reader *reader
 }
 
 // ExecContext executes a statement. SQLite refuses it if it writes.

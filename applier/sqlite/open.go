@@ -7,6 +7,7 @@ import (
 	"net/url"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/remember"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/internal/text/fileurl"
@@ -46,7 +47,7 @@ func OpenLog(ctx context.Context, log applier.Log, file string, o applier.Option
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	return applier.Open(ctx, log, db, o, handlers...)
+	return remember.Open(ctx, log, db, o, handlers...)
 }
 
 // OpenDB opens a pool of database/sql on a file, with the settings of the applier's

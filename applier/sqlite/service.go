@@ -36,7 +36,7 @@ func At(file string) anydb.Database {
 			return OpenLog(ctx, log, file, o, handlers...)
 		},
 		Write: anydb.Standard[Tx],
-		Read:  func(s Snapshot) anydb.SQL { return attaching{anydb.Standard(s), s.session} },
+		Read:  func(s Snapshot) anydb.SQL { return attaching{anydb.Standard(s), s.reader.session} },
 		Beside: func(_ context.Context, suffix string) (anydb.Database, string, error) {
 			path, err := Path(file)
 			path = viewstate.WithSuffix(sqldialect.SQLite, path, suffix)

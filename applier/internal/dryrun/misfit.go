@@ -1,6 +1,7 @@
 package dryrun
 
 import (
+	"errors"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -34,6 +35,9 @@ func (t Tables) Misfit(err error) string {
 	if err == nil {
 		return ""
 	}
+	if unfit, is := errors.AsType[*UnfitError](err); is {
+		return unfit.Why
+	}
 	f, is := t.Fault(err)
 	code, _, _ := strings.Cut(f.Code, " ")
 	switch {
@@ -48,7 +52,7 @@ func (t Tables) Misfit(err error) string {
 	return ""
 }
 
-// UnfitError is a [txcontext.ErrUnfit]. Its text has no value and no name of a column, so a caller may see it.
+// UnfitError is a [txcontext.ErrUnfit]. Its text has no value, so a caller may see it.
 type UnfitError struct{ Why string }
 
 func (e *UnfitError) Error() string { return txcontext.ErrUnfit.Error() + ": " + e.Why }

@@ -15,6 +15,8 @@ type Handle struct {
 	Direct func(query string, args []any) (driver.Result, error)
 	// Flush executes the statements that the caller has queued after [Handle.Admit]. It may be nil.
 	Flush func() error
+	// Connect returns the connection of a handle that was made without one. It is called for the first statement.
+	Connect func() (*sql.Conn, error)
 
 	conn     *sql.Conn
 	stepCtx  context.Context // context of the step or snapshot
@@ -52,9 +54,20 @@ func (h *Handle) usable(ctx context.Context, query string, args []any) error {
 	return h.Wait()
 }
 
+// Connected returns an error unless the handle may be used, and has its connection.
+func (h *Handle) Connected() (err error) {
+	if err := h.Open(); err != nil || h.conn != nil {
+		return err
+	}
+	if h.conn, err = h.Connect(); err != nil {
+		return h.Fail(err)
+	}
+	return nil
+}
+
 // Wait executes the queued statements. It returns an error if the handle must not be used any more.
 func (h *Handle) Wait() error {
-	if err := h.Open(); err != nil {
+	if err := h.Connected(); err != nil {
 		return err
 	}
 	if err := h.Flush(); err != nil {
@@ -76,7 +89,7 @@ func (h *Handle) Admit(ctx context.Context, query string) error {
 
 // alive returns an error if the handle must not be used now, or if ctx has ended.
 func (h *Handle) alive(ctx context.Context) error {
-	if err := h.Open(); err != nil {
+	if err := h.Connected(); err != nil {
 		return err
 	}
 	h.begins(ctx)
@@ -120,7 +133,9 @@ func (h *Handle) QueryContext(ctx context.Context, query string, args ...any) (*
 
 // QueryRowContext executes a query for one row.
 func (h *Handle) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
-	_ = h.usable(ctx, query, args) // the query below fails with the same error, so Scan returns it
+	if err := h.usable(ctx, query, args); h.conn == nil { // otherwise the query below fails with the same error, so Scan returns it
+		return failedRow(err)
+	}
 	r := h.conn.QueryRowContext(h.contextFor(ctx), query, args...)
 	if err := r.Err(); err != nil {
 		_ = h.Fail(err)
@@ -130,9 +145,24 @@ func (h *Handle) QueryRowContext(ctx context.Context, query string, args ...any)
 	return r
 }
 
+// failedRow returns a row whose Scan fails. Only a pool can make one.
+func failedRow(err error) *sql.Row {
+	db := sql.OpenDB(refusing{err: err})
+	defer db.Close()
+	return db.QueryRowContext(context.Background(), "")
+}
+
+// refusing is a connector that always fails.
+type refusing struct {
+	driver.Connector // always nil, because nobody asks for the driver
+	err              error
+}
+
+func (r refusing) Connect(context.Context) (driver.Conn, error) { return nil, r.err }
+
 // PrepareContext prepares a statement. It is closed together with the handle.
 func (h *Handle) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
-	if err := h.usable(ctx, query, nil); err != nil {
+	if err := h.usable(context.WithValue(ctx, preparedKey{}, true), query, nil); err != nil {
 		return nil, err
 	}
 	s, err := h.conn.PrepareContext(h.contextFor(ctx), query)

@@ -18,6 +18,11 @@ func WatcherOf(ctx context.Context) Watcher {
 	return w
 }
 
+type preparedKey struct{}
+
+// IsPrepared reports whether a watcher gets a statement that is being prepared. It will not see the executions.
+func IsPrepared(ctx context.Context) bool { return ctx.Value(preparedKey{}) != nil }
+
 // Show shows a statement to the handle's watcher.
 func (g *Guard) Show(ctx context.Context, statement string, args []any) error {
 	if g.Watcher == nil {

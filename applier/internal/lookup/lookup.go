@@ -29,11 +29,29 @@ type Database interface {
 	LookUp(ctx context.Context, r driver.Ref, q *Request) (Result, error)
 }
 
-// Lazy is a driver.Database whose snapshots can begin in the round trip of their first query.
+// Lazy is a driver.Database whose snapshots can begin with their first query, in its round trip.
 type Lazy[S any] interface {
-	// LazySnapshot calls read at once, and accept before the first query of read has a result. If accept returns
-	// an error, all queries fail. accept is not called if read makes no query, or if the snapshot can't begin.
-	LazySnapshot(ctx context.Context, r driver.Ref, key string, accept func(txcontext.State) error, read func(context.Context, S) error) error
+	// LazySnapshot calls read at once, and takes no connection unless that makes a query.
+	LazySnapshot(ctx context.Context, r driver.Ref, start Start, read func(context.Context, S) error) error
+	// SnapshotsMax returns how many snapshots can have a connection at once.
+	SnapshotsMax() int
+}
+
+// Start is the beginning of a lazy snapshot. If one of its functions returns an error, all queries fail.
+type Start struct {
+	Key string // an idempotency key to look up, or ""
+	// Admit is called before the snapshot takes a connection. It may be nil.
+	Admit func() error
+	// Accept is called before the first query has a result.
+	Accept func(txcontext.State) error
+}
+
+// Wait calls Admit, if there is one.
+func (s Start) Wait() error {
+	if s.Admit == nil {
+		return nil
+	}
+	return s.Admit()
 }
 
 // Func answers a request about a partition of one view.

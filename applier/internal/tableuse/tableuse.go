@@ -70,6 +70,9 @@ func (t *Tables) problem(s *statement) error {
 // Error says why a table must not be used. It has no values of rows.
 type Error struct{ text string }
 
+// Refusal returns an [Error] with a text.
+func Refusal(text string) error { return &Error{text} }
+
 func (e *Error) Error() string { return e.text }
 
 // FaultCode implements applier.Coded.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
-	"github.com/waltz-log/waltz/internal/servicestate/rowkey"
+	"github.com/waltz-log/waltz/internal/sql/rowkey"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"

@@ -13,6 +13,7 @@ import (
 // byte of its texts must be escaped.
 const (
 	namedRowsMax  = 100       // that it names by their keys
+	listedRowsMax = 900       // if the key is one integer; from 1,000, MariaDB makes a table of the list
 	mysqlCellsMax = 8192      // that it inserts
 	mysqlBytesMax = 256 << 10 // of the texts that it writes
 )
@@ -41,7 +42,11 @@ func (t *Table) among(keys [][]schema.Value) (condition string, args []any) {
 
 // SelectMySQL selects something of the rows that have these keys. end follows the condition.
 func (t *Table) SelectMySQL(ctx context.Context, c Conn, selected, end string, keys [][]schema.Value, read func(Scanner) error) error {
-	for some := range slices.Chunk(keys, namedRowsMax) {
+	most := namedRowsMax
+	if t.Keys == 1 && t.Columns[0].Type.Kind == schema.Int64 {
+		most = listedRowsMax
+	}
+	for some := range slices.Chunk(keys, most) {
 		condition, args := t.among(some)
 		query := fmt.Sprintf("SELECT %s FROM %s WHERE %s%s", selected, t.Dialect.Quote(t.Name), condition, end)
 		if err := c.Query(ctx, query, args, read); err != nil {

@@ -26,6 +26,32 @@ func (t *Table) Load(ctx context.Context, c Conn, keys [][]schema.Value, each fu
 	return t.SelectSQLite(ctx, c, t.Texts(), "", keys, read)
 }
 
+// LoadForUpdate is like Load, and locks the rows until the end of the transaction.
+func (t *Table) LoadForUpdate(ctx context.Context, c Conn, keys [][]schema.Value, each func(cells []schema.Value) error) error {
+	read := func(s Scanner) error { return t.EachRow(s, schema.ParseValue, each) }
+	switch t.Dialect {
+	case sqldialect.PostgreSQL:
+		selected, from, args := t.Unnest(first(t.Keys), keys)
+		const form = "SELECT %s FROM %s WHERE (%s) IN (SELECT %s FROM %s) FOR NO KEY UPDATE"
+		return c.Query(ctx, fmt.Sprintf(form, t.Texts(), t.Dialect.Quote(t.Name), t.Dialect.List(t.names()[:t.Keys]...), strings.Join(selected, ", "), from), args, read)
+	case sqldialect.MySQL:
+		return t.SelectMySQL(ctx, c, t.Texts(), " FOR UPDATE", keys, read)
+	}
+	return t.Load(ctx, c, keys, each)
+}
+
+// LoadEach is like Load, with one plain query for each key. For a single key, that saves PostgreSQL a round trip.
+func (t *Table) LoadEach(ctx context.Context, c Conn, keys [][]schema.Value, each func(cells []schema.Value) error) error {
+	query := t.Dialect.Placeholders(fmt.Sprintf("SELECT %s FROM %s WHERE %s", t.Texts(), t.Dialect.Quote(t.Name), t.Where()))
+	for _, key := range keys {
+		err := c.Query(ctx, query, t.AppendKeys(nil, key), func(s Scanner) error { return t.EachRow(s, schema.ParseValue, each) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Insert writes new rows. It is an error if one of them exists.
 func (t *Table) Insert(ctx context.Context, c Conn, rows [][]schema.Value) error {
 	return t.insert(ctx, c, rows, "")

@@ -20,6 +20,31 @@ func (s Store) Key(ctx context.Context, v View, p txn.Partition, key string) (tx
 	return id, err
 }
 
+// keysPage is how many keys EachKey reads from one snapshot. A start reads only the first page.
+const keysPage = 2048
+
+// EachKey calls each with every idempotency key of a partition, and has no query open meanwhile. snapshot must call
+// its argument with a state that has all keys that the caller needs.
+func EachKey(ctx context.Context, v View, p txn.Partition, each func(key string), snapshot func(read func(context.Context, Store) error) error) error {
+	var page []string
+	for after := ""; ctx.Err() == nil; after = page[len(page)-1] {
+		err := snapshot(func(ctx context.Context, s Store) (err error) {
+			page, err = s.KeysAfter(ctx, v, p, after, keysPage)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		for _, key := range page {
+			each(key)
+		}
+		if len(page) < keysPage {
+			return nil
+		}
+	}
+	return context.Cause(ctx)
+}
+
 // KeysAfter returns up to limit idempotency keys of one partition that sort after a key, in byte order.
 func (s Store) KeysAfter(ctx context.Context, v View, p txn.Partition, after string, limit int) (all []string, _ error) {
 	number, _, err := s.number(ctx, v, p)

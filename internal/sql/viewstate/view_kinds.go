@@ -244,6 +244,11 @@ func (s Store) EditKindFacts(ctx context.Context, v View, edit func(KindFacts, [
 	if len(before) == 0 {
 		return nil
 	}
+	return s.RaiseEpochs(ctx, v)
+}
+
+// RaiseEpochs makes every instance of a view read its state again, and forget its values.
+func (s Store) RaiseEpochs(ctx context.Context, v View) error {
 	return s.exec(ctx, MarksTable, `UPDATE waltz_high_water_marks SET epoch = epoch + 1 WHERE name = ? AND version = ?`, v.Name, v.Version)
 }
 

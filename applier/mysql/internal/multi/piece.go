@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/waltz-log/waltz/applier/internal/merge"
 )
 
 // Piece collects statements for one round trip. Its zero value is empty.
@@ -17,13 +19,18 @@ type Piece struct {
 	args    []driver.NamedValue
 	answers []*Answer
 	size    int
+
+	last   *merge.Insert // of the last statement, or nil
+	run    int           // how many consecutive calls have had it
+	lastAt int           // where the last statement begins in text
 }
 
 // Answer is the result of a statement in a piece. Its other fields are valid once Known is set.
 type Answer struct {
 	Known    bool
 	Rows, ID int64
-	Err      error // of any statement in the piece: the driver does not say which one has failed
+	Merged   *merge.Insert // if it is not nil, the statement was merged with others, and has no result of its own
+	Err      error         // of any statement in the piece: the driver does not say which one has failed
 }
 
 // Convert turns arguments into values of the driver, and copies those that the caller may change. It
@@ -80,8 +87,19 @@ func (p *Piece) Size() int { return p.size }
 
 // Add appends a statement, which must have a placeholder for each argument.
 func (p *Piece) Add(s Statement, args []driver.NamedValue) *Answer {
+	if s.Insert != p.last {
+		p.last, p.run = s.Insert, 0
+	}
+	if p.run++; p.last != nil && p.run > 2 {
+		p.mergeLast()
+	}
+
+	p.lastAt = len(p.text)
 	if p.Len() > 0 {
 		p.text = append(p.text, Separator...)
+	}
+	if p.last != nil {
+		s.Text = p.last.Text
 	}
 	p.text = append(p.text, s.Text...)
 	p.args = append(p.args, args...)
@@ -92,11 +110,22 @@ func (p *Piece) Add(s Statement, args []driver.NamedValue) *Answer {
 	return answer
 }
 
+// mergeLast makes the last statement a further row of the one before it. The final statement of a run stays single, so
+// its result, LAST_INSERT_ID() and ROW_COUNT() are those of one row.
+func (p *Piece) mergeLast() {
+	p.text = append(p.text[:p.lastAt-len(p.last.Tail)], ',')
+	p.text = append(append(p.text, p.last.Row...), p.last.Tail...)
+
+	n := p.Len() - 1
+	p.answers[n-1].Merged, p.answers[n].Merged = p.last, p.last
+	p.answers = p.answers[:n]
+}
+
 // Send executes the statements, and empties the piece. The server executes none after the first error.
 func (p *Piece) Send(ctx context.Context, conn driver.ExecerContext) error {
 	rows, ids, err := p.exec(ctx, conn)
 	for i, answer := range p.answers {
-		*answer = Answer{Known: true, Err: err}
+		*answer = Answer{Known: true, Merged: answer.Merged, Err: err}
 		if err == nil {
 			answer.Rows = rows[i]
 			answer.ID = ids[i]

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/waltz-log/waltz/applier/internal/merge"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
@@ -25,6 +26,7 @@ const Separator = "\n;"
 type Statement struct {
 	Text         string // without a semicolon at its end
 	Placeholders int
+	Insert       *merge.Insert // nil unless it may be merged with its neighbours
 }
 
 // Parse reports whether a text can be joined with others.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"maps"
 
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 )
 
 // After returns a source that has the rows of a table as a decision's own transaction leaves them.

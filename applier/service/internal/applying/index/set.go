@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 )
 
 // Set has the entries of a sandbox, by their hash and in ascending order.

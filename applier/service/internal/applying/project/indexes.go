@@ -3,10 +3,10 @@ package project
 import (
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/index"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 )
 
 func hasIndexes(w *model.Write) bool { return len(w.Of.Table.Lookups) > 0 }

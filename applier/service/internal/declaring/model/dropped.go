@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 )
 
 // MayDrop reports whether [Put.CheckDropped] has something to check.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/applier/internal/anydb"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )

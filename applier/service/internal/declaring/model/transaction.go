@@ -3,7 +3,7 @@ package model
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/waltz"
 )

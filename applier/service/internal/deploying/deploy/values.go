@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/nullcheck"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/txcontext"

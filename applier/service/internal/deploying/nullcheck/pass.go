@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -1,8 +1,8 @@
 package replay
 
 import (
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/rowtype"
 )
 
 // Effect is what one transaction does to rows.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/timely"
 )
 
 // turns is a decision's place in the lines. Most decisions never need one. Turns are taken in the order of their
@@ -18,6 +20,8 @@ type turns struct {
 	unknown bool         // it has met a change whose value it can't use
 	held    []*line      // whose turn it has had; it is over if the line has another holder
 	granted chan struct{}
+
+	joined, deadline time.Time // when it has first entered a line, and when its caller leaves
 }
 
 // lossesMax is how often others may come between before a decision keeps them out.
@@ -57,6 +61,10 @@ func (t *Ticket) takeTurns(ctx context.Context) error {
 		return nil
 	}
 	t.p.mu.Lock()
+	if t.joined.IsZero() {
+		t.joined = time.Now()
+		t.deadline, _ = ctx.Deadline()
+	}
 	kept := 0
 	for kept < len(t.held) && t.held[kept].lock == t.wanted[kept] && t.held[kept].holder == t {
 		kept++
@@ -95,6 +103,7 @@ func (t *Ticket) join(lock lineID) bool {
 
 func (p *Partition) grantLocked(l *line, t *Ticket) {
 	l.holder = t
+	l.since = time.Now()
 	l.tenure = time.AfterFunc(patience, func() { // the decision may wait for one that waits here
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -104,13 +113,21 @@ func (p *Partition) grantLocked(l *line, t *Ticket) {
 	})
 }
 
-// nextLocked ends the holder's turn.
+// spareTurns is how many turns must fit before the deadline of a decision that gets one.
+const spareTurns = 3
+
+// nextLocked ends the holder's turn. It goes to the oldest decision that has enough time left, or else to the newest one.
 func (p *Partition) nextLocked(l *line) {
 	l.tenure.Stop()
 	l.holder = nil
 	if len(l.waiting) > 0 {
-		next := l.waiting[0]
-		l.waiting = slices.Delete(l.waiting, 0, 1)
+		needed := spareTurns * time.Since(l.since)
+		i := slices.IndexFunc(l.waiting, func(t *Ticket) bool { return !timely.IsLate(t.joined, t.deadline, needed) })
+		if i < 0 {
+			i = len(l.waiting) - 1
+		}
+		next := l.waiting[i]
+		l.waiting = slices.Delete(l.waiting, i, i+1)
 		p.grantLocked(l, next)
 		next.noteTurnLocked(l)
 		next.granted <- struct{}{}
@@ -140,7 +157,8 @@ func (t *Ticket) releaseLocked(from int, forNothing func(*line) bool) {
 // passLocked ends all turns, after a transaction was sent.
 func (t *Ticket) passLocked(changes []Change) {
 	t.releaseLocked(0, func(l *line) bool {
-		return !slices.ContainsFunc(changes, func(c Change) bool { return c.line == l })
+		// Executions on the tables cost too much to let all go at once.
+		return !t.opaque && !slices.ContainsFunc(changes, func(c Change) bool { return c.line == l })
 	})
 }
 

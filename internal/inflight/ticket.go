@@ -15,8 +15,9 @@ var ErrWait = errors.New("another decision of this instance comes first")
 
 // Ticket is one decision, with all its executions. Only one goroutine at a time may use it.
 type Ticket struct {
-	p   *Partition
-	age uint64
+	p       *Partition
+	age     uint64
+	waitFor WaitFunc
 
 	// Of the present execution.
 	at      waltz.ID // the position of its values
@@ -29,6 +30,7 @@ type Ticket struct {
 	plain    bool      // executions read only what is committed
 	outdated bool      // see Outdated
 	loading  bool      // see ExpectLoads
+	opaque   bool      // see ReadsTables
 	reckless bool      // it has waited for too long, and leaves everything to the log
 
 	turns
@@ -43,11 +45,16 @@ type read struct {
 	id   lineID
 	from *flight // nil: from what is committed
 	list bool    // it stands for a list of rows
+
+	needless bool // the decision has read it only for the sake of others
 }
 
+// WaitFunc waits until the next execution of a decision sees a transaction.
+type WaitFunc func(context.Context, waltz.Partition, waltz.ID) error
+
 // Ticket begins a decision. Call [Ticket.End] at its end.
-func (p *Partition) Ticket() *Ticket {
-	t := &Ticket{p: p, age: p.tickets.Add(1)}
+func (p *Partition) Ticket(waitFor WaitFunc) *Ticket {
+	t := &Ticket{p: p, age: p.tickets.Add(1), waitFor: waitFor}
 	t.reads = t.few[:0]
 	return t
 }
@@ -65,6 +72,17 @@ func (t *Ticket) Begin(at waltz.ID) error {
 	t.reads = t.reads[:0]
 	return nil
 }
+
+// ReadsTables says that the execution depends on tables with some mark, which may be below its position. They lack what
+// is in flight, so the decision can use no such value.
+func (t *Ticket) ReadsTables(mark waltz.ID) {
+	t.at = mark
+	t.opaque = true
+	t.unknown = true
+}
+
+// HasTurn reports whether other decisions may be waiting for this one.
+func (t *Ticket) HasTurn() bool { return len(t.held) > 0 || t.round != nil || t.reserved != nil }
 
 // alone reports whether the decision ignores the other decisions of this instance.
 func (t *Ticket) alone() bool { return t.reckless || t.reserved != nil }
@@ -121,6 +139,9 @@ func (t *Ticket) inFlightLocked(r *read, row Row, slow bool) (*Change, error) {
 	}
 	l := t.p.lines[r.id]
 	c := l.last(t.at)
+	if c != nil && !slow && !r.needless && (!c.Known || t.p.popular[r.id] > 0) {
+		t.p.noteReaderLocked(r.id)
+	}
 	switch {
 	case l == nil || t.plain:
 		return nil, nil
@@ -132,7 +153,7 @@ func (t *Ticket) inFlightLocked(r *read, row Row, slow bool) (*Change, error) {
 		return nil, nil
 	case r.list:
 		return nil, t.meetWriter(r.id)
-	case !c.Known || c.Row != row:
+	case !c.Known || c.Row != row || t.opaque:
 		return nil, t.lose(r.id, true)
 	case c.flight.number > t.started: // with it, the values would not be of one moment
 		return nil, t.lose(r.id, false)
@@ -187,17 +208,14 @@ func (t *Ticket) Append(ctx context.Context, tx waltz.Transaction, changes []Cha
 	for i := range changes {
 		c := &changes[i]
 		c.id = c.lineID()
+		c.Known = c.Known && t.p.client != nil
 	}
 	t.changes = changes
-	tx.Contender = t.p.contender
-	if t.reserved != nil {
-		tx.Contender = t.contender
-	}
 	f, sent := &flight{changes: changes, done: make(chan struct{}), id: waltz.None, winner: waltz.None}, time.Now()
 	if err := t.start(f, tx, sent); err != nil {
 		return waltz.None, err
 	}
-	id, err := f.pending.Wait(ctx)
+	id, err := t.answer(ctx, f, tx)
 	t.end(f, id, err, sent)
 	if err != nil {
 		t.lost.Add(1)
@@ -206,8 +224,16 @@ func (t *Ticket) Append(ctx context.Context, tx waltz.Transaction, changes []Cha
 	return id, err
 }
 
+// answer waits for the log's answer. A log that is no client gets the transaction only now.
+func (t *Ticket) answer(ctx context.Context, f *flight, tx waltz.Transaction) (waltz.ID, error) {
+	if f.pending == nil {
+		return t.p.log.Append(ctx, t.p.number, tx)
+	}
+	return f.pending.Wait(ctx)
+}
+
 // start sends a transaction, unless another decision of this instance has come between.
-func (t *Ticket) start(f *flight, tx waltz.Transaction, now time.Time) (err error) {
+func (t *Ticket) start(f *flight, tx waltz.Transaction, now time.Time) error {
 	t.plain = false
 	if t.needsRound && t.loading {
 		return ErrWait
@@ -220,17 +246,8 @@ func (t *Ticket) start(f *flight, tx waltz.Transaction, now time.Time) (err erro
 			return err
 		}
 	}
-	after := make([]waltz.After, 0, 4)
-	for _, r := range t.reads {
-		if r.from != nil && !slices.ContainsFunc(after, func(a waltz.After) bool { return a.Lock == r.lock }) {
-			after = append(after, waltz.After{Lock: r.lock, Pending: r.from.pending})
-		}
-	}
-	if f.pending, err = t.p.log.Start(t.p.number, tx, after...); err != nil {
+	if err := t.sendLocked(f, tx); err != nil {
 		return err
-	}
-	if len(after) > 0 {
-		t.p.rested.Add(1)
 	}
 	t.p.addLocked(f, t.reads, now)
 	t.passLocked(f.changes)
@@ -239,6 +256,29 @@ func (t *Ticket) start(f *flight, tx waltz.Transaction, now time.Time) (err erro
 		t.round.repayLocked()
 	}
 	return nil
+}
+
+// sendLocked queues a transaction in the client, on top of those whose values it has read.
+func (t *Ticket) sendLocked(f *flight, tx waltz.Transaction) (err error) {
+	if t.p.client == nil {
+		return nil
+	}
+	tx.Contender = t.p.contender
+	if t.reserved != nil {
+		tx.Contender = t.contender
+	}
+
+	after := make([]waltz.After, 0, 4)
+	for _, r := range t.reads {
+		if r.from != nil && !slices.ContainsFunc(after, func(a waltz.After) bool { return a.Lock == r.lock }) {
+			after = append(after, waltz.After{Lock: r.lock, Pending: r.from.pending})
+		}
+	}
+	f.pending, err = t.p.client.Start(t.p.number, tx, after...)
+	if err == nil && len(after) > 0 {
+		t.p.rested.Add(1)
+	}
+	return err
 }
 
 // checkLocked returns ErrWait if the log would refuse the transaction, or if it is not its turn.
@@ -335,7 +375,7 @@ func (t *Ticket) settle(ctx context.Context, lock lineID) error {
 func (t *Ticket) await(ctx context.Context, f *flight, late <-chan time.Time) error {
 	select {
 	case <-f.done:
-		return t.p.waitFor(ctx, t.p.number, max(f.id, f.winner))
+		return t.waitFor(ctx, t.p.number, max(f.id, f.winner))
 	case <-late:
 		t.reckless = true
 		return nil

@@ -123,7 +123,7 @@ func (t *Ticket) awaitRound(ctx context.Context) error {
 	locks, first := t.foundLocked()
 	t.p.mu.Unlock()
 	if first {
-		t.p.beginRound(t.round, t.at, t.p.reserve(ctx, t.p.contender, locks))
+		t.p.beginRound(t.round, t.at, t.reserve(ctx, t.p.contender, locks))
 	}
 	select {
 	case <-t.round.begun:

@@ -72,6 +72,10 @@ func Of(key, row reflect.Type, indexes [][]string) (*Type, error) {
 	if err != nil {
 		return nil, err
 	}
+	return of(keys, rows, indexes)
+}
+
+func of(keys, rows []declared, indexes [][]string) (*Type, error) {
 	t := &Type{Keys: len(keys), Indexes: slices.Clone(indexes)}
 	for _, f := range slices.Concat(keys, rows) {
 		if f.index {

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/servicestate/rowkey"
+	"github.com/waltz-log/waltz/internal/sql/rowkey"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 

@@ -47,7 +47,7 @@ func (t *Ticket) nextStep() (reserve bool) {
 	if t.conflicts >= conflictsMax || t.conflicts > 0 && t.lost.Load() > lossesMax {
 		t.step = max(t.step, reserveLocksAt)
 	}
-	t.due = t.step == reserveLocksAt || t.step == reserveAllAt
+	t.due = t.p.client != nil && (t.step == reserveLocksAt || t.step == reserveAllAt)
 	return t.due
 }
 
@@ -88,7 +88,7 @@ func (t *Ticket) reserveOwn(ctx context.Context) (bool, error) {
 		}
 	}
 	t.contender = newContender()
-	t.reserved = t.p.reserve(ctx, t.contender, locks)
+	t.reserved = t.reserve(ctx, t.contender, locks)
 	if t.reserved == nil {
 		<-t.p.ownReservations
 	}
@@ -115,13 +115,17 @@ func newContender() waltz.Contender { return waltz.Contender(rand.Uint64() | 1) 
 
 // reserve waits for a reservation, and until decisions see all transactions before it. It returns
 // nil if it gets none. Decisions then continue without.
-func (p *Partition) reserve(ctx context.Context, by waltz.Contender, locks []waltz.Lock) *waltz.Reservation {
-	r, err := p.log.Reserve(ctx, p.number, by, locks...)
+func (t *Ticket) reserve(ctx context.Context, by waltz.Contender, locks []waltz.Lock) *waltz.Reservation {
+	p := t.p
+	if p.client == nil {
+		return nil
+	}
+	r, err := p.client.Reserve(ctx, p.number, by, locks...)
 	if err != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	_ = p.waitFor(ctx, p.number, r.Last) // an old view only costs a conflict
+	_ = t.waitFor(ctx, p.number, r.Last) // an old view only costs a conflict
 	return r
 }

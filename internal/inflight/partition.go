@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,9 +17,9 @@ import (
 
 // Partition has the transactions in flight to one partition. All methods may be called concurrently.
 type Partition struct {
-	log     *waltz.Client
-	number  waltz.Partition
-	waitFor func(context.Context, waltz.Partition, waltz.ID) error // until decisions see a transaction
+	log    Log
+	client *waltz.Client // the log, if it is one itself; only then can transactions rest on others, or reserve locks
+	number waltz.Partition
 
 	locksMax        int             // of a reservation
 	contender       waltz.Contender // of this instance
@@ -37,17 +38,27 @@ type Partition struct {
 	latency time.Duration
 	rounds  rounds
 	busy    map[busyKey]time.Time // until when
+	popular map[lineID]int        // for how many more changes
 }
 
-// New returns a partition without transactions. waitFor waits until decisions see a transaction.
-func New(log *waltz.Client, p waltz.Partition, waitFor func(context.Context, waltz.Partition, waltz.ID) error) *Partition {
-	return &Partition{
-		log: log, number: p, waitFor: waitFor, lines: map[lineID]*line{}, seen: waltz.None, latency: time.Millisecond,
-		locksMax: cmp.Or(log.Limits().LocksMax, suspectsMax), contender: newContender(),
+// Log is a *waltz.Client, or a type that appends in its own way.
+type Log interface {
+	Append(ctx context.Context, p waltz.Partition, tx waltz.Transaction) (waltz.ID, error)
+}
+
+// New returns a partition without transactions.
+func New(log Log, number waltz.Partition) *Partition {
+	p := &Partition{
+		log: log, number: number, lines: map[lineID]*line{}, seen: waltz.None, latency: time.Millisecond, contender: newContender(),
 		busy:            map[busyKey]time.Time{},
+		popular:         map[lineID]int{},
 		ownReservations: make(chan struct{}, ownReservationsMax),
 		rounds:          rounds{suspects: map[lineID]struct{}{}, contended: map[lineID]*contendedRow{}},
 	}
+	if p.client, _ = log.(*waltz.Client); p.client != nil {
+		p.locksMax = cmp.Or(p.client.Limits().LocksMax, suspectsMax)
+	}
+	return p
 }
 
 // Rested returns how many transactions were sent on top of others in flight.
@@ -58,6 +69,7 @@ type Row struct {
 	Lock  waltz.LockID
 	Table any
 	Key   string
+	Era   uint64 // a value in flight is of no use to a decision of another era
 }
 
 // Change is what a transaction does to a row.
@@ -100,6 +112,7 @@ type line struct {
 	changes []*Change // of the flights that are not dead, in their order
 
 	holder  *Ticket
+	since   time.Time   // when it got its turn
 	tenure  *time.Timer // ends the holder's turn
 	waiting []*Ticket   // the oldest one first
 
@@ -183,7 +196,7 @@ func (p *Partition) addLocked(f *flight, reads []read, now time.Time) {
 func (t *Ticket) end(f *flight, id waltz.ID, err error, sent time.Time) {
 	p := t.p
 	now := time.Now()
-	contended := err == nil && f.pending.Contended()
+	contended := err == nil && f.pending != nil && f.pending.Contended()
 	winner := winnerOf(err)
 	unreserved := t.reserved == nil && t.round == nil
 	t.releaseOwn()
@@ -274,6 +287,15 @@ const (
 	endedMax      = 8192
 	endedBytesMax = 8 << 20
 )
+
+// ForgetCommitted forgets the transactions that have their answers, because the log may have lost some of them.
+func (p *Partition) ForgetCommitted() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.seen = math.MaxInt64
+	p.forgetLocked(time.Now().Add(time.Hour))
+	p.seen = waltz.None
+}
 
 // forgetLocked forgets the flights that decisions see in the log.
 func (p *Partition) forgetLocked(now time.Time) {

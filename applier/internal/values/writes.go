@@ -1,0 +1,260 @@
+package values
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/applier/internal/rowtype"
+	"github.com/waltz-log/waltz/applier/internal/tableuse"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+)
+
+// Writes applies the changes of one SQL transaction. It writes each row once, at the end, unless something could notice
+// that. Only one goroutine uses it.
+type Writes struct {
+	*Set
+	// Loaded gets the rows as they were before the SQL transaction, also the missing ones. It may be nil.
+	Loaded func(t *Table, rows map[string]rowtype.Row)
+	// Singly makes it write after each transaction.
+	Singly bool
+
+	attempt
+}
+
+// attempt is the state of one call of the handlers.
+type attempt struct {
+	ctx      context.Context // for its own statements
+	conn     sqltable.Conn
+	layout   *layout
+	migrates bool // a migration may be running
+	prompt   bool // it writes after each transaction
+	reached  bool // something else may have written a value
+	tables   []*rows
+}
+
+// rows are those of one table that the SQL transaction uses.
+type rows struct {
+	*Table
+	tableLayout
+	all     map[string]*row
+	wanted  []string // not loaded yet
+	dirty   []string
+	written []string
+}
+
+type row struct {
+	rowtype.Row
+	loaded, dirty, written bool
+}
+
+// Watcher returns a watcher for the statements of the SQL transaction. next may be nil.
+func (w *Writes) Watcher(next guard.Watcher) guard.Watcher {
+	return func(ctx context.Context, text string, args []any) error {
+		if !IsOwn(ctx) {
+			if err := w.before(text, guard.IsPrepared(ctx)); err != nil {
+				return err
+			}
+		}
+		if next == nil {
+			return nil
+		}
+		return next(ctx, text, args)
+	}
+}
+
+// before lets a handler's statement see the tables as if nothing had been held back.
+func (w *Writes) before(text string, prepared bool) error {
+	s := w.layout.parse(text)
+	if s.refusal != nil {
+		return driver.WithClass(driver.ClassConfiguration, s.refusal)
+	}
+	if !s.reaches {
+		return nil
+	}
+	w.reached = true
+	w.prompt = w.prompt || prepared // its executions pass no watcher
+	return w.flush()
+}
+
+var errMigrates = driver.WithClass(driver.ClassRetry, errors.New("a migration may have begun during the batch"))
+
+// Run calls the handlers, which get their writes with [WritesOf], and then writes the remaining rows.
+func (w *Writes) Run(ctx context.Context, conn sqltable.Conn, handlers func(context.Context) error) error {
+	known, steady := w.Lease.layout()
+	_, dialect := w.DB.Pool()
+	w.attempt = attempt{ctx: own(ctx), conn: conn, layout: known, migrates: !steady}
+	w.prompt = w.Singly || w.migrates || known.hidden || dialect == sqldialect.SQLite // there, more statements cost little
+
+	if err := handlers(WithReader(ctx, w)); err != nil {
+		return err
+	}
+	if err := w.flush(); err != nil {
+		return err
+	}
+	if _, still := w.Lease.layout(); steady && !still {
+		return errMigrates
+	}
+	if w.reached || w.prompt {
+		return w.confirm()
+	}
+	return nil
+}
+
+// WritesOf returns the writes of a handler's context.
+func WritesOf(ctx context.Context) *Writes {
+	w, _ := ctx.Value(readerKey{}).(*Writes)
+	return w
+}
+
+// Want says that some rows will be needed, so that they are loaded together.
+func (w *Writes) Want(changes []Change) {
+	for i := range changes {
+		w.rowOf(&changes[i].Key)
+	}
+}
+
+func (w *Writes) rowOf(k *Key) (*rows, *row) {
+	t := w.rowsOf(k.Table)
+	r := t.all[k.Text]
+	if r == nil {
+		r = &row{}
+		t.all[k.Text] = r
+		t.wanted = append(t.wanted, k.Text)
+	}
+	return t, r
+}
+
+func (w *Writes) rowsOf(table *Table) *rows {
+	for _, t := range w.tables {
+		if t.Table == table {
+			return t
+		}
+	}
+	t := &rows{Table: table, tableLayout: w.layout.tables[table], all: map[string]*row{}}
+	w.tables = append(w.tables, t)
+	return t
+}
+
+// loaded returns a row. If it is not loaded yet, all wanted rows of its table are.
+func (w *Writes) loaded(k *Key) (*rows, *row, error) {
+	t, r := w.rowOf(k)
+	if r.loaded {
+		return t, r, nil
+	}
+
+	load := t.sql.Load
+	if w.migrates { // otherwise the new row might overwrite what the migration has made of the old one
+		load = t.sql.LoadForUpdate
+	}
+	found, err := t.load(w.ctx, w.conn, t.wanted, load)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, key := range t.wanted {
+		*t.all[key] = row{Row: found[key], loaded: true}
+		found[key] = t.all[key].Row
+	}
+	t.wanted = t.wanted[:0]
+	if w.Loaded != nil {
+		w.Loaded(t.Table, found)
+	}
+	return t, r, nil
+}
+
+// Get implements [Reader].
+func (w *Writes) Get(_ context.Context, k Key) (rowtype.Row, error) {
+	_, r, err := w.loaded(&k)
+	if err != nil {
+		return rowtype.Missing, err
+	}
+	return r.Row, nil
+}
+
+// Apply makes the changes of one transaction.
+func (w *Writes) Apply(changes []Change) error {
+	w.Want(changes)
+	noticed := w.prompt
+	for i := range changes {
+		c := &changes[i]
+		t, r, err := w.loaded(&c.Key)
+		if err != nil {
+			return err
+		}
+		existed := r.Row != rowtype.Missing
+		if r.Row, err = c.Next(r.Row); err != nil {
+			return err
+		}
+		if !r.dirty {
+			r.dirty = true
+			t.dirty = append(t.dirty, c.Text)
+		}
+
+		exists := r.Row != rowtype.Missing
+		if existed && !exists && (t.referred || t.wider) { // the next change may bring the row back
+			if err := w.flush(); err != nil {
+				return err
+			}
+		}
+		noticed = noticed || t.watched || t.referred && exists && !existed
+		w.reached = w.reached || t.watched
+	}
+
+	if noticed {
+		return w.flush()
+	}
+	return nil
+}
+
+// flush writes the rows that were held back. It need not wait for the database.
+func (w *Writes) flush() error {
+	for _, t := range w.tables {
+		var put, deleted [][]schema.Value
+		for _, key := range t.dirty {
+			r := t.all[key]
+			if cells := t.Type.Cells(nil, key, r.Row); r.Row == rowtype.Missing {
+				deleted = append(deleted, cells)
+			} else {
+				put = append(put, cells)
+			}
+			if !r.written {
+				t.written = append(t.written, key)
+			}
+			r.dirty, r.written = false, true
+		}
+		t.dirty = t.dirty[:0]
+
+		if len(deleted) > 0 {
+			if err := t.sql.Delete(w.ctx, w.conn, deleted); err != nil {
+				return err
+			}
+		}
+		if len(put) > 0 {
+			if err := t.sql.Put(w.ctx, w.conn, put); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// confirm returns an error unless the tables have the rows that were written.
+func (w *Writes) confirm() error {
+	for _, t := range w.tables {
+		found, err := t.Load(w.ctx, w.conn, t.written)
+		if err != nil {
+			return err
+		}
+		for _, key := range t.written {
+			if found[key] != t.all[key].Row {
+				text := fmt.Sprintf("a trigger, a function or an SQL view writes the value of the table %s, so decisions would miss that change: make it with the value's method On instead", t.Table.Table)
+				return driver.WithClass(driver.ClassConfiguration, tableuse.Refusal(text))
+			}
+		}
+	}
+	return nil
+}

@@ -51,8 +51,8 @@
 // in the same snapshot. The transaction is appended with the high-water mark of this
 // snapshot. So a committed transaction was computed from a state that is still valid
 // (I5). The snapshot is closed before the append begins, so a slow log keeps no database
-// transaction open. With [Options.LazySnapshot], the first two questions travel with the first query of
-// Execute.
+// transaction open. An applier answers the first two questions from its memory if it can. Its snapshot then
+// begins with the first query of Execute, and a context that reads only values asks no database.
 //
 // Nobody checks a decline, because nothing is appended. So the runner asks the log for its end.
 // If the view lacks transactions from before the call, the runner waits for them and executes

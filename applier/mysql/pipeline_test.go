@@ -21,6 +21,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/lookup"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/txcontext"
 )
@@ -163,7 +164,7 @@ func TestATextNeverRunsAsSeveralStatements(t *testing.T) {
 		}), st.Text)
 
 		accept := func(txcontext.State) error { return nil }
-		require.Error(t, s.d.LazySnapshot(t.Context(), s.r.Ref, "", accept, func(ctx context.Context, v *Snapshot) error {
+		require.Error(t, s.d.LazySnapshot(t.Context(), s.r.Ref, lookup.Start{Accept: accept}, func(ctx context.Context, v *Snapshot) error {
 			return v.QueryRowContext(ctx, st.Text, st.Args...).Scan(new(int))
 		}), st.Text)
 		require.Len(t, s.stock(t), 1, st.Text)
@@ -268,7 +269,7 @@ func (s *sets) insertMany(t *testing.T, n int) {
 func (s *sets) countLazily(t *testing.T) (n int) {
 	at := txcontext.State{Mark: -2}
 	accept := func(state txcontext.State) error { at = state; return nil }
-	require.NoError(t, s.d.LazySnapshot(t.Context(), s.r.Ref, "key", accept, func(ctx context.Context, v *Snapshot) error {
+	require.NoError(t, s.d.LazySnapshot(t.Context(), s.r.Ref, lookup.Start{Key: "key", Accept: accept}, func(ctx context.Context, v *Snapshot) error {
 		return v.QueryRowContext(ctx, "SELECT count(*) FROM stock WHERE name = ?", "a;b").Scan(&n)
 	}))
 	require.Equal(t, s.r.HighWaterMark, at.Mark)

@@ -72,7 +72,7 @@ func Example() {
 	defer view.Close()
 	go view.Run(ctx) // until Close
 
-	runner, err := txcontext.NewRunner(client, view, txcontext.Options{LazySnapshot: true})
+	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
 	exitOn(err)
 	defer runner.Close()
 

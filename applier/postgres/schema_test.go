@@ -508,7 +508,7 @@ func TestALazySnapshotThatWaitsForARewriteFails(t *testing.T) {
 		b.reset("")
 		sum := func() (sum int64, _ error) {
 			accept := func(txcontext.State) error { return nil }
-			err := b.LazySnapshot(t.Context(), b.row.Ref, "key", accept, func(ctx context.Context, s *Snapshot) error {
+			err := b.LazySnapshot(t.Context(), b.row.Ref, lookup.Start{Key: "key", Accept: accept}, func(ctx context.Context, s *Snapshot) error {
 				_ = s.QueryRow(ctx, sumSpent).Scan(&sum)
 				return nil
 			})

@@ -72,15 +72,19 @@ its own SQL, and service.Changes or service.Updates. With handle, it is called t
 service.Handle with a caller. With expiring, the keys of these calls also expire.
 With serial, the decision does not call Prefetch.
 
-Three more ways are not services. They don't have the state warm, and don't take --log:
+Four more ways are not services. They don't have the state warm, and don't take --log:
 
-  contexts  a transaction context with one query and LazySnapshot, and a handler with
-            three statements. EXECUTIONS is how often a context runs for each commit
+  values    a transaction context that reads a value, as in the tutorial of contexts.
+            EXECUTIONS is how often a context runs for each commit
+  contexts  a transaction context with one query, and a handler with three statements
   exec      like contexts; on PostgreSQL, with Exec instead of Queue
   locking   no log and no instances: an SQL transaction that decides after SELECT FOR
             UPDATE, in two round trips on PostgreSQL, and five on MySQL and MariaDB
 
-Several ways, with commas, take turns in one run.
+Several ways, with commas, take turns in one run. Only values, contexts and exec take
+--partitions and --overload. With the latter, each run is followed by one whose transfers
+begin at a multiple of its rate, and have a deadline of 250 ms. OVERLOADED is the share
+of the rate that they keep.
 
 With --log-in-db, the temporary log is in a scratch schema of the same database, and each
 instance runs a server. The flag says how the instances talk. Several values take turns:
@@ -98,7 +102,7 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
   waltz bench service --db postgres://app@localhost/app --cases hot --instances 2 --output json
   waltz bench service --db postgres://app@localhost:5432/app --log-in-db forward,relay --way handle --delay 1ms --states young:2,young:4 --costs
   waltz bench service --db postgres://app@localhost:5432/app --storages 3 --delay 1ms --states young:2,restarted:1,restarted:2,outgrown:2
-  waltz bench service --db mysql://app@localhost:3306/app --way contexts,locking --delay 1ms --states young:1,young:2
+  waltz bench service --db mysql://app@localhost:3306/app --way values,contexts --delay 1ms --states young:1,young:2
   waltz bench service --db mysql://app@localhost:3306/app --states deploy:2 --rate 500 --duration 15s`,
 		Args: cobra.NoArgs,
 	})
@@ -110,7 +114,7 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 	f.BoolVar(&flags.options.Costs, "costs", false, "also report the CPU time, WAL and stored bytes of each transfer in PostgreSQL")
 	f.StringVar(&flags.options.Dir, "dir", os.TempDir(), "folder for the temporary log")
 	f.StringSliceVar(&flags.options.Cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
-	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the program is written: tables, changes, updates, serial, handle, expiring, contexts, exec or locking, or several with commas")
+	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the program is written: tables, changes, updates, serial, handle, expiring, values, contexts, exec or locking, or several with commas")
 	f.IntVar(&flags.instances, "instances", 1, "number of instances of the service, all in this process")
 	f.DurationVar(&flags.options.Duration, "duration", 3*time.Second, "duration of one run, after a warm-up of a quarter of it (deploy: of all of it)")
 	f.IntVar(&flags.options.Rounds, "rounds", 3, "number of runs of each kind")
@@ -121,6 +125,8 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 	f.IntVar(&flags.options.Storages, "storages", 0, "run the temporary log as a server and this many storage nodes")
 	f.DurationVar(&flags.options.Delay, "delay", 0, "add this time to each round trip to the database, to the temporary log, to its storage nodes and between instances")
 	f.IntVar(&flags.options.Rate, "rate", 0, "begin this many transfers a second, whether or not earlier ones are answered (default: as many as the callers can)")
+	f.IntVar(&flags.options.Partitions, "partitions", 1, "number of partitions of the temporary log; a payee is in its payer's partition")
+	f.IntVar(&flags.options.Overload, "overload", 0, "after each run, begin transfers at this many times its rate")
 	return cmd
 }
 
@@ -148,6 +154,7 @@ type serviceCase struct {
 
 	Way        transferbench.Way `json:"way"`
 	Executions float64           `json:"executions_per_commit,omitempty"`
+	Overloaded float64           `json:"overloaded,omitempty"`
 }
 
 // benchInstancesMax keeps the connections of all instances within what PostgreSQL allows by default.
@@ -155,6 +162,9 @@ const benchInstancesMax = 4
 
 // benchStoragesMax limits the processes of a temporary log.
 const benchStoragesMax = 5
+
+// benchPartitionsMax leaves each partition several of the 100 accounts of the case crowded.
+const benchPartitionsMax = 16
 
 func (flags *benchServiceFlags) check(cmd *invocation) error {
 	o := flags.options
@@ -173,6 +183,10 @@ func (flags *benchServiceFlags) check(cmd *invocation) error {
 		return usagef("--keys %d: want 1 or more", o.Keys)
 	case o.Rate < 0:
 		return usagef("--rate %d: want 0 or more", o.Rate)
+	case o.Partitions < 1 || o.Partitions > benchPartitionsMax:
+		return usagef("--partitions %d: want 1 to %d", o.Partitions, benchPartitionsMax)
+	case o.Overload < 0:
+		return usagef("--overload %d: want 0 or more", o.Overload)
 	case o.Storages < 0 || o.Storages > benchStoragesMax:
 		return usagef("--storages %d: want 0 to %d", o.Storages, benchStoragesMax)
 	case o.Delay < 0 || o.Delay > 100*time.Millisecond:
@@ -198,9 +212,11 @@ func (flags *benchServiceFlags) parseWays(cmd *invocation, states map[transferbe
 		way := transferbench.Way(name)
 		switch {
 		case !way.Valid():
-			return nil, usagef("--way %q: want tables, changes, updates, serial, handle or expiring for a service, or contexts, exec or locking", name)
+			return nil, usagef("--way %q: want tables, changes, updates, serial, handle or expiring for a service, or values, contexts, exec or locking", name)
 		case !way.IsService() && states[transferbench.Warm] != nil:
-			return nil, usagef("--way %s keeps no keys in memory, so it has no state warm: use --states restarted", way)
+			return nil, usagef("--way %s has no state warm: use --states young or restarted", way)
+		case way.IsService() && (flags.options.Partitions > 1 || flags.options.Overload > 0):
+			return nil, usagef("--way %s is a service: remove --partitions and --overload", way)
 		case !way.IsService() && cmd.log != "":
 			return nil, usagef("--way %s can't use an existing log: remove --log", way)
 		case !slices.Contains(ways, way):
@@ -291,31 +307,35 @@ func (flags *benchServiceFlags) print(cmd *invocation, result transferbench.Resu
 			SQLP50: bench.Millis(r.SQL.P50), SQLP99: bench.Millis(r.SQL.P99),
 			Start: bench.Millis(r.Service.Start), Heap: r.Service.Heap, DeployP99: bench.Millis(r.Service.DeployP99),
 			LogInDB: r.Link, Costs: r.Service.Costs, SQLCosts: r.SQL.Costs,
-			Way: r.Way, Executions: r.Service.Executions,
+			Way: r.Way, Executions: r.Service.Executions, Overloaded: r.Service.Overloaded,
 		})
 	}
 	if cmd.wantsJSON() {
 		return printObject(cmd, map[string]any{"way": flags.way, "instances": flags.instances, "round_trip_ms": bench.Millis(result.RoundTrip), "cases": rows})
 	}
 	w := newTable(cmd.stdout)
-	fmt.Fprintln(w, "CASE\tTX_PER_SEC\tSQL_TX_PER_SEC\tRATIO\tMEAN_MS\tP99_MS\tSQL_P99_MS\tSTATE\tP50_MS\tSQL_P50_MS\tSTART_MS\tHEAP_MIB\tDEPLOY_P99_MS\tLOG_IN_DB\tWAY\tEXECUTIONS")
+	fmt.Fprintln(w, "CASE\tTX_PER_SEC\tSQL_TX_PER_SEC\tRATIO\tMEAN_MS\tP99_MS\tSQL_P99_MS\tSTATE\tP50_MS\tSQL_P50_MS\tSTART_MS\tHEAP_MIB\tDEPLOY_P99_MS\tLOG_IN_DB\tWAY\tEXECUTIONS\tOVERLOADED")
 	for _, r := range rows {
 		deploy := "-"
 		if r.State == transferbench.Deploy {
 			deploy = fmt.Sprintf("%.1f", r.DeployP99)
 		}
-		executions := "-"
-		if r.Executions > 0 {
-			executions = fmt.Sprintf("%.2f", r.Executions)
-		}
 		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%.2f\t%.1f\t%.1f\t%.1f\t", r.Case, r.PerSec, r.SQLPerSec, r.Ratio, r.Mean, r.P99, r.SQLP99)
 		fmt.Fprintf(w, "%s:%d\t%.1f\t%.1f\t%.0f\t%.1f\t%s\t%s\t", r.State, r.Instances, r.P50, r.SQLP50, r.Start, float64(r.Heap)/(1<<20), deploy, cmp.Or(r.LogInDB, "-"))
-		fmt.Fprintf(w, "%s\t%s\n", r.Way, executions)
+		fmt.Fprintf(w, "%s\t%s\t%s\n", r.Way, measured(r.Executions), measured(r.Overloaded))
 	}
 	if flags.options.Costs {
 		printServiceCosts(w, rows)
 	}
 	return w.Flush()
+}
+
+// measured formats a figure that only some rows have.
+func measured(figure float64) string {
+	if figure == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.2f", figure)
 }
 
 func printServiceCosts(w io.Writer, rows []serviceCase) {

@@ -1,44 +1,22 @@
 package main
 
-import (
-	"strconv"
-
-	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/waltz"
-)
+import "github.com/waltz-log/waltz/applier"
 
 // oldHandlers are for the kinds that only earlier releases have written. A rebuild meets those again.
 var oldHandlers []Handler
 
-// handlers returns handlers that apply transactions one by one.
 func handlers() []Handler {
 	return append([]Handler{
-		applier.On(received, applyReceived),
-		applier.On(ordered, applyOrdered),
+		quantities.On(received, addDelivery),
+		quantities.On(ordered, takeOrder),
+		applier.On(ordered, recordOrder),
 	}, oldHandlers...)
 }
 
-// batchHandlers returns handlers that apply many orders with one call.
-func batchHandlers() []Handler {
-	return append([]Handler{
-		applier.On(received, applyReceived),
-		applier.OnBatch(ordered, applyOrders),
-	}, oldHandlers...)
+func addDelivery(c *applier.Changes[int64, int64], d Delivery) {
+	c.Update(d.Item, func(old int64) int64 { return old + d.Quantity })
 }
 
-// quarantineHandlers returns handlers that also name the items that a transaction
-// changes. The policy QuarantineKey needs the names.
-func quarantineHandlers() []Handler {
-	return append([]Handler{
-		applier.Keyed(applier.On(received, applyReceived), deliveredItem),
-		applier.Keyed(applier.OnBatch(ordered, applyOrders), soldItem),
-	}, oldHandlers...)
-}
-
-func deliveredItem(r waltz.Record[Delivery]) []string {
-	return []string{strconv.FormatInt(r.Value.Item, 10)}
-}
-
-func soldItem(r waltz.Record[Order]) []string {
-	return []string{strconv.FormatInt(r.Value.Item, 10)}
+func takeOrder(c *applier.Changes[int64, int64], o Order) {
+	c.Update(o.Item, func(old int64) int64 { return old - o.Quantity })
 }

@@ -77,7 +77,7 @@ func (a *api) item(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	p := a.stock.partitionOf(item)
+	p := quantities.Partition(a.stock.log, item)
 	if text := r.URL.Query().Get("at_least"); text != "" {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
@@ -91,8 +91,8 @@ func (a *api) item(w http.ResponseWriter, r *http.Request) {
 	}
 
 	var quantity int64
-	err = a.view.Snapshot(r.Context(), p, "", func(ctx context.Context, view Snapshot, _ txcontext.State) (err error) {
-		quantity, err = quantityOf(ctx, view, item)
+	err = a.view.Snapshot(r.Context(), p, "", func(ctx context.Context, _ Snapshot, _ txcontext.State) (err error) {
+		quantity, err = quantities.Get(ctx, item)
 		return err
 	})
 	a.answers.Write(w, map[string]int64{"item": item, "quantity": quantity}, err)

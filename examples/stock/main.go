@@ -74,14 +74,14 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 	}
 	defer func() { err = errors.Join(err, view.Close()) }()
 	metrics := newMetrics(view)
-	runner, err := txcontext.NewRunner(client, view, txcontext.Options{LazySnapshot: true, Hooks: metrics.hooks()})
+	runner, err := txcontext.NewRunner(client, view, txcontext.Options{Hooks: metrics.hooks()})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, runner.Close()) }()
 
 	ready := &serve.Readiness{Log: client, View: view}
-	mux := routes(&Stock{runner, client.PartitionFor}, view)
+	mux := routes(&Stock{runner, client}, view)
 	mux.Handle("GET /readyz", ready)
 	mux.Handle("GET /metrics", metrics)
 	return serve.Run(ctx, serve.Options{

@@ -14,7 +14,8 @@ var (
 
 func init() {
 	oldHandlers = []Handler{
-		applier.Keyed(applier.On(receivedByNumber, applyReceived), deliveredItem),
-		applier.Keyed(applier.On(orderedByNumber, applyOrdered), soldItem),
+		quantities.On(receivedByNumber, addDelivery),
+		quantities.On(orderedByNumber, takeOrder),
+		applier.On(orderedByNumber, recordOrder),
 	}
 }

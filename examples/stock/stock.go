@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"strconv"
 
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -29,33 +28,23 @@ var (
 	ordered  = waltz.NewKind[Order]("stock.ordered")
 )
 
-// itemLock guards the quantity of one item.
-const itemLock waltz.LockName = "item"
-
 // ErrSoldOut is the reason why an order is declined.
 var ErrSoldOut = errors.New("not enough in stock")
 
 // Stock is the service, without HTTP.
 type Stock struct {
-	runner       *txcontext.Runner[Snapshot]
-	partitionFor func(key string) waltz.Partition
-}
-
-// partitionOf returns the partition of an item. All transactions about the item go
-// there, because a lock works only inside one partition.
-func (s *Stock) partitionOf(item int64) waltz.Partition {
-	return s.partitionFor("item:" + strconv.FormatInt(item, 10))
+	runner *txcontext.Runner[Snapshot]
+	log    *waltz.Client
 }
 
 // Receive adds goods. It does not look at the quantity, so two deliveries never conflict
 // with each other.
 func (s *Stock) Receive(ctx context.Context, key string, d Delivery, opts ...txcontext.Option) (txcontext.Result, error) {
 	return s.runner.Run(ctx, txcontext.Work[Snapshot]{
-		Partition: s.partitionOf(d.Item),
+		Partition: quantities.Partition(s.log, d.Item),
 		Key:       key,
 		Request:   d,
 		Execute: func(_ context.Context, _ Snapshot, b *txcontext.Builder) error {
-			b.Append(itemLock.ID(uint64(d.Item)))
 			return received.Put(b, d)
 		},
 	}, opts...)
@@ -64,18 +53,17 @@ func (s *Stock) Receive(ctx context.Context, key string, d Delivery, opts ...txc
 // Order sells goods if there are enough of them.
 func (s *Stock) Order(ctx context.Context, key string, o Order, opts ...txcontext.Option) (txcontext.Result, error) {
 	return s.runner.Run(ctx, txcontext.Work[Snapshot]{
-		Partition: s.partitionOf(o.Item),
+		Partition: quantities.Partition(s.log, o.Item),
 		Key:       key,
 		Request:   o,
-		Execute: func(ctx context.Context, view Snapshot, b *txcontext.Builder) error {
-			quantity, err := quantityOf(ctx, view, o.Item)
+		Execute: func(ctx context.Context, _ Snapshot, b *txcontext.Builder) error {
+			quantity, err := quantities.Get(ctx, o.Item)
 			if err != nil {
 				return err
 			}
 			if quantity < o.Quantity {
 				return txcontext.Decline(ErrSoldOut)
 			}
-			b.Write(itemLock.ID(uint64(o.Item)))
 			return ordered.Put(b, o)
 		},
 	}, opts...)

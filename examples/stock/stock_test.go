@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,9 +20,8 @@ import (
 // instance is the service as it runs in one process.
 type instance struct {
 	*Stock
-	client *waltz.Client
-	view   *View
-	ended  chan error // gets the error that view.Run returns
+	view  *View
+	ended chan error // gets the error that view.Run returns
 }
 
 // start runs an instance on a log and a database until the test ends.
@@ -39,15 +39,15 @@ func start(t *testing.T, log *waltztest.Log, address string, o applier.Options, 
 	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, runner.Close()) })
-	i := &instance{&Stock{runner, client.PartitionFor}, client, view, make(chan error, 1)}
+	i := &instance{&Stock{runner, client}, view, make(chan error, 1)}
 	go func() { i.ended <- view.Run(context.Background()) }()
 	return i
 }
 
 func (i *instance) quantity(t *testing.T, item int64) (quantity int64) {
 	t.Helper()
-	err := i.view.Snapshot(t.Context(), i.partitionOf(item), "", func(ctx context.Context, s Snapshot, _ txcontext.State) (err error) {
-		quantity, err = quantityOf(ctx, s, item)
+	err := i.view.Snapshot(t.Context(), quantities.Partition(i.log, item), "", func(ctx context.Context, _ Snapshot, _ txcontext.State) (err error) {
+		quantity, err = quantities.Get(ctx, item)
 		return err
 	})
 	require.NoError(t, err)
@@ -55,18 +55,14 @@ func (i *instance) quantity(t *testing.T, item int64) (quantity int64) {
 }
 
 func TestOrder(t *testing.T) {
-	for name, handlers := range map[string][]Handler{"records": handlers(), "batches": batchHandlers()} {
-		t.Run(name, func(t *testing.T) {
-			s := start(t, waltztest.New(t, 1), newDatabase(t), applier.Options{}, handlers...)
-			_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
-			require.NoError(t, err)
-			_, err = s.Order(t.Context(), "", Order{17, 3, "c17"}, txcontext.WaitApplied())
-			require.NoError(t, err)
-			require.Equal(t, int64(7), s.quantity(t, 17))
-			_, err = s.Order(t.Context(), "", Order{17, 8, "c18"})
-			require.ErrorIs(t, err, ErrSoldOut)
-		})
-	}
+	s := start(t, waltztest.New(t, 1), newDatabase(t), applier.Options{}, handlers()...)
+	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
+	require.NoError(t, err)
+	_, err = s.Order(t.Context(), "", Order{17, 3, "c17"}, txcontext.WaitApplied())
+	require.NoError(t, err)
+	require.Equal(t, int64(7), s.quantity(t, 17))
+	_, err = s.Order(t.Context(), "", Order{17, 8, "c18"})
+	require.ErrorIs(t, err, ErrSoldOut)
 }
 
 // Two instances sell the last piece to twenty customers. Only one customer gets it.
@@ -141,7 +137,7 @@ func TestUnknown(t *testing.T) {
 	_, err := s.Receive(hurry, "", Delivery{Item: 17, Quantity: 10})
 	var unknown *waltz.UnknownError
 	require.ErrorAs(t, err, &unknown)
-	id, err := s.client.Resolve(t.Context(), unknown)
+	id, err := s.log.Resolve(t.Context(), unknown)
 	require.NoError(t, err)
 	require.Equal(t, id, log.All(0)[0].ID)
 }
@@ -182,6 +178,18 @@ func TestStop(t *testing.T) {
 	var stopped *applier.TransactionError
 	require.ErrorAs(t, <-s.ended, &stopped)
 	require.Equal(t, id, stopped.ID)
+}
+
+// quarantineHandlers returns handlers that also name the items that a transaction changes. The policy
+// QuarantineKey needs the names.
+func quarantineHandlers() []Handler {
+	delivered := func(r waltz.Record[Delivery]) []string { return []string{strconv.FormatInt(r.Value.Item, 10)} }
+	sold := func(r waltz.Record[Order]) []string { return []string{strconv.FormatInt(r.Value.Item, 10)} }
+	return []Handler{
+		applier.Keyed(quantities.On(received, addDelivery), delivered),
+		applier.Keyed(quantities.On(ordered, takeOrder), sold),
+		applier.Keyed(applier.On(ordered, recordOrder), sold),
+	}
 }
 
 // While a transaction is missing in the view, no order is accepted. Otherwise ten pieces

@@ -5,9 +5,6 @@ package main
 import (
 	"context"
 	"embed"
-	"errors"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/migrations"
@@ -34,31 +31,11 @@ var (
 	verifyView = postgres.Verify
 )
 
-// quantityOf returns the quantity of an item in the view.
-func quantityOf(ctx context.Context, view Snapshot, item int64) (quantity int64, err error) {
-	err = view.QueryRow(ctx, `SELECT quantity FROM items WHERE item = $1`, item).Scan(&quantity)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return 0, nil
-	}
-	return quantity, err
-}
+// quantities has the column quantity of the table items, by its primary key.
+var quantities = postgres.NewValue[int64, int64]("items", "quantity").LockedBy("item")
 
-const (
-	addToItem    = `INSERT INTO items (item, quantity) VALUES ($1, $2) ON CONFLICT (item) DO UPDATE SET quantity = items.quantity + excluded.quantity`
-	takeFromItem = `UPDATE items SET quantity = quantity - $1 WHERE item = $2`
-	insertOrder  = `INSERT INTO orders (partition_no, id, item, quantity, customer) VALUES ($1, $2, $3, $4, $5)`
-)
+const insertOrder = `INSERT INTO orders (partition_no, id, item, quantity, customer) VALUES ($1, $2, $3, $4, $5)`
 
-// Queue does not wait for the database's answer. If the statement fails, a later call
-// returns the error, or the applier gets it after the handler has returned. In both
-// cases nothing is committed.
-func applyReceived(ctx context.Context, tx *postgres.Tx, r waltz.Record[Delivery]) error {
-	return tx.Queue(ctx, addToItem, r.Value.Item, r.Value.Quantity)
-}
-
-func applyOrdered(ctx context.Context, tx *postgres.Tx, r waltz.Record[Order]) error {
-	if err := tx.Queue(ctx, takeFromItem, r.Value.Quantity, r.Value.Item); err != nil {
-		return err
-	}
+func recordOrder(ctx context.Context, tx *postgres.Tx, r waltz.Record[Order]) error {
 	return tx.Queue(ctx, insertOrder, int32(r.Partition), int64(r.ID), r.Value.Item, r.Value.Quantity, r.Value.Customer)
 }

@@ -4,9 +4,7 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"embed"
-	"errors"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/migrations"
@@ -33,30 +31,12 @@ var (
 	verifyView = sqlite.Verify
 )
 
-// quantityOf returns the quantity of an item in the view.
-func quantityOf(ctx context.Context, view Snapshot, item int64) (quantity int64, err error) {
-	err = view.QueryRowContext(ctx, `SELECT quantity FROM items WHERE item = ?`, item).Scan(&quantity)
-	if errors.Is(err, sql.ErrNoRows) {
-		return 0, nil
-	}
-	return quantity, err
-}
+// quantities has the column quantity of the table items, by its primary key.
+var quantities = sqlite.NewValue[int64, int64]("items", "quantity").LockedBy("item")
 
-const (
-	addToItem    = `INSERT INTO items (item, quantity) VALUES (?, ?) ON CONFLICT (item) DO UPDATE SET quantity = quantity + excluded.quantity`
-	takeFromItem = `UPDATE items SET quantity = quantity - ? WHERE item = ?`
-	insertOrder  = `INSERT INTO orders (partition_no, id, item, quantity, customer) VALUES (?, ?, ?, ?, ?)`
-)
+const insertOrder = `INSERT INTO orders (partition_no, id, item, quantity, customer) VALUES (?, ?, ?, ?, ?)`
 
-func applyReceived(ctx context.Context, tx sqlite.Tx, r waltz.Record[Delivery]) error {
-	_, err := tx.ExecContext(ctx, addToItem, r.Value.Item, r.Value.Quantity)
-	return err
-}
-
-func applyOrdered(ctx context.Context, tx sqlite.Tx, r waltz.Record[Order]) error {
-	if _, err := tx.ExecContext(ctx, takeFromItem, r.Value.Quantity, r.Value.Item); err != nil {
-		return err
-	}
+func recordOrder(ctx context.Context, tx sqlite.Tx, r waltz.Record[Order]) error {
 	_, err := tx.ExecContext(ctx, insertOrder, int64(r.Partition), int64(r.ID), r.Value.Item, r.Value.Quantity, r.Value.Customer)
 	return err
 }

@@ -7,16 +7,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/waltz"
-	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
+type countingLog struct{ appended waltz.ID }
+
+func (l *countingLog) Append(context.Context, waltz.Partition, waltz.Transaction) (waltz.ID, error) {
+	l.appended++
+	return l.appended - 1, nil
+}
+
 func TestAColdDecisionLoadsOutsideOfRounds(t *testing.T) {
-	log := waltztest.New(t, 1)
-	p := New(log.Client(), 0, func(context.Context, waltz.Partition, waltz.ID) error { return nil })
+	log := &countingLog{}
+	p := New(log, 0)
 	hot := Row{Lock: waltz.LockName("wallets").Text("hot")}
 	p.rounds.contended[hot.lineID()] = &contendedRow{lock: hot.Lock}
 	p.rounds.open = &round{members: 1}
-	cold := p.Ticket()
+	cold := p.Ticket(func(context.Context, waltz.Partition, waltz.ID) error { return nil })
 	defer cold.End()
 	cold.ExpectLoads()
 	execute := func(inRound bool) error {
@@ -28,7 +34,7 @@ func TestAColdDecisionLoadsOutsideOfRounds(t *testing.T) {
 		return err
 	}
 	require.ErrorIs(t, execute(false), ErrWait)
-	require.Empty(t, log.All(0))
+	require.Zero(t, log.appended)
 	require.NoError(t, cold.Wait(t.Context()))
 	require.NoError(t, execute(true))
 	require.Equal(t, 2, cold.step, "both count toward the bound of executions")

@@ -209,7 +209,7 @@ func (p withContexts[Tx, S]) start(s *shop, b build, inMemory bool) seller {
 func newSeller[S any](s *shop, b build, view txcontext.View[S], spent func(context.Context, S, int64) (int64, error),
 	closeView func() error, background ...func(context.Context) error,
 ) seller {
-	runner, err := txcontext.NewRunner(s.client, view, txcontext.Options{AttemptsMax: -1, LazySnapshot: s.coin()})
+	runner, err := txcontext.NewRunner(s.client, view, txcontext.Options{AttemptsMax: -1})
 	require.NoError(s.t, err)
 	kind := waltz.NewKind[order]("bought")
 	if b.usesNewName {

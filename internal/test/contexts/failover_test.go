@@ -69,7 +69,7 @@ func (p withContexts[Tx, S]) failOver(t *testing.T, pair *dbtest.Pair, openDB fu
 	var view *applier.Applier[Tx, S]
 	for range 2 {
 		view = p.openCounters(t, client, address)
-		runner, err := txcontext.NewRunner(client, view, txcontext.Options{LazySnapshot: true})
+		runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
 		require.NoError(t, err)
 		for counter := range int64(6) {
 			caller := len(callers)

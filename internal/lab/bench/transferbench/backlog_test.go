@@ -67,7 +67,7 @@ func reportRates(b *testing.B, perSec, sqlPerSec float64) {
 //	go test ./internal/lab/bench/transferbench -run '^$' -bench Backlog -benchtime 1x
 func BenchmarkBacklog(b *testing.B) {
 	s := benchSession(b)
-	ways := []Way{Contexts}
+	ways := []Way{Values, Contexts}
 	if postgres.IsURL(s.Database) {
 		ways = append(ways, Exec)
 	}

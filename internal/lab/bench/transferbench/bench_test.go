@@ -55,7 +55,7 @@ func TestContextsAndLockingAreExact(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, s *session) {
 		s.Cases = []string{"crowded"}
 		s.States = map[State][]int{Restarted: {2}}
-		s.Ways = []Way{Contexts, Exec, Locking}
+		s.Ways = []Way{Values, Contexts, Exec, Locking}
 
 		r, err := Run(t.Context(), s.Options)
 
@@ -65,6 +65,20 @@ func TestContextsAndLockingAreExact(t *testing.T) {
 			require.Positive(t, row.Service.PerSec, row.Way)
 			require.Equal(t, row.Way != Locking, row.Service.Executions >= 1, row.Way)
 		}
+	})
+}
+
+func TestOverloadInSeveralPartitionsIsExact(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, s *session) {
+		s.Cases = []string{"crowded"}
+		s.States = map[State][]int{Young: {2}}
+		s.Ways = []Way{Values}
+		s.Partitions, s.Overload = 4, 2
+
+		r, err := Run(t.Context(), s.Options)
+
+		require.NoError(t, err)
+		require.Len(t, r.Rows, 1)
 	})
 }
 

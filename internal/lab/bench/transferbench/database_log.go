@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -45,7 +46,7 @@ func (s *session) withDatabaseLog(ctx context.Context, do func(address string, s
 		pgaddress.RemoveLogParameters(query) // they would belong to the user's own log
 		query.Set("log-schema", strings.Trim(query.Get("search_path"), `"`))
 		query.Del("search_path")
-		query.Set("partitions", "1")
+		query.Set("partitions", strconv.Itoa(s.partitions()))
 		u.RawQuery = query.Encode()
 		return do(u.String())
 	})

@@ -82,7 +82,7 @@ func (s *session) withLog(ctx context.Context, do func(address string, schemes .
 		if s.Storages > 0 || s.Delay > 0 {
 			return s.withCluster(ctx, dir, use)
 		}
-		log, err := embedded.Open(ctx, embedded.Options{Dir: dir, Partitions: 1})
+		log, err := embedded.Open(ctx, embedded.Options{Dir: dir, Partitions: s.partitions()})
 		if err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ func (o Options) withCluster(ctx context.Context, dir string, use func(dialer) e
 		layout = localcluster.OneServer
 	}
 	c, err := localcluster.New(localcluster.Options{
-		Dir: dir, Waltz: o.Waltz, Layout: layout, Storages: o.Storages, Partitions: 1, Links: o.Delay > 0, Temporary: true,
+		Dir: dir, Waltz: o.Waltz, Layout: layout, Storages: o.Storages, Partitions: o.partitions(), Links: o.Delay > 0, Temporary: true,
 	})
 	if err != nil {
 		return err

@@ -19,8 +19,8 @@ func (v withoutDryRuns[S]) Guard() decision.Guard { return admitsAll{v.guard} }
 
 type admitsAll struct{ decision.Guard }
 
-func (g admitsAll) Begin(ctx context.Context, p waltz.Partition) (context.Context, decision.Execution) {
-	ctx, execution := g.Guard.Begin(ctx, p)
+func (g admitsAll) Begin(ctx context.Context, s decision.Start) (context.Context, decision.Execution) {
+	ctx, execution := g.Guard.Begin(ctx, s)
 	return ctx, admitted{execution}
 }
 

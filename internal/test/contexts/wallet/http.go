@@ -20,7 +20,7 @@ import (
 func serveWallets[Tx, T, S any](ctx context.Context, address string, client *waltz.Client, tables *applier.Applier[Tx, T],
 	view txcontext.View[S], balanceOf func(context.Context, S, int64) (int64, error), background ...func(context.Context) error,
 ) error {
-	runner, err := txcontext.NewRunner(client, view, txcontext.Options{LazySnapshot: true})
+	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
 	if err != nil {
 		return err
 	}

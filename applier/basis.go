@@ -85,7 +85,8 @@ func (e *execution) inMemory(ctx context.Context, o opening, key string, read re
 		return false, nil
 	}
 
-	return a.memory.Snapshot(ctx, e.Partition, key, before.HighWaterMark, func(from values.Source, at txcontext.State) error {
+	tables := txcontext.State{Mark: before.HighWaterMark, Epoch: before.Epoch}
+	return a.memory.Snapshot(ctx, e.Partition, key, tables, func(from values.Source, at txcontext.State) error {
 		var permit timely.Permit
 		defer permit.Release()
 		l := &lazySnapshot{opening: o, before: before}

@@ -81,25 +81,42 @@ func TestCallersAtAHotLockHoldUpNobodyElse(t *testing.T) {
 	})
 }
 
-func TestAnOverloadedLockStillCommits(t *testing.T) {
-	inCrowd(t, txcontext.Options{}, func(t *testing.T, c *crowd) {
-		var late atomic.Int64 // commits after the first deadline
-		for i := range 3000 {
-			time.Sleep(time.Millisecond)
-			c.callers.Go(func() {
-				ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-				defer cancel()
-				err := c.write(ctx, 1)
-				if err == nil && i >= 1000 {
-					late.Add(1)
-				} else if err != nil {
-					assert.ErrorAs(t, err, new(*txcontext.ExpiredError))
-				}
+// offer begins runs with a deadline at a rate, for two seconds. It returns the commits of the second one.
+func (c *crowd) offer(t *testing.T, perSec int, accountOf func(run int) uint64) int {
+	var commits atomic.Int64
+	began := time.Now()
+	for run := range 2 * perSec {
+		time.Sleep(time.Second / time.Duration(perSec))
+		c.callers.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+			defer cancel()
+			err := c.write(ctx, accountOf(run))
+			if err != nil && txcontext.OutcomeOf(err) != txcontext.Unknown {
+				assert.ErrorAs(t, err, new(*txcontext.ExpiredError))
+			}
+			if err == nil && time.Since(began).Truncate(time.Second) == time.Second {
+				commits.Add(1)
+			}
+		})
+	}
+	c.callers.Wait()
+	return int(commits.Load())
+}
+
+func TestOverloadKeepsTheCapacity(t *testing.T) {
+	for name, load := range map[string]struct {
+		capacity  int // a run takes 7 ms, and a turn at a lock 8
+		accountOf func(run int) uint64
+	}{
+		"many locks": {4 * 1000 / 7, func(run int) uint64 { return uint64(run) }},
+		"one lock":   {1000 / 8, func(int) uint64 { return 1 }},
+	} {
+		for _, times := range []int{2, 10} {
+			inCrowd(t, txcontext.Options{InFlightMax: 4}, func(t *testing.T, c *crowd) {
+				require.GreaterOrEqual(t, c.offer(t, times*load.capacity, load.accountOf), load.capacity*85/100, "%s, %d times the capacity", name, times)
 			})
 		}
-		c.callers.Wait()
-		require.Greater(t, late.Load(), int64(200), "a turn takes 8 ms, and callers came for 2 s")
-	})
+	}
 }
 
 func TestRunsWithSeveralHotLocksAllCommit(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -14,6 +15,12 @@ import (
 func (v *View[S]) Reaches(p waltz.Partition, id waltz.ID) bool {
 	part, err := v.partition(p)
 	return err == nil && parallel.Closed(part.begun) && !parallel.Closed(v.ended) && part.at() >= id
+}
+
+// HasEpoch reports whether the values of a partition that the view follows leave out all that the tables have
+// discarded up to an epoch.
+func (v *View[S]) HasEpoch(p waltz.Partition, epoch int64) bool {
+	return v.byNumber[p].knowsLetters(txcontext.State{Mark: waltz.None, Epoch: epoch})
 }
 
 // Knows reports whether a snapshot of a partition that the view follows would not have to ask the tables for an

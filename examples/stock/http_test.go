@@ -76,7 +76,7 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	log := waltztest.New(t, 1)
 	log.SuspendFeed()
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	a := &serve.Readiness{Log: s.client, View: s.view}
+	a := &serve.Readiness{Log: s.log, View: s.view}
 	var text string
 	ready := func() bool {
 		w := httptest.NewRecorder()
@@ -105,7 +105,7 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	require.NoError(t, err)
 	log.SuspendFeed()
 	s = start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	a = &serve.Readiness{Log: s.client, View: s.view}
+	a = &serve.Readiness{Log: s.log, View: s.view}
 	require.Eventually(t, func() bool { return s.view.Status()[0].State == applier.StateApplying }, 10*time.Second, time.Millisecond)
 	require.False(t, ready())
 	log.ResumeFeed()

@@ -45,6 +45,10 @@ type Request struct {
 
 // Of returns the fingerprint of a Go value, whose JSON is body.
 func Of(body []byte, value any) *Request {
+	if isFlat(value) {
+		return Type{}.Of(body, value)
+	}
+
 	s, tree := strip(body, value)
 	for _, edit := range s.sparseEdits {
 		edit()

@@ -83,6 +83,24 @@ func TestSecretsAreSkippedAtAnyDepth(t *testing.T) {
 	}
 }
 
+func TestAFlatValueHasTheFingerprintOfAnyOther(t *testing.T) {
+	type order struct {
+		Quantity float64
+		Item     int64  `json:"item,string"`
+		Note     string `json:"a <note>"`
+	}
+	flat := order{1e21, 17, "<é\u2028>"}
+	body, err := json.Marshal(flat)
+	require.NoError(t, err)
+	stripped, _ := strip(body, flat)
+
+	require.True(t, isFlat(&flat))
+	require.Equal(t, stripped.Request, Of(body, flat))
+	for _, other := range []any{order{Item: 17}, card{"1234", "999"}, struct{ Token string }{"x"}, struct{ order }{flat}, nil} {
+		require.False(t, isFlat(other), other)
+	}
+}
+
 func TestSecretsInTheRoute(t *testing.T) {
 	type reset struct {
 		Token  string `json:"-" waltz:"secret"`

@@ -8,12 +8,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/waltz"
-	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
 func TestOnlyAStreakReservesNewRows(t *testing.T) {
-	p := New(waltztest.New(t, 1).Client(), 0, func(context.Context, waltz.Partition, waltz.ID) error { return nil })
+	log, err := waltz.Dial(t.Context(), "file://"+t.TempDir(), waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme}})
+	require.NoError(t, err)
+	defer log.Close()
+	p := New(log, 0)
 	var last uint64
 	newRow := func(table waltz.LockName) Row {
 		last++
@@ -29,7 +32,7 @@ func TestOnlyAStreakReservesNewRows(t *testing.T) {
 	}
 	rounds := func(table waltz.LockName, decisions int) (n int) {
 		for range decisions {
-			row, ticket := newRow(table), p.Ticket()
+			row, ticket := newRow(table), p.Ticket(func(context.Context, waltz.Partition, waltz.ID) error { return nil })
 			require.NoError(t, ticket.Begin(waltz.None))
 			if _, _, err := ticket.Read(row, false); errors.Is(err, ErrWait) {
 				n++

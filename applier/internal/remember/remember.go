@@ -106,14 +106,14 @@ func (k *keeper) runOnce(ctx context.Context) error {
 }
 
 // Snapshot implements [values.Memory].
-func (k *keeper) Snapshot(ctx context.Context, p waltz.Partition, key string, mark waltz.ID, read func(values.Source, txcontext.State) error) (bool, error) {
+func (k *keeper) Snapshot(ctx context.Context, p waltz.Partition, key string, tables txcontext.State, read func(values.Source, txcontext.State) error) (bool, error) {
 	v := k.view.Load()
 	if v == nil {
 		parallel.Wake(k.wanted)
 		return false, nil
 	}
 	// Without values, the memory is only worth it if it need not ask the tables.
-	if !v.Reaches(p, mark) || len(k.entities) == 0 && !v.Knows(p, key) {
+	if !v.Reaches(p, tables.Mark) || !v.HasEpoch(p, tables.Epoch) || len(k.entities) == 0 && !v.Knows(p, key) {
 		return false, nil
 	}
 

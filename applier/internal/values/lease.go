@@ -113,7 +113,8 @@ func (l *Lease) Keep(ctx context.Context, forget func()) {
 
 	for pauses := (retry.Backoff{Min: renewMin, Max: renewMax}); ctx.Err() == nil; _ = pauses.Wait(ctx) {
 		next, err := l.renew(ctx)
-		if err != nil { // the applier reports trouble of the database
+		if err != nil {
+			l.set.Logger.Debug("the lease of the values was not renewed", "error", err) // the applier reports trouble of the database
 			continue
 		}
 		if !l.InMemory() {

@@ -16,8 +16,8 @@ import (
 type Memory interface {
 	// Run follows the log until ctx ends.
 	Run(ctx context.Context)
-	// Snapshot calls read with a position that is not below a mark. If it can't do so now, it returns false instead.
-	Snapshot(ctx context.Context, p waltz.Partition, key string, mark waltz.ID, read func(Source, txcontext.State) error) (bool, error)
+	// Snapshot calls read with a position that is not behind a state of the tables. If it can't do so now, it returns false instead.
+	Snapshot(ctx context.Context, p waltz.Partition, key string, tables txcontext.State, read func(Source, txcontext.State) error) (bool, error)
 	// WaitFor waits until snapshots show a transaction, or there are none.
 	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
 	// Unchanged is like the method of memory.View.

@@ -65,7 +65,10 @@ type site struct {
 	system   string
 	db       string
 	client   *waltz.Client
+	log      *waltztest.Log
 	failures *failures // of a log in memory
+
+	handlers []applier.Handler[any] // beside those of all sites
 }
 
 // failures collects what a log of package waltztest reports.
@@ -92,7 +95,8 @@ func (f *failures) take() (text string) {
 func newSite(t *testing.T, system string, partitions int) *site {
 	s := &site{t: t, system: system, failures: &failures{TB: t}}
 	t.Cleanup(func() { assert.Empty(t, s.failures.take()) })
-	s.client = waltztest.New(s.failures, partitions).Client()
+	s.log = waltztest.New(s.failures, partitions)
+	s.client = s.log.Client()
 	switch system {
 	case "postgresql":
 		s.db = servers.PostgreSQL(t).NewDatabase(t)
@@ -157,6 +161,7 @@ type work struct {
 	key       string
 	request   any
 	execute   execute
+	hasty     bool // it does not wait for the tables
 }
 
 // instance is a running program.
@@ -164,6 +169,7 @@ type instance struct {
 	t       *testing.T
 	run     func(work) (txcontext.Result, error)
 	waitFor func(context.Context, waltz.Partition, waltz.ID) error
+	discard func(context.Context, waltz.Partition, waltz.ID, string) (bool, error)
 	stop    func()
 	ended   chan error
 }
@@ -215,14 +221,18 @@ func open[Tx, S any](s *site, o applier.Options,
 	}
 	o.Logger = slog.New(slog.DiscardHandler)
 	o.Internal.LettersEvery = 10 * time.Millisecond
-	view, err := openView(s.t.Context(), s.client, s.db, o, applier.On(charged, insert), applier.On(fined, insert), applier.On(noted, note))
+	handlers := []applier.Handler[Tx]{applier.On(charged, insert), applier.On(fined, insert), applier.On(noted, note)}
+	for _, h := range s.handlers {
+		handlers = append(handlers, applier.Handler[Tx](h))
+	}
+	view, err := openView(s.t.Context(), s.client, s.db, o, handlers...)
 	if err != nil {
 		return nil, err
 	}
 	runner, err := txcontext.NewRunner(s.client, view, txcontext.Options{})
 	require.NoError(s.t, err)
 
-	in := &instance{t: s.t, waitFor: view.WaitFor, ended: make(chan error, 1)}
+	in := &instance{t: s.t, waitFor: view.WaitFor, discard: view.Discard, ended: make(chan error, 1)}
 	in.stop = func() { assert.NoError(s.t, view.Close()) }
 	s.t.Cleanup(in.stop)
 	go func() { in.ended <- view.Run(context.Background()) }()
@@ -237,7 +247,11 @@ func open[Tx, S any](s *site, o applier.Options,
 				return n, err
 			}, b)
 		}
-		return runner.Run(ctx, txcontext.Work[S]{Partition: w.partition, Key: w.key, Request: w.request, Execute: execute}, txcontext.WaitApplied())
+		options := []txcontext.Option{txcontext.WaitApplied()}
+		if w.hasty {
+			options = nil
+		}
+		return runner.Run(ctx, txcontext.Work[S]{Partition: w.partition, Key: w.key, Request: w.request, Execute: execute}, options...)
 	}
 	return in, nil
 }

@@ -45,7 +45,11 @@ func (d Database[Tx, S]) FailedQueries(t *testing.T, own map[string]FailedQuery[
 	for name, q := range all {
 		for _, lazy := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/lazy=%v", name, lazy), func(t *testing.T) {
-				runner, err := txcontext.NewRunner(client, view, txcontext.Options{LazySnapshot: lazy})
+				var on txcontext.View[S] = early[Tx, S]{view}
+				if lazy {
+					on = view
+				}
+				runner, err := txcontext.NewRunner(client, on, txcontext.Options{})
 				require.NoError(t, err)
 				defer func() { require.NoError(t, runner.Close()) }()
 				run := func(decide func(*txcontext.Builder, error) error) error {

@@ -12,7 +12,8 @@
 // twenty kinds of DDL for each system, and the manual's recipes for changing a view. Its model judges what each
 // decision has read, whether it was committed or declined. No request may fail.
 //
-// A third one kills the database in a commit, and promotes a standby that lacks the last batches.
+// A third one changes the rows of contexts and of values in a migration. Then it kills the database in a commit, and
+// promotes a standby that lacks the last batches.
 //
 // A seed repeats the steps, but not the timing of the requests:
 //

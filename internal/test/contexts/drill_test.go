@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	seedFlag  = flag.Uint64("seed", 1, "seed of the steps; with an odd one, the service on MariaDB or MySQL decides in memory, and otherwise the other one")
+	seedFlag  = flag.Uint64("seed", 1, "seed of the steps; it also chooses which service uses values, queries or package memory")
 	stepsFlag = flag.Int("steps", testrun.Size(0, 100, 300), "least number of steps; each story is played at least once")
 	onlyFlag  = flag.String("only", "", "play only the stories whose names match this regular expression")
 
@@ -79,9 +79,10 @@ func TestTablesAgreeWithTheModelThroughDeploys(t *testing.T) {
 
 func newDrill(t *testing.T, seed uint64) *drill {
 	d := &drill{t: t, random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), voids: map[position]bool{}}
+	ways := [][2]string{{"memory", "queries"}, {"values", "memory"}, {"queries", "values"}}[seed%3]
 	services := []*service{
-		{name: "PostgreSQL", server: dbtest.PostgreSQL(t), memory: seed%2 == 0},
-		{name: "MySQL", server: dbtest.MariaDB(t), memory: seed%2 == 1},
+		{name: "PostgreSQL", server: dbtest.PostgreSQL(t), way: ways[0]},
+		{name: "MySQL", server: dbtest.MariaDB(t), way: ways[1]},
 	}
 	var err error
 	d.wallet, err = programs.Path("./internal/test/contexts/wallet") // it starts too often for the race detector

@@ -44,7 +44,7 @@ func (r release) with(kind string, l level) release {
 type service struct {
 	name   string
 	server *dbtest.Server
-	memory bool
+	way    string // on which it decides
 }
 
 // site is a service on one schema or database. A rebuild makes a new one.
@@ -98,7 +98,7 @@ func (d *drill) install(s *site, r release) {
 
 // flags returns the arguments with which the program is a release at a site.
 func (d *drill) flags(s *site, r release, more ...string) []string {
-	args := []string{"-log", d.log, "-db", s.db, fmt.Sprint("-memory=", s.memory), "-ignore", supportPrefix + "*", "-batch-bytes", fmt.Sprint(batchBytes)}
+	args := []string{"-log", d.log, "-db", s.db, "-way", s.way, "-ignore", supportPrefix + "*", "-batch-bytes", fmt.Sprint(batchBytes)}
 	for kind, l := range r {
 		for _, name := range map[level][]string{ignored: {"-ignore"}, plain: {"-kinds"}, withFee: {"-kinds", "-fees"}, late: {"-kinds", "-from-now-on"}}[l] {
 			args = append(args, name, kind)

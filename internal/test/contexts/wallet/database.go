@@ -23,6 +23,8 @@ type database[Tx, S any] struct {
 	verify  func(context.Context, *waltz.Client, string, applier.Options, verify.Options, ...applier.Handler[Tx]) (*verify.Result, error)
 	exec    func(ctx context.Context, tx Tx, statement string, args ...any) error
 	balance func(ctx context.Context, s S, wallet int64) (int64, error)
+
+	balances *applier.Value[Tx, int64, int64] // nil if the handlers change them with their own SQL
 }
 
 func onPostgreSQL() database[*postgres.Tx, *postgres.Snapshot] {

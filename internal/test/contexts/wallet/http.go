@@ -15,9 +15,13 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+func partitionOf(log *waltz.Client, wallet int64) waltz.Partition {
+	return waltz.Partition(wallet % int64(log.Partitions()))
+}
+
 // serveWallets answers POST /KIND, which appends an event unless it would overdraw the wallet. The kind "inquiry" is
 // always declined, so it tells the balance that decisions see, or that an earlier request with its key has committed.
-func serveWallets[Tx, T, S any](ctx context.Context, address string, client *waltz.Client, tables *applier.Applier[Tx, T],
+func serveWallets[Tx, T, S any](ctx context.Context, c config, client *waltz.Client, tables *applier.Applier[Tx, T],
 	view txcontext.View[S], balanceOf func(context.Context, S, int64) (int64, error), background ...func(context.Context) error,
 ) error {
 	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
@@ -42,7 +46,9 @@ func serveWallets[Tx, T, S any](ctx context.Context, address string, client *wal
 			if balance+e.change(kind) < 0 || kind == "inquiry" {
 				return txcontext.Decline(fmt.Errorf("the balance is %d", balance))
 			}
-			b.Write(lock)
+			if c.way != "values" {
+				b.Write(lock)
+			}
 		case !strings.HasPrefix(kind, "note"):
 			b.Append(lock)
 		}
@@ -66,7 +72,7 @@ func serveWallets[Tx, T, S any](ctx context.Context, address string, client *wal
 			run = careless.Run
 		}
 		result, err := run(r.Context(), txcontext.Work[S]{
-			Partition: waltz.Partition(e.Wallet % int64(client.Partitions())), Key: fmt.Sprint("request-", e.Request), Request: e,
+			Partition: partitionOf(client, e.Wallet), Key: fmt.Sprint("request-", e.Request), Request: e,
 			Execute: func(ctx context.Context, s S, b *txcontext.Builder) error { return decide(ctx, s, b, kind, e) },
 		})
 		if kind == "inquiry" && txcontext.OutcomeOf(err) == txcontext.Declined { // so that the caller can read the tables next
@@ -79,7 +85,7 @@ func serveWallets[Tx, T, S any](ctx context.Context, address string, client *wal
 
 	// A request outlasts the time that the operator needs to end a wait, so it need not fail.
 	return serve.Run(ctx, serve.Options{
-		Address: address, Handler: mux, Background: background, Shutdown: runner.Shutdown, Draining: ready.Drain, RequestMax: time.Minute,
+		Address: c.listen, Handler: mux, Background: background, Shutdown: runner.Shutdown, Draining: ready.Drain, RequestMax: time.Minute,
 		StopDelay: -1, // the drill removes an instance from its callers first
 	})
 }

@@ -22,7 +22,8 @@ import (
 type config struct {
 	release
 	log, db, listen, scratch string
-	memory, onlyMigrate      bool
+	way                      string
+	onlyMigrate              bool
 	batchBytes               int
 }
 
@@ -40,7 +41,7 @@ func main() {
 	flag.StringVar(&c.listen, "listen", "", "address for HTTP requests")
 	flag.StringVar(&c.scratch, "verify", "", "replay the log in this empty database, compare the tables, and exit")
 	flag.IntVar(&c.batchBytes, "batch-bytes", 0, "limit of a batch's data; 0 is the default")
-	flag.BoolVar(&c.memory, "memory", false, "decide on balances in memory")
+	flag.StringVar(&c.way, "way", "queries", "on what it decides: queries, values or memory")
 	flag.BoolVar(&c.onlyMigrate, "migrate", false, "create or update the tables, and exit")
 	flag.Parse()
 
@@ -78,6 +79,10 @@ func (d database[Tx, S]) run(ctx context.Context, c config) error {
 
 	options := applier.Options{Name: "wallet", Ignore: c.ignore, SeededTables: []string{"wallets"}, Migrate: applier.MigrateCheck}
 	options.BatchBytesMax = c.batchBytes
+	if c.way == "values" {
+		d.balances = applier.NewValue[Tx, int64, int64]("wallets", "balance").LockedBy(walletLock).PartitionBy(partitionOf)
+		d.balance = func(ctx context.Context, _ S, wallet int64) (int64, error) { return d.balances.Get(ctx, wallet) }
+	}
 	if c.scratch != "" {
 		result, err := d.verify(ctx, client, c.db, options, verify.Options{Scratch: c.scratch, Migrate: schema.Up}, d.handlers(c.release)...)
 		if err != nil {
@@ -92,8 +97,8 @@ func (d database[Tx, S]) run(ctx context.Context, c config) error {
 		return err
 	}
 	defer func() { _ = view.Close() }()
-	if !c.memory {
-		return serveWallets(ctx, c.listen, client, view, view, d.balance, view.Run)
+	if c.way != "memory" {
+		return serveWallets(ctx, c, client, view, view, d.balance, view.Run)
 	}
 
 	// The memory would correct a wrong value when it compares it with the tables, and so hide it from the drill.
@@ -104,5 +109,5 @@ func (d database[Tx, S]) run(ctx context.Context, c config) error {
 	if err != nil {
 		return err
 	}
-	return serveWallets(ctx, c.listen, client, view, remembered, wallets.Get, view.Run, remembered.Run)
+	return serveWallets(ctx, c, client, view, remembered, wallets.Get, view.Run, remembered.Run)
 }

@@ -63,20 +63,35 @@ func (r release) schema(d migrations.Dialect) migrations.Program {
 
 func (d database[Tx, S]) handlers(r release) (all []applier.Handler[Tx]) {
 	for _, kind := range r.kinds {
-		h := applier.On(waltz.NewKind[Entry](kind), func(ctx context.Context, tx Tx, e waltz.Record[Entry]) error {
-			return d.apply(ctx, tx, kind, Charged{Entry: e.Value})
-		})
+		some := d.handle(kind, func(e Entry) Charged { return Charged{Entry: e} })
 		if slices.Contains(r.fees, kind) {
-			h = applier.On(waltz.NewKind[Charged](kind), func(ctx context.Context, tx Tx, e waltz.Record[Charged]) error {
-				return d.apply(ctx, tx, kind, e.Value)
-			})
+			some = d.handle(kind, func(e Charged) Charged { return e })
 		}
-		if slices.Contains(r.fromNowOn, kind) {
-			h = h.FromNowOn()
+		for _, h := range some {
+			if slices.Contains(r.fromNowOn, kind) {
+				h = h.FromNowOn()
+			}
+			all = append(all, h)
 		}
-		all = append(all, h)
 	}
 	return all
+}
+
+// handle returns the handlers of a kind whose data is a T.
+func (d database[Tx, S]) handle[T any](name string, widen func(T) Charged) []applier.Handler[Tx] {
+	kind := waltz.NewKind[T](name)
+	all := []applier.Handler[Tx]{applier.On(kind, func(ctx context.Context, tx Tx, e waltz.Record[T]) error {
+		return d.apply(ctx, tx, name, widen(e.Value))
+	})}
+	if d.balances == nil {
+		return all
+	}
+
+	return append(all, d.balances.On(kind, func(c *applier.Changes[int64, int64], data T) {
+		if e := widen(data); e.change(name) != 0 {
+			c.Update(e.Wallet, func(old int64) int64 { return old + e.change(name) })
+		}
+	}))
 }
 
 func (d database[Tx, S]) apply(ctx context.Context, tx Tx, kind string, e Charged) error {
@@ -84,7 +99,7 @@ func (d database[Tx, S]) apply(ctx context.Context, tx Tx, kind string, e Charge
 	if e.Fee != 0 {
 		columns, values = columns+", fee", append(values, e.Fee)
 	}
-	if err := d.exec(ctx, tx, "INSERT INTO entries ("+columns+") VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...); err != nil {
+	if err := d.exec(ctx, tx, "INSERT INTO entries ("+columns+") VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...); err != nil || d.balances != nil {
 		return err
 	}
 	return d.exec(ctx, tx, `UPDATE wallets SET balance = balance + ? WHERE wallet = ?`, e.change(kind), e.Wallet)

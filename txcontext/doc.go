@@ -63,16 +63,14 @@
 // again. If the transaction was only refused because the view was too old (stale), that does
 // not count as an attempt.
 //
-// After a conflict, the runs of one runner take turns at their write locks, in the order of their
-// arrival. A run that finds such a line does not append, but waits for its turn and executes again. That is
-// no attempt, and no hook reports it as a retry. While it waits, it does not count for
-// [Options.InFlightMax]. A run whose deadline is too near lets others go first, and a turn ends after a
-// second. A run for which nobody waits pauses for a random time after its second conflict, so that it does
-// not meet another runner again.
+// The runs of one runner know of each other's appends. A run that reads a value builds on what the runs before it
+// have appended, so many can commit in one write. A run that queries can't. If its lock is in flight, it waits for its
+// turn and executes again. That is no attempt, and no hook reports it as a retry. While it waits, it does not count for
+// [Options.InFlightMax]. A run whose deadline is too near lets others go first, and a turn ends after a second.
 //
 // A runner that is nearer to the log would win every conflict. So a run that keeps losing against
 // another runner reserves its locks: see [waltz.Client.Reserve]. While rivals keep asking for these
-// locks, later runs reserve them before their first append, and the runners take turns.
+// locks, the runners take turns in rounds.
 //
 // # What locks guard
 //

@@ -36,6 +36,9 @@
     - { files: ["examples/ledger/view/database.go"], find: '(?s)// Heartbeat returns.*?\n}\n', replace: '' }
     - { files: ["examples/stock/main.go"], find: '\t"database/sql"\n', replace: '' }
     - { files: ["*.go", "*.md"], find: ', Record: true', replace: '' }
+- step: Delete `LazySnapshot` from `txcontext.Options`.
+  edits:
+    - { files: ["*.go", "*.md"], find: '\{LazySnapshot: true(, )?', replace: '{' }
 - step: a backup now makes [packs](docs/operating/backup.md#packs)
   edits:
     - { files: ["docs/operating/backup.md"], find: 'deleted_objects  2', replace: 'deleted_objects  1' }

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sqldb"
@@ -25,7 +26,6 @@ import (
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
-	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
 // ticket gets the next number of its counter. So a stale decision, or one applied twice, repeats or skips a number.
@@ -89,7 +89,9 @@ func (p *booth[Tx, S]) failOver(t *testing.T, pair *dbtest.Pair, dialect migrati
 		require.NoError(t, err)
 	}
 
-	client := waltztest.New(t, 1).Client()
+	client, err := waltz.Dial(t.Context(), "file://"+t.TempDir(), waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme}})
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, client.Close()) })
 	var drawn atomic.Int64
 	var ending atomic.Bool
 	var callers []func(context.Context)
@@ -138,7 +140,7 @@ func (p *booth[Tx, S]) failOver(t *testing.T, pair *dbtest.Pair, dialect migrati
 	require.NoError(t, after.QueryRow(`SELECT (SELECT count(*) FROM tickets), count(*), (SELECT sum(n - 1000000) FROM counters)
 		FROM (SELECT DISTINCT counter, t.n FROM tickets t JOIN counters c ON c.id = counter AND t.n <= c.n - 1000000) AS valid`).Scan(&all, &distinct, &counted))
 	require.Equal(t, []int64{drawn.Load(), drawn.Load(), drawn.Load()}, []int64{all, distinct, counted})
-	require.NotContains(t, statustest.Inspect(t, address), "has differed")
+	require.NotContains(t, statustest.Inspect(t, address), "bad: A ")
 }
 
 func (p *booth[Tx, S]) openCounters(t *testing.T, client *waltz.Client, address string) *applier.Applier[Tx, S] {

@@ -136,9 +136,13 @@ func (e *execution) Derive(ctx context.Context, tx *waltz.Transaction, executed 
 		if l.wanted && l.spoiled() {
 			return decision.ErrRepeat
 		}
-		if e.needsTables(tx, executed, b) {
+		switch {
+		case e.needsTables(tx, executed, b):
 			b.Oldest = l.before.HighWaterMark
-		} else {
+		case executed != nil: // it may have read the tables through its own connection, and not have come to its locks
+			b.Oldest = l.before.HighWaterMark
+			b.InMemory = e.g.a.WaitFor
+		default:
 			b.InMemory = e.g.a.memory.WaitFor
 		}
 	}

@@ -27,17 +27,18 @@ type triedKind struct {
 	tablesChecked atomic.Bool // its handlers have used no table that is refused
 }
 
-// checkKnown refuses a transaction at which the view itself would wait, because it has locks and no handler.
+// checkKnown refuses a transaction at which the view itself would wait, because it has locks and no handler. In a view
+// with values, a kind whose handler was forgotten lacks its locks, too.
 func (g *guards) checkKnown(ctx context.Context, tx *waltz.Transaction) error {
 	a := g.a
 	if a.handledKind(tx.Header) != "" {
 		return nil
 	}
 	rules := a.newReading(a.kinds.Latest())
-	if !concern.WillTakeLocks(tx) || rules.ignoresKind(tx.Header) || a.learnKind(ctx, tx.Header) {
+	if !concern.WillTakeLocks(tx) && a.values == nil || rules.ignoresKind(tx.Header) || a.learnKind(ctx, tx.Header) {
 		return nil
 	}
-	return fmt.Errorf("view %s has no handler for the kind %q, and would wait at this transaction: pass one from applier.On to Open; if the tables don't need the kind, list it in Options.Ignore",
+	return fmt.Errorf("view %s has no handler for the kind %q, so it could not apply this transaction: pass one to Open; if the tables don't need the kind, list it in Options.Ignore",
 		a.o.Name, concern.KindName(ctx, a.log, tx.Header))
 }
 
@@ -183,6 +184,7 @@ func (g *guards) applyAside(ctx context.Context, c waltz.Committed) error {
 	})
 	work := func(ctx context.Context, tx any) (err error) {
 		defer recoverInto(&err)
+		wantAlone(ctx, buckets)
 		for _, b := range buckets {
 			if err := b.apply(ctx, tx, 0, 1); err != nil {
 				return err
@@ -191,7 +193,7 @@ func (g *guards) applyAside(ctx context.Context, c waltz.Committed) error {
 		return nil
 	}
 	if g.a.values != nil {
-		ctx, work = g.a.withWrites(ctx, &values.Writes{Set: g.a.values, Singly: true}, work)
+		ctx, work = g.a.withWrites(ctx, &values.Writes{Set: g.a.values, Singly: true, Aside: true}, work)
 	}
 	return g.a.aside(ctx, work)
 }

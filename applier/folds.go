@@ -91,12 +91,18 @@ func (a *engine) openValues(ctx context.Context) (*values.Set, error) {
 	o := values.Options{DB: a.db, View: a.kinds.View, Instance: a.o.Instance, Logger: a.logger, Functions: map[*values.Declaration][]values.Function{}}
 	for _, h := range a.handlers {
 		if v := h.value; v != nil {
+			if slices.ContainsFunc(o.Functions[v.declared], func(f values.Function) bool { return f.Header == h.headers[0] }) {
+				return nil, fmt.Errorf("the value of the table %s has two handlers for the kind %q: pass only one, which makes all changes", v.declared.Table, h.kind)
+			}
 			o.Declared = xslices.AppendNew(o.Declared, v.declared)
 			o.Functions[v.declared] = append(o.Functions[v.declared], values.Function{Header: h.headers[0], Name: v.function})
 		}
 	}
 	if len(o.Declared) == 0 {
 		return nil, nil
+	}
+	if a.o.Policy == PolicySkip {
+		return nil, errors.New("a view with values can't have PolicySkip, because its memory would count what its tables leave out: choose PolicyDeadLetter")
 	}
 	if a.log.Partitions() > 1 {
 		log, can := a.log.(interface{ Unwrap() *waltz.Client })
@@ -152,6 +158,14 @@ func (b *batch) wantValues(ctx context.Context, calls []call) {
 	}
 }
 
+// wantAlone is like [batch.wantValues], for the buckets of one transaction.
+func wantAlone(ctx context.Context, buckets []bucket) {
+	if writes := values.WritesOf(ctx); writes != nil {
+		changes, _ := changesOf(buckets) // its bucket returns the error
+		writes.Want(changes)
+	}
+}
+
 // workFunc calls handlers in an SQL transaction.
 type workFunc = func(ctx context.Context, tx any) error
 
@@ -197,13 +211,10 @@ func (a *engine) noteDifference(table string) {
 		return
 	}
 	a.memory.Forget()
-	if a.o.Policy == PolicySkip { // the memory counts what the tables leave out
-		return
-	}
-
 	a.values.Dispute()
 	a.guards.tables.Raise("value "+table, fmt.Sprintf("A value in memory has differed from its row in the table %s, so decisions may have used a wrong value. "+
-		"Somebody has changed the row by hand, or in a migration without a pause, or the functions of two instances differ. Verify the view.", table))
+		"Either a function of On depends on more than its event, such as the clock, or a trigger, a person or a migration without a pause has changed the row, "+
+		"or two instances have different functions with the same Revision. Verify the view.", table))
 }
 
 // noteUnlocked is called if a transaction has changed a value without its lock.

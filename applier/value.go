@@ -29,7 +29,6 @@ type Value[Tx any, K comparable, V any] struct {
 
 // NewValue is for programs that support several databases. Others use NewValue of their database's package.
 func NewValue[Tx any, K comparable, V any](table string, columns ...string) *Value[Tx, K, V] {
-	values.Executable()
 	v := &Value[Tx, K, V]{declared: values.Declaration{
 		Table: table, Columns: columns, Key: reflect.TypeFor[K](), Value: reflect.TypeFor[V](), Lock: waltz.LockName(table),
 	}}
@@ -170,11 +169,16 @@ type Changes[K comparable, V any] struct {
 
 // Update replaces the value of a key by the result of next, which is called later, and several times. If the key has
 // no row, next gets the zero value, and its result gets a row.
-func (c *Changes[K, V]) Update(key K, next func(old V) V) {
+func (c *Changes[K, V]) Update(key K, next func(old V) V) { c.update(key, next, true) }
+
+// UpdateIfExists is like [Changes.Update], but does nothing if the key has no row, as an UPDATE in SQL.
+func (c *Changes[K, V]) UpdateIfExists(key K, next func(old V) V) { c.update(key, next, false) }
+
+func (c *Changes[K, V]) update(key K, next func(old V) V, inserts bool) {
 	t := c.table
 	c.add(key, false, func(text string, old rowtype.Row) (rowtype.Row, error) {
 		value, err := unpack[V](t, text, old)
-		if err != nil {
+		if err != nil || old == rowtype.Missing && !inserts {
 			return rowtype.Missing, err
 		}
 		return pack(t, text, next(value))

@@ -194,8 +194,13 @@ func TestAQueuedStatementKeepsItsArgumentsAndItsPlace(t *testing.T) {
 		require.NoError(t, waited(prepared.ExecContext(ctx, "e")))
 
 		id, err := results[1].LastInsertId()
-		require.EqualValues(t, 2, id)
-		return err
+		if err != nil { // the statement was merged, and the step is done again
+			return err
+		}
+		var second string
+		require.NoError(t, tx.QueryRowContext(ctx, "SELECT b FROM serial WHERE id = ?", id).Scan(&second))
+		require.Equal(t, "b", second)
+		return nil
 	}))
 
 	var got string

@@ -14,19 +14,21 @@ import (
 // mergedSizes are the numbers of rows in merged statements. Each is a prepared statement.
 var mergedSizes = [...]int{64, 16, 4, 1}
 
-// findTriggers returns a row if something may notice how many rows an INSERT has, as a trigger does, or a foreign key to
-// the same table. It follows the INSERT, whose lock keeps new ones out.
+// findTriggers returns a row if something may notice how many rows an INSERT has, as a trigger does, a user's function
+// in a default or a constraint, or a foreign key to the same table. It follows the INSERT, whose lock keeps new ones out.
 const findTriggers = `
 SELECT FROM pg_catalog.pg_class c WHERE c.oid = $1::text::regclass AND (relkind NOT IN ('r', 'p') OR relhasrules OR relrowsecurity
 	OR EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE (NOT tgisinternal OR tgconstrrelid = c.oid)
-		AND tgrelid IN (SELECT c.oid UNION ALL SELECT relid FROM pg_catalog.pg_partition_tree(c.oid))))`
+		AND tgrelid IN (SELECT c.oid UNION ALL SELECT relid FROM pg_catalog.pg_partition_tree(c.oid)))
+	OR EXISTS (SELECT FROM pg_catalog.pg_depend WHERE refclassid = 'pg_catalog.pg_proc'::regclass AND (classid, objid) IN (
+		SELECT tableoid, oid FROM pg_catalog.pg_attrdef WHERE adrelid = c.oid UNION ALL SELECT tableoid, oid FROM pg_catalog.pg_constraint WHERE conrelid = c.oid)))`
 
 const sameRowTwiceCode = "21000" // cardinality_violation, of ON CONFLICT DO UPDATE
 
 var oneRow = pgconn.NewCommandTag("INSERT 0 1")
 
-// run has the rows of consecutive calls with one INSERT. The first call has been sent alone, with all checks.
-type run struct {
+// insertRun has the rows of consecutive calls with one INSERT. The first call has been sent alone, with all checks.
+type insertRun struct {
 	query   string
 	insert  *merge.Insert // nil until the second call
 	calls   []guess.Call
@@ -89,7 +91,7 @@ func (h *handle) sendRun() error {
 }
 
 // sendRows sends the first rows of a run in one statement, and removes them.
-func (h *handle) sendRows(r *run, rows int) error {
+func (h *handle) sendRows(r *insertRun, rows int) error {
 	s := h.s
 	sd, err := s.statement(h.ctx, r.insert.Numbered(rows))
 	if err == nil {

@@ -41,7 +41,7 @@ const passWait = 5 * time.Millisecond
 
 func newReaders(client *pgdial.Client, most int, timeouts pgdial.Settings) *readers {
 	r := &readers{queries: client.Group(connlimit.Query, most, timeouts), passed: make(chan *reader)}
-	r.lookups = r.queries.WithClass(connlimit.Work)
+	r.lookups = client.Group(connlimit.Work, most, timeouts) // a snapshot may wait for a lookup
 	r.places = make(chan struct{}, min(most, max(2, client.Limit().Max(connlimit.Query))))
 	if cap(r.places) < most {
 		r.limit = client.Limit()

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/admission"
+	"github.com/waltz-log/waltz/applier/internal/executable"
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/forward"
-	"github.com/waltz-log/waltz/applier/service/internal/deploying/samples"
 	"github.com/waltz-log/waltz/internal/rpc/tunnel"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -28,7 +28,7 @@ func (s *instance) runForwarder(ctx context.Context) {
 	if !has || len(routes) == 0 {
 		return
 	}
-	build := samples.BuildHash()
+	build := executable.Hash()
 	if build == "" {
 		s.logger.Warn("requests are not forwarded, because the process may not read its executable to compare it with the others")
 		return

@@ -56,17 +56,16 @@ func insert(id int) func(context.Context, Tx) error {
 
 func (d *database) ids(t *testing.T) (ids []int) {
 	t.Helper()
-	require.NoError(t, d.read(t.Context(), func(s *session) error {
-		rows, err := s.pooled.QueryContext(t.Context(), "SELECT id FROM rows ORDER BY id")
-		require.NoError(t, err)
-		defer rows.Close()
-		for rows.Next() {
-			id := 0
-			require.NoError(t, rows.Scan(&id))
-			ids = append(ids, id)
-		}
-		return rows.Err()
-	}))
+	pool, _ := d.Pool()
+	rows, err := pool.QueryContext(t.Context(), "SELECT id FROM rows ORDER BY id")
+	require.NoError(t, err)
+	defer rows.Close()
+	for rows.Next() {
+		id := 0
+		require.NoError(t, rows.Scan(&id))
+		ids = append(ids, id)
+	}
+	require.NoError(t, rows.Err())
 	return ids
 }
 

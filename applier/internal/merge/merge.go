@@ -13,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
-// Insert is an INSERT of one row. It has no subquery, and its row calls no function, which might miss the rows before it.
+// Insert is an INSERT of one row. It has no subquery, and calls no function that might miss the rows before it.
 type Insert struct {
 	Text       string // without comments and semicolon
 	Table      string // as it is written
@@ -63,7 +63,11 @@ func parse(d sqldialect.Dialect, text string) *Insert {
 			parameters = max(parameters, numberOf(t))
 		}
 	}
-	for i, t := range rest[end+1:] {
+	tail := rest[end+1:]
+	for i, t := range tail {
+		if t.IsName() && tail.At(i+1).Is("(") && !t.Is("conflict", "values", "greatest", "least", "coalesce") {
+			return nil
+		}
 		if t.Kind == sqllex.Placeholder || t.Unterminated || t.Is("select", "returning", ";") || i == 0 && t.Is(",") {
 			return nil
 		}

@@ -64,8 +64,11 @@ func codecOf(t reflect.Type, stated string, indexed bool) (codec, error) {
 		if err != nil {
 			return c, err
 		}
-		if want.Null || want.Kind != c.column.Kind && !slices.Contains(others, want.Kind) {
+		if want.Null {
 			return c, fmt.Errorf("a %s can't have a column of the type %s; for null, use a pointer", t, stated)
+		}
+		if want.Kind != c.column.Kind && !slices.Contains(others, want.Kind) {
+			return c, fmt.Errorf("a %s can't have a column of the type %s: change one of the two types", t, stated)
 		}
 		c.column = want
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -42,7 +43,7 @@ func find(columns []sqlcatalog.Column, name string) sqlcatalog.Column {
 	return sqlcatalog.Column{}
 }
 
-var decimalType = regexp.MustCompile(`^(?:numeric|decimal)(\(\d+,\d+\))`)
+var decimalType = regexp.MustCompile(`^(?:numeric|decimal)(\(\d+,(\d+)\))`)
 
 // exactType returns the type of a column if a Go type alone can't tell it, and otherwise "".
 func exactType(c sqlcatalog.Column) string {
@@ -68,7 +69,9 @@ func (t *Table) checkColumns(columns []sqlcatalog.Column) error {
 		case c.Name == "":
 			return fmt.Errorf("it has no column %s: add one in a migration; a field of a struct can name its column with the tag `waltz:\"column=NAME\"`", own.Name)
 		case !exactTypes[wide.Kind][d].MatchString(c.Type):
-			return fmt.Errorf("its column %s has the type %s, which might not give back what the Go type has: make it %s, or change the Go type", c.Name, c.Declared, d.TypeOf(wide))
+			return fmt.Errorf("its column %s has the type %s, which might not give back what the Go type has: make it %s, or change the Go type", c.Name, c.Declared, fitting(d, wide))
+		case wide.Kind == schema.Decimal && scaleOf(c) < wide.Scale:
+			return fmt.Errorf("its column %s has the type %s, which would round what the value has", c.Name, c.Declared)
 		}
 	}
 
@@ -78,6 +81,24 @@ func (t *Table) checkColumns(columns []sqlcatalog.Column) error {
 		}
 	}
 	return nil
+}
+
+// fitting returns the type of a column that gives back what it gets, also in a key.
+func fitting(d sqldialect.Dialect, t schema.Type) string {
+	if t.Kind == schema.Text && d == sqldialect.MySQL {
+		return "a varchar"
+	}
+	return d.TypeOf(t)
+}
+
+// scaleOf returns the digits that a column keeps after the point.
+func scaleOf(c sqlcatalog.Column) int {
+	size := decimalType.FindStringSubmatch(c.Type)
+	if size == nil { // SQLite keeps a text
+		return math.MaxInt
+	}
+	scale, _ := strconv.Atoi(size[2]) // it has only digits
+	return scale
 }
 
 // limit is what a column takes of the values of its Go type.

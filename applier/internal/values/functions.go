@@ -1,16 +1,16 @@
 package values
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/waltz-log/waltz/applier/internal/executable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -20,31 +20,8 @@ type Function struct {
 	Name   string // in Go
 }
 
-// Executable returns a hash of the running program. If its file can't be read, no other process has the same one.
-// Call it early, because a deploy may replace the file.
-var Executable = sync.OnceValue(func() string {
-	sum, err := hashExecutable()
-	if err != nil {
-		return rand.Text()
-	}
-	return sum
-})
-
-func hashExecutable() (string, error) {
-	path, err := os.Executable()
-	if err != nil {
-		return "", err
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-
-	hash := xxh3.New()
-	_, err = io.Copy(hash, file)
-	return fmt.Sprintf("%016x", hash.Sum64()), err
-}
+// thisExecutable identifies the running program. If its file can't be read, no other process counts as the same.
+var thisExecutable = sync.OnceValue(func() string { return cmp.Or(executable.Hash(), rand.Text()) })
 
 // digest returns a text that two instances share only if their functions do the same. Nothing can tell that of two
 // executables, so they count as different unless their authors give the values a revision.
@@ -54,7 +31,7 @@ func (s *Set) digest() string {
 		for _, f := range functions {
 			code := declared.Revision
 			if code == "" {
-				code = Executable() + " " + f.Name
+				code = thisExecutable() + " " + f.Name
 			}
 			lines = append(lines, fmt.Sprintf("%q %q %d %q", declared.Table, declared.Lock, f.Header, code))
 		}

@@ -17,7 +17,7 @@ import (
 type layout struct {
 	set    *Set
 	tables map[*Table]tableLayout
-	// indirect has a word of each name through which a statement may reach such a table.
+	// indirect has a word of each name through which a statement may reach such a table without naming it.
 	indirect map[string]bool
 	hidden   bool // there may be triggers that the user can't see
 
@@ -26,8 +26,10 @@ type layout struct {
 }
 
 type tableLayout struct {
+	altered  error // its columns no longer fit the value
 	limits   []limit
 	watched  bool // something such as a trigger notices each write
+	numbered bool // a further column has a sequence, of which an upsert would use up a number
 	referred bool // by a foreign key
 	wider    bool // it has further columns, which a deleted row loses
 }
@@ -55,8 +57,13 @@ func (s *Set) inspect(ctx context.Context) (*layout, error) {
 		if err != nil {
 			return nil, err
 		}
-		l.indirect[firstWord(t.Table)] = true
+		numbered, err := catalog.SequenceColumns(ctx, t.name)
+		if err != nil {
+			return nil, err
+		}
 		l.tables[t] = tableLayout{
+			numbered: slices.ContainsFunc(numbered, func(name string) bool { return t.Type.Column(strings.ToLower(name)) < 0 }),
+			altered:  t.checkColumns(columns),
 			limits:   t.limitsOf(columns),
 			watched:  slices.ContainsFunc(reach.Watched, func(name string) bool { return strings.EqualFold(name, t.Table) }),
 			referred: len(referrers) > 0,
@@ -70,7 +77,8 @@ func firstWord(name string) string { return append(sqllex.Words(name), "")[0] }
 
 // statement is what a handler's own statement does to values.
 type statement struct {
-	reaches bool  // it may read them, or run something that does
+	reaches bool  // it may read them
+	runs    bool  // it may run something that reads or writes them
 	refusal error // it writes them
 }
 
@@ -99,12 +107,14 @@ func (l *layout) parse(text string) statement {
 func (l *layout) scan(text string) (s statement) {
 	_, dialect := l.set.DB.Pool()
 	tokens := sqllex.Executed(dialect, text)
-	s.reaches = slices.ContainsFunc(sqllex.Words(text), func(word string) bool { return l.indirect[word] })
+	words := sqllex.Words(text)
+	s.runs = slices.ContainsFunc(words, func(word string) bool { return l.indirect[word] })
 	for i := 0; dialect == sqldialect.MySQL && i < len(tokens); i++ {
-		s.reaches = s.reaches || tokens.At(i+1).Is(".") && l.indirect[strings.ToLower(tokens[i].Content())+"."]
+		s.runs = s.runs || tokens.At(i+1).Is(".") && l.indirect[strings.ToLower(tokens[i].Content())+"."]
 	}
 
 	for _, t := range l.set.Tables {
+		s.reaches = s.reaches || s.runs || slices.Contains(words, firstWord(t.Table))
 		if s.reaches && t.isWrittenBy(tokens) {
 			s.refusal = tableuse.Refusal(fmt.Sprintf("a handler writes the value of the table %s with its own SQL, so decisions would miss that change: "+
 				"make it with the value's method On; own SQL may only UPDATE the columns other than %s", t.Table, strings.Join(t.names(), ", ")))

@@ -28,7 +28,7 @@ const (
 	whyStarting = "the view does not run, or can't reach its database"
 	whyPaused   = "a migration is running; if none is, run the program's migrations once more, or delete the rows with the fact 'paused' from waltz_view_kinds"
 	whyUnseen   = "this instance has no heartbeat"
-	whyOthers   = "an instance of another executable applies the view, and may have other functions; if it has the same, give the values a Revision"
+	whyOthers   = "an instance of another executable applies the view, and may have other handlers of values; if they are the same, give the values a Revision"
 )
 
 // Lease is an instance's permission to decide in memory, and to rely on what it knows of the schema.
@@ -92,7 +92,9 @@ func (l *Lease) Risks() []string {
 // AwaitOthers waits until no instance with other functions can be deciding in memory.
 func (l *Lease) AwaitOthers(ctx context.Context) error {
 	for pauses := (retry.Backoff{Min: renewMin, Max: renewMax}); ; {
-		if from := l.terms.Load().applyFrom; !from.IsZero() && !time.Now().Before(from) {
+		t, now := l.terms.Load(), time.Now()
+		stalled := !t.until.IsZero() && now.Sub(t.until) > visibleFor // others may have taken it for dead
+		if !t.applyFrom.IsZero() && !now.Before(t.applyFrom) && !stalled {
 			return nil
 		}
 		if err := pauses.Wait(ctx); err != nil {
@@ -151,6 +153,7 @@ func (l *Lease) renew(ctx context.Context) (*terms, error) {
 	if paused || time.Now().After(next.until) {
 		next.inspected = time.Time{}
 	}
+	next.seen = next.seen && time.Since(next.until) < visibleFor
 	next.until = began.Add(viewstate.ValuesLease)
 	l.judge(&next, beats, paused)
 	if paused || time.Since(next.inspected) < inspectEvery {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -129,6 +130,9 @@ func (r *Reads) Derive(ctx context.Context, changes []Change, b *decision.Basis)
 	b.Changes = make([]inflight.Change, 0, len(changes))
 	for i := range changes {
 		c := &changes[i]
+		if altered := known.tables[c.Table].altered; altered != nil {
+			return fmt.Errorf("the table %s was altered since this instance has started, so restart it: %w", c.Table.Table, altered)
+		}
 		n, err := r.changeOf(ctx, c, b)
 		if err != nil {
 			return err

@@ -33,7 +33,8 @@ type Table struct {
 	// Client is nil if the log has only one partition.
 	Client *waltz.Client
 
-	sql sqltable.Table
+	name sqlcatalog.TableName
+	sql  sqltable.Table
 }
 
 // Key identifies one row of a value.
@@ -78,12 +79,15 @@ func bind(ctx context.Context, catalog sqlcatalog.Catalog, d sqldialect.Dialect,
 	if len(columns) == 0 {
 		return nil, errors.New("there is no such table, or the user may not use it: run the program's migrations first, and name the table without a schema")
 	}
-	key, err := primaryKey(ctx, catalog, declared.Table)
+	t := &Table{Declaration: declared, name: sqlcatalog.TableName{Name: declared.Table}}
+	if t.name.Schema, err = catalog.Schema(ctx); err != nil {
+		return nil, err
+	}
+	key, err := primaryKey(ctx, catalog, t.name)
 	if err != nil {
 		return nil, err
 	}
 
-	t := &Table{Declaration: declared}
 	stated := func(name string) string { return exactType(find(columns, name)) }
 	if t.Type, err = rowtype.OfTable(declared.Key, declared.Value, key[0], declared.Columns, stated); err != nil {
 		return nil, err
@@ -105,12 +109,8 @@ func bind(ctx context.Context, catalog sqlcatalog.Catalog, d sqldialect.Dialect,
 }
 
 // primaryKey returns the columns of a table's key, in alphabetical order.
-func primaryKey(ctx context.Context, catalog sqlcatalog.Catalog, table string) ([]string, error) {
-	current, err := catalog.Schema(ctx)
-	if err != nil {
-		return nil, err
-	}
-	key, err := catalog.PrimaryKey(ctx, sqlcatalog.TableName{Schema: current, Name: table})
+func primaryKey(ctx context.Context, catalog sqlcatalog.Catalog, table sqlcatalog.TableName) ([]string, error) {
+	key, err := catalog.PrimaryKey(ctx, table)
 	if err != nil {
 		return nil, err
 	}
@@ -125,11 +125,11 @@ func primaryKey(ctx context.Context, catalog sqlcatalog.Catalog, table string) (
 }
 
 func (t *Table) checkCascades(ctx context.Context, catalog sqlcatalog.Catalog) error {
-	var parent string
-	if err := catalog.Cascades(ctx, []string{t.Table}, func(_, found string) { parent = found }); err != nil || parent == "" {
+	parents, err := catalog.ChangedBy(ctx, t.Table)
+	if err != nil || len(parents) == 0 {
 		return err
 	}
-	return fmt.Errorf("a DELETE in %s would change its rows without their locks: remove the ON DELETE action of that foreign key", parent)
+	return fmt.Errorf("a statement on %s would change its rows without their locks: remove the ON DELETE and ON UPDATE actions of that foreign key", parents[0])
 }
 
 func (t *Table) names() (all []string) {

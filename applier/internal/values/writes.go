@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/guard"
@@ -22,6 +24,8 @@ type Writes struct {
 	Loaded func(t *Table, rows map[string]rowtype.Row)
 	// Singly makes it write after each transaction.
 	Singly bool
+	// Aside says that batches may change the same rows meanwhile, because this is a dry run.
+	Aside bool
 
 	attempt
 }
@@ -33,7 +37,7 @@ type attempt struct {
 	layout   *layout
 	migrates bool // a migration may be running
 	prompt   bool // it writes after each transaction
-	reached  bool // something else may have written a value
+	suspect  bool // a trigger or a function has run, and may have written a value
 	tables   []*rows
 }
 
@@ -41,15 +45,15 @@ type attempt struct {
 type rows struct {
 	*Table
 	tableLayout
-	all     map[string]*row
-	wanted  []string // not loaded yet
-	dirty   []string
-	written []string
+	all    map[string]*row
+	wanted []string // not loaded yet
+	dirty  []string
 }
 
 type row struct {
 	rowtype.Row
-	loaded, dirty, written bool
+	stored        rowtype.Row // what its table must have
+	loaded, dirty bool
 }
 
 // Watcher returns a watcher for the statements of the SQL transaction. next may be nil.
@@ -73,12 +77,26 @@ func (w *Writes) before(text string, prepared bool) error {
 	if s.refusal != nil {
 		return driver.WithClass(driver.ClassConfiguration, s.refusal)
 	}
-	if !s.reaches {
+	runs := s.runs || w.layout.hidden && w.Singly
+	if !s.reaches && !runs {
 		return nil
 	}
-	w.reached = true
 	w.prompt = w.prompt || prepared // its executions pass no watcher
-	return w.flush()
+	if err := w.flush(); err != nil || !runs {
+		return err
+	}
+	return w.beforeOtherCode()
+}
+
+// beforeOtherCode loads all wanted rows, so that it can tell later whether that code has changed one.
+func (w *Writes) beforeOtherCode() error {
+	w.suspect = true
+	for _, t := range w.tables {
+		if err := w.loadWanted(t); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 var errMigrates = driver.WithClass(driver.ClassRetry, errors.New("a migration may have begun during the batch"))
@@ -86,8 +104,8 @@ var errMigrates = driver.WithClass(driver.ClassRetry, errors.New("a migration ma
 // Run calls the handlers, which get their writes with [WritesOf], and then writes the remaining rows.
 func (w *Writes) Run(ctx context.Context, conn sqltable.Conn, handlers func(context.Context) error) error {
 	known, steady := w.Lease.layout()
-	_, dialect := w.DB.Pool()
 	w.attempt = attempt{ctx: own(ctx), conn: conn, layout: known, migrates: !steady}
+	_, dialect := w.DB.Pool()
 	w.prompt = w.Singly || w.migrates || known.hidden || dialect == sqldialect.SQLite // there, more statements cost little
 
 	if err := handlers(WithReader(ctx, w)); err != nil {
@@ -99,8 +117,11 @@ func (w *Writes) Run(ctx context.Context, conn sqltable.Conn, handlers func(cont
 	if _, still := w.Lease.layout(); steady && !still {
 		return errMigrates
 	}
-	if w.reached || w.prompt {
-		return w.confirm()
+	for i := 0; (w.suspect || known.hidden) && i < len(w.tables); i++ {
+		t := w.tables[i]
+		if err := w.confirm(t, slices.Collect(maps.Keys(t.all))); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -146,24 +167,31 @@ func (w *Writes) loaded(k *Key) (*rows, *row, error) {
 	if r.loaded {
 		return t, r, nil
 	}
+	return t, r, w.loadWanted(t)
+}
 
+func (w *Writes) loadWanted(t *rows) error {
+	if len(t.wanted) == 0 {
+		return nil
+	}
 	load := t.sql.Load
-	if w.migrates { // otherwise the new row might overwrite what the migration has made of the old one
+	if w.migrates || w.Aside { // otherwise the new row might overwrite what somebody else has made of the old one
 		load = t.sql.LoadForUpdate
 	}
 	found, err := t.load(w.ctx, w.conn, t.wanted, load)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
+
 	for _, key := range t.wanted {
-		*t.all[key] = row{Row: found[key], loaded: true}
+		*t.all[key] = row{Row: found[key], stored: found[key], loaded: true}
 		found[key] = t.all[key].Row
 	}
 	t.wanted = t.wanted[:0]
 	if w.Loaded != nil {
 		w.Loaded(t.Table, found)
 	}
-	return t, r, nil
+	return nil
 }
 
 // Get implements [Reader].
@@ -178,83 +206,116 @@ func (w *Writes) Get(_ context.Context, k Key) (rowtype.Row, error) {
 // Apply makes the changes of one transaction.
 func (w *Writes) Apply(changes []Change) error {
 	w.Want(changes)
-	noticed := w.prompt
 	for i := range changes {
-		c := &changes[i]
-		t, r, err := w.loaded(&c.Key)
-		if err != nil {
+		if err := w.change(&changes[i]); err != nil {
 			return err
 		}
-		existed := r.Row != rowtype.Missing
-		if r.Row, err = c.Next(r.Row); err != nil {
-			return err
-		}
-		if !r.dirty {
-			r.dirty = true
-			t.dirty = append(t.dirty, c.Text)
-		}
-
-		exists := r.Row != rowtype.Missing
-		if existed && !exists && (t.referred || t.wider) { // the next change may bring the row back
-			if err := w.flush(); err != nil {
-				return err
-			}
-		}
-		noticed = noticed || t.watched || t.referred && exists && !existed
-		w.reached = w.reached || t.watched
 	}
-
-	if noticed {
+	if w.prompt {
 		return w.flush()
 	}
 	return nil
 }
 
+// change changes one row. If something could notice when that happens, it writes the earlier rows first, and then this one.
+func (w *Writes) change(c *Change) error {
+	t, r, err := w.loaded(&c.Key)
+	if err != nil {
+		return err
+	}
+	next, err := c.Next(r.Row)
+	if err != nil {
+		return err
+	}
+
+	existed, exists := r.Row != rowtype.Missing, next != rowtype.Missing
+	noticed := t.watched || t.referred && existed != exists || t.wider && existed && !exists
+	if noticed {
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+
+	r.Row = next
+	if !r.dirty {
+		r.dirty = true
+		t.dirty = append(t.dirty, c.Text)
+	}
+	if !noticed {
+		return nil
+	}
+	if t.watched {
+		if err := w.beforeOtherCode(); err != nil {
+			return err
+		}
+	}
+	return w.flush()
+}
+
 // flush writes the rows that were held back. It need not wait for the database.
 func (w *Writes) flush() error {
 	for _, t := range w.tables {
-		var put, deleted [][]schema.Value
-		for _, key := range t.dirty {
-			r := t.all[key]
-			if cells := t.Type.Cells(nil, key, r.Row); r.Row == rowtype.Missing {
-				deleted = append(deleted, cells)
-			} else {
-				put = append(put, cells)
-			}
-			if !r.written {
-				t.written = append(t.written, key)
-			}
-			r.dirty, r.written = false, true
-		}
-		t.dirty = t.dirty[:0]
-
-		if len(deleted) > 0 {
-			if err := t.sql.Delete(w.ctx, w.conn, deleted); err != nil {
+		if w.suspect { // a write would hide what the other code has done
+			if err := w.confirm(t, t.dirty); err != nil {
 				return err
 			}
 		}
-		if len(put) > 0 {
-			if err := t.sql.Put(w.ctx, w.conn, put); err != nil {
-				return err
-			}
+		if err := w.write(t); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// confirm returns an error unless the tables have the rows that were written.
-func (w *Writes) confirm() error {
-	for _, t := range w.tables {
-		found, err := t.Load(w.ctx, w.conn, t.written)
-		if err != nil {
+func (w *Writes) write(t *rows) error {
+	var deleted, updated, put [][]schema.Value
+	for _, key := range t.dirty {
+		r := t.all[key]
+		switch cells := t.Type.Cells(nil, key, r.Row); {
+		case r.Row == rowtype.Missing:
+			deleted = append(deleted, cells)
+		case r.stored != rowtype.Missing && (t.watched || t.numbered):
+			updated = append(updated, cells)
+		default:
+			put = append(put, cells)
+		}
+		r.stored, r.dirty = r.Row, false
+	}
+	t.dirty = t.dirty[:0]
+
+	if len(deleted) > 0 {
+		if err := t.sql.Delete(w.ctx, w.conn, deleted); err != nil {
 			return err
 		}
-		for _, key := range t.written {
-			if found[key] != t.all[key].Row {
-				text := fmt.Sprintf("a trigger, a function or an SQL view writes the value of the table %s, so decisions would miss that change: make it with the value's method On instead", t.Table.Table)
-				return driver.WithClass(driver.ClassConfiguration, tableuse.Refusal(text))
-			}
+	}
+	if len(updated) > 0 {
+		if err := t.sql.UpdateEach(w.ctx, w.conn, updated); err != nil {
+			return err
 		}
 	}
+	if len(put) > 0 {
+		return t.sql.Put(w.ctx, w.conn, put)
+	}
 	return nil
+}
+
+// confirm returns an error unless a table has some rows as they were loaded or written.
+func (w *Writes) confirm(t *rows, keys []string) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	found, err := t.Load(w.ctx, w.conn, keys)
+	differs := func(key string) bool {
+		r := t.all[key]
+		unlocked := w.Aside && r.stored == rowtype.Missing
+		return r.loaded && !unlocked && found[key] != r.stored
+	}
+	if err != nil || !slices.ContainsFunc(keys, differs) {
+		return err
+	}
+	if w.migrates {
+		return errMigrates
+	}
+	text := fmt.Sprintf("a trigger, a function or an SQL view writes the value of the table %s, so decisions would miss that change: make it with the value's method On instead", t.Table.Table)
+	return driver.WithClass(driver.ClassConfiguration, tableuse.Refusal(text))
 }

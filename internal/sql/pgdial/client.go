@@ -130,13 +130,6 @@ func (c *Client) Group(class connlimit.Class, most int, settings Settings) *Grou
 	return g
 }
 
-// WithClass returns a group that shares the places of g.
-func (g *Group) WithClass(class connlimit.Class) *Group {
-	other := *g
-	other.class = class
-	return &other
-}
-
 // Contended reports whether others wait for a connection that this group could release.
 func (g *Group) Contended() bool { return g.waiting.Load() > 0 || g.client.Limit().Contended() }
 

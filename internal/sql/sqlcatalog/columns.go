@@ -23,7 +23,7 @@ type Column struct {
 	Folding     bool   // on PostgreSQL: the collation is not deterministic
 	Enum        bool
 	NotNull     bool
-	HasDefault  bool
+	HasDefault  bool // also if the database numbers or computes it
 	Permanent   bool // on MySQL, from [Catalog.AllColumns]: a rollback does not undo changes of its table
 }
 
@@ -42,7 +42,7 @@ SELECT c.relname::text, a.attname::text, format_type(t.oid, m.size), format_type
 	CASE WHEN o.oid IS NULL THEN '' ELSE current_setting('server_encoding') END,
 	coalesce(o.collnamespace::regnamespace::text || '.' || quote_ident(o.collname), ''),
 	concat(CASE WHEN NOT o.collisdeterministic THEN 'f' END, CASE WHEN t.typtype = 'e' THEN 'e' END,
-		CASE WHEN a.attnotnull THEN 'n' END, CASE WHEN a.atthasdef THEN 'd' END),
+		CASE WHEN a.attnotnull THEN 'n' END, CASE WHEN a.atthasdef OR a.attidentity <> '' THEN 'd' END),
 	format_type(a.atttypid, a.atttypmod), coalesce(o.collname::text, '')
 FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
 	JOIN pg_type d ON d.oid = a.atttypid JOIN pg_type t ON t.oid = CASE WHEN d.typtype = 'd' THEN d.typbasetype ELSE d.oid END
@@ -52,12 +52,12 @@ WHERE `
 	mysqlColumns = `
 SELECT c.table_name, c.column_name, c.column_type, c.data_type, COALESCE(c.character_maximum_length, 0),
 	IF(c.data_type = 'decimal', c.numeric_precision - c.numeric_scale, -1), COALESCE(c.character_set_name, ''), COALESCE(c.collation_name, ''),
-	CONCAT(IF(c.data_type IN ('enum', 'set'), 'e', ''), IF(c.is_nullable = 'NO', 'n', ''), IF(COALESCE(c.column_default, 'NULL') <> 'NULL', 'd', '')),
+	CONCAT(IF(c.data_type IN ('enum', 'set'), 'e', ''), IF(c.is_nullable = 'NO', 'n', ''), IF(COALESCE(c.column_default, 'NULL') <> 'NULL' OR c.extra REGEXP 'auto_increment|GENERATED', 'd', '')),
 	c.column_type, COALESCE(c.collation_name, '')
 FROM information_schema.columns c WHERE `
 
 	sqliteColumns = `
-SELECT ?1, name, type, type, 0, -1, '', '', iif("notnull" OR pk > 0, 'n', '') || iif(dflt_value IS NULL, '', 'd'), type, ''
+SELECT ?1, name, type, type, 0, -1, '', '', iif("notnull" OR pk > 0, 'n', '') || iif(dflt_value IS NULL AND hidden < 2, '', 'd'), type, ''
 FROM pragma_table_xinfo(?1)`
 
 	mysqlPermanent = `

@@ -31,6 +31,17 @@ func (c Catalog) Cascades(ctx context.Context, tables []string, found func(child
 	return sqltable.Each(ctx, c.conn, strings.Join(queries, " UNION ALL "), nil, []any{&key[0], &key[1]}, func() { found(key[0], key[1]) })
 }
 
+// ChangedBy returns the tables whose deletes or updates change the rows of a table, by the action of a foreign key.
+func (c Catalog) ChangedBy(ctx context.Context, table string) ([]string, error) {
+	return c.values(ctx, byDialect{
+		sqldialect.SQLite: `SELECT "table" FROM pragma_foreign_key_list(?) WHERE on_delete NOT IN ('NO ACTION', 'RESTRICT') OR on_update NOT IN ('NO ACTION', 'RESTRICT')`,
+		sqldialect.PostgreSQL: `SELECT confrelid::regclass::text FROM pg_constraint WHERE conrelid = to_regclass(quote_ident($1)) AND contype = 'f'
+			AND (confdeltype NOT IN ('a', 'r') OR confupdtype NOT IN ('a', 'r'))`,
+		sqldialect.MySQL: `SELECT referenced_table_name FROM information_schema.referential_constraints WHERE constraint_schema = database() AND table_name = ?
+			AND (delete_rule NOT IN ('NO ACTION', 'RESTRICT') OR update_rule NOT IN ('NO ACTION', 'RESTRICT'))`,
+	}[c.dialect], table)
+}
+
 // unsafeTable returns a row if a table is not crash-safe: what it is, and what changes that.
 var unsafeTable = byDialect{
 	sqldialect.PostgreSQL: `SELECT 'UNLOGGED', 'SET LOGGED' FROM pg_class WHERE oid = to_regclass('%s') AND relpersistence = 'u'`,

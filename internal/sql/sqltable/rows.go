@@ -66,6 +66,17 @@ func (t *Table) Update(ctx context.Context, c Conn, rows [][]schema.Value) error
 	return t.Put(ctx, c, rows)
 }
 
+// UpdateEach is like Update, with one UPDATE for each row. So it fires no trigger of an INSERT, and uses up no number of a sequence.
+func (t *Table) UpdateEach(ctx context.Context, c Conn, rows [][]schema.Value) error {
+	if t.Keys == len(t.Columns) {
+		return nil
+	}
+	set := strings.Join(t.Dialect.QuoteAll(t.names()[t.Keys:]), " = ?, ")
+	query := t.Dialect.Placeholders(fmt.Sprintf("UPDATE %s SET %s = ? WHERE %s", t.Dialect.Quote(t.Name), set, t.Where()))
+	columns := first(len(t.Columns))
+	return t.execEach(ctx, c, query, append(columns[t.Keys:], columns[:t.Keys]...), rows)
+}
+
 // Put inserts rows, or overwrites them if they exist. A conflict with another row in a unique index is an error.
 func (t *Table) Put(ctx context.Context, c Conn, rows [][]schema.Value) error {
 	return t.insert(ctx, c, rows, t.overwrite())

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -126,6 +127,25 @@ func TestABatchGivesWhatOneTransactionAfterTheOtherGives(t *testing.T) {
 		} {
 			require.Equal(t, want, s.number(query), query)
 		}
+	})
+}
+
+func TestAFunctionInADefaultSeesEachEarlierRow(t *testing.T) {
+	onSystems(t, []string{"postgresql"}, func(t *testing.T, s *site) {
+		s.exec(`CREATE TABLE visits (card BIGINT, n BIGINT)`,
+			`CREATE FUNCTION next_visit() RETURNS bigint STABLE LANGUAGE sql AS 'SELECT count(*) FROM visits'`,
+			`ALTER TABLE visits ALTER n SET DEFAULT next_visit()`)
+		visited := waltz.NewKind[charge]("visited")
+		s.handlers = []applier.Handler[any]{applier.On(visited, func(ctx context.Context, tx any, r waltz.Record[charge]) error {
+			return tx.(*postgres.Tx).Queue(ctx, `INSERT INTO visits (card) VALUES ($1)`, r.Value.Card)
+		})}
+		for range 20 {
+			s.append(visited, "", seven)
+		}
+
+		s.start(applier.Options{}).reaches(s.end())
+
+		require.EqualValues(t, 20, s.number(`SELECT count(DISTINCT n) FROM visits`))
 	})
 }
 

@@ -29,16 +29,19 @@ func (s *site) remembering(o applier.Options) *instance {
 	return in
 }
 
+func (s *site) migrate(statement string) {
+	s.t.Helper()
+	dialect, err := sqldb.DialectOf(s.db)
+	require.NoError(s.t, err)
+	program := migrations.Program{Dialect: dialect, Files: fstest.MapFS{"00001_change.sql": {Data: []byte("-- +goose Up\n" + statement)}}}
+	require.NoError(s.t, sqldb.With(s.db, func(db *sql.DB) error { return program.Up(s.t.Context(), db) }))
+}
+
 func TestNoDecisionUsesAValueThatAMigrationHasChanged(t *testing.T) {
 	onSystems(t, dbtest.Systems(), func(t *testing.T, s *site) {
 		in := s.remembering(applier.Options{})
-		dialect, err := sqldb.DialectOf(s.db)
-		require.NoError(t, err)
-		cents := migrations.Program{Dialect: dialect, Files: fstest.MapFS{
-			"00001_cents.sql": {Data: []byte("-- +goose Up\nUPDATE debts SET dollars = dollars * 100;")},
-		}}
 
-		require.NoError(t, sqldb.With(s.db, func(db *sql.DB) error { return cents.Up(t.Context(), db) }))
+		s.migrate(`UPDATE debts SET dollars = dollars * 100;`)
 
 		require.ErrorIs(t, in.try(within(debts, 100, seven)), errOverLimit)
 		s.awaitMemory(in, debts)

@@ -1,6 +1,7 @@
 package guards
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -229,6 +230,7 @@ func TestAMistakeInADeclarationIsAnErrorOfOpen(t *testing.T) {
 		s.exec(createDebts,
 			`CREATE TABLE pairs (a BIGINT, b BIGINT, n BIGINT, PRIMARY KEY (a, b))`,
 			`CREATE TABLE named (id BIGINT PRIMARY KEY, n BIGINT, name VARCHAR(10) NOT NULL)`,
+			`CREATE TABLE moved (id BIGINT PRIMARY KEY, n BIGINT, FOREIGN KEY (id) REFERENCES debts (card) ON UPDATE CASCADE)`,
 			`CREATE TABLE children (id BIGINT PRIMARY KEY, n BIGINT, FOREIGN KEY (id) REFERENCES named (id) ON DELETE CASCADE)`)
 
 		for want, handlers := range map[string][]applier.Handler[any]{
@@ -239,7 +241,9 @@ func TestAMistakeInADeclarationIsAnErrorOfOpen(t *testing.T) {
 			"table charges: it has no primary key":    {value("charges", "dollars")},
 			"primary key has the columns a, b":        {value("pairs", "n")},
 			"nothing for the column name":             {value("named", "n")},
-			"a DELETE in named would change":          {value("children", "n")},
+			"a statement on named would change":       {value("children", "n")},
+			"a statement on debts would change":       {value("moved", "n")},
+			"two handlers for the kind \"charged\"":   {debts.On(charged, addDebt), debts.On(charged, addDebt)},
 			"two values have the table debts":         {value("debts", "dollars"), value("debts", "dollars")},
 			"table debts: .*column card has the type": {applier.NewValue[any, string, int64]("debts", "dollars").On(charged, func(*applier.Changes[string, int64], charge) {})},
 		} {
@@ -255,6 +259,45 @@ func TestAValueThatTheViewLacksCantBeRead(t *testing.T) {
 	in := newSite(t, "sqlite", 1).withDebts().start(applier.Options{})
 
 	require.ErrorContains(t, in.try(within(newDebts(), 100, seven)), "pass Open a handler from its method On")
+}
+
+func TestAViewWithValuesCommitsNoKindThatItLacks(t *testing.T) {
+	s := newSite(t, "sqlite", 1).withDebts()
+	forgotten := putting(waltz.NewKind[charge]("forgotten"), seven)
+
+	require.ErrorContains(t, s.start(applier.Options{}).try(forgotten), "has no handler for the kind")
+	s.start(applier.Options{Ignore: []string{"forgotten"}}).commit(forgotten)
+}
+
+func TestUpdateIfExistsInsertsNoRow(t *testing.T) {
+	s := newSite(t, "sqlite", 1).withDebts(debts.On(fined, func(c *applier.Changes[int64, int64], ch charge) {
+		c.UpdateIfExists(ch.Card, func(old int64) int64 { return old + 1 })
+	}))
+	in := s.start(applier.Options{})
+
+	for _, kind := range []waltz.Kind[charge]{fined, charged, fined} {
+		in.commit(putting(kind, seven))
+	}
+
+	require.EqualValues(t, 11, s.number(`SELECT dollars FROM debts`))
+}
+
+func TestAColumnThatHasBegunToRoundIsRefused(t *testing.T) {
+	onSystems(t, []string{"postgresql"}, func(t *testing.T, s *site) {
+		prices := applier.NewValue[any, int64, string]("prices", "price")
+		s.exec(`CREATE TABLE prices (card BIGINT PRIMARY KEY, price NUMERIC(10, 2))`)
+		s.handlers = []applier.Handler[any]{prices.On(charged, func(c *applier.Changes[int64, string], ch charge) {
+			c.Set(ch.Card, "10.55")
+		})}
+		in := s.start(applier.Options{})
+		in.commit(putting(charged, seven))
+
+		s.migrate(`ALTER TABLE prices ALTER price TYPE NUMERIC(10, 0);`)
+
+		poll.EventuallyWithT(t, func(c *assert.CollectT) {
+			assert.ErrorContains(c, in.try(putting(charged, seven)), "so restart it: its column price has the type numeric(10,0)")
+		}, patience, 50*time.Millisecond)
+	})
 }
 
 func TestOwnSQLMayNotWriteAValue(t *testing.T) {
@@ -290,15 +333,82 @@ func (s *site) trigger(table, statement string) {
 
 func TestATriggerMayNotWriteAValue(t *testing.T) {
 	onSystems(t, dbtest.Systems(), func(t *testing.T, s *site) {
-		s.withDebts()
-		s.handlers = append(s.handlers, s.on(charged, `INSERT INTO visits VALUES (?)`))
-		s.exec(`CREATE TABLE visits (card BIGINT)`)
+		s.withDebts(s.on(charged, `INSERT INTO visits VALUES (?)`)).exec(`CREATE TABLE visits (card BIGINT)`)
 		s.trigger("visits", `UPDATE debts SET dollars = dollars + 1`)
 		s.append(charged, "", seven)
+		s.append(charged, "", seven) // it would overwrite the trigger's change
+		in := s.start(applier.Options{})
 
-		require.ErrorContains(t, <-s.start(applier.Options{}).ended, "a trigger, a function or an SQL view writes the value of the table debts")
+		require.Error(t, in.waitFor(t.Context(), 0, s.end()))
+		require.ErrorContains(t, <-in.ended, "a trigger, a function or an SQL view writes the value of the table debts")
 	})
 }
+
+func TestATriggerOnAValueSeesTheOtherValues(t *testing.T) {
+	onSystems(t, dbtest.Systems(), func(t *testing.T, s *site) {
+		fines := applier.NewValue[any, int64, int64]("fines", "dollars")
+		s.withDebts(fines.On(fined, addDebt)).exec(`CREATE TABLE fines (card BIGINT PRIMARY KEY, dollars BIGINT)`, `CREATE TABLE seen (n BIGINT)`)
+		s.trigger("fines", `INSERT INTO seen SELECT coalesce(sum(dollars), 0) FROM debts`)
+		for n := range int64(3) {
+			s.append(fined, "", charge{Card: n})
+			s.append(charged, "", seven)
+		}
+
+		s.start(applier.Options{}).reaches(s.end())
+
+		require.EqualValues(t, 0+10+20, s.number(`SELECT sum(n) FROM seen`))
+	})
+}
+
+func TestAnUpdateOfAValueUsesUpNoNumber(t *testing.T) {
+	onSystems(t, []string{"postgresql", "mariadb"}, func(t *testing.T, s *site) {
+		s.exec(`CREATE TABLE debts (card BIGINT PRIMARY KEY, dollars BIGINT, n SERIAL)`)
+		s.handlers = []applier.Handler[any]{debts.On(charged, addDebt)}
+		in := s.start(applier.Options{})
+
+		for _, card := range []int64{7, 7, 7, 8} {
+			in.reaches(s.append(charged, "", charge{Card: card, Dollars: 1}))
+		}
+
+		require.EqualValues(t, 3*1+1*2, s.number(`SELECT sum(dollars * n) FROM debts`))
+	})
+}
+
+func TestADeclineWaitsForTablesThatItMayHaveRead(t *testing.T) {
+	onSystems(t, dbtest.AnySystem(t), func(t *testing.T, s *site) {
+		in := s.remembering(applier.Options{Linger: time.Hour})
+		s.awaitMemory(in, debts)
+		var stored int64
+
+		err := in.try(func(ctx context.Context, _ query, _ *txcontext.Builder) error {
+			_, err := debts.Get(ctx, 7)
+			stored = s.number(`SELECT count(*) FROM charges`)
+			return cmp.Or(err, txcontext.Decline(errOverLimit))
+		})
+
+		require.ErrorIs(t, err, errOverLimit)
+		require.EqualValues(t, s.end()+1, stored)
+	})
+}
+
+func TestContextsThatHoldAllConnectionsCanLoadAValue(t *testing.T) {
+	onSystems(t, []string{"postgresql"}, func(t *testing.T, s *site) {
+		s.withDebts().inProduction()
+		direct := s.db
+		s.db += "&pool_max_conns=1"
+		in := s.start(applier.Options{})
+		s.db = direct
+		s.awaitMemory(in, debts)
+
+		in.commit(func(ctx context.Context, q query, b *txcontext.Builder) error {
+			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+			defer cancel()
+			return errors.Join(charging(seven, debts.Lock(7))(ctx, q, b), second(debts.Get(ctx, 7)))
+		})
+	})
+}
+
+func second(_ int64, err error) error { return err }
 
 func TestARowBelongsToOnePartition(t *testing.T) {
 	s := newSite(t, "sqlite", 2).withDebts()

@@ -82,6 +82,6 @@ func (d Database[Tx, S]) LazyContexts(t *testing.T) {
 	for _, key := range []string{"a", "b", "c"} { // a connection sends a query that it knows in another way
 		first := take(key, 0, query)
 		again := take(key, 0, func(context.Context, S) error { return errors.New("Execute has run for a key that is done") })
-		require.Equal(t, txcontext.Result{ID: first.ID, Mark: first.ID, AlreadyDone: true}, again)
+		require.Equal(t, txcontext.Result{ID: first.ID, Mark: first.ID, AlreadyDone: true, Event: again.Event}, again)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/executable"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
@@ -83,7 +84,7 @@ func (c *Candidate) Site(decoder *project.Decoder) deploy.Site {
 
 // Functions returns what is needed to take and to compare samples of the candidate's functions.
 func (c *Candidate) Functions() samples.Release {
-	return samples.Release{Program: c.Program, Fence: c.Terms.Number, Build: samples.ThisBuild(), Log: c.Log}
+	return samples.Release{Program: c.Program, Fence: c.Terms.Number, Build: executable.Name(), Log: c.Log}
 }
 
 // Contract returns what the candidate publishes for other services.

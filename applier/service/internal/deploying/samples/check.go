@@ -28,7 +28,7 @@ type Log interface {
 type Release struct {
 	Program *model.Program
 	Fence   int
-	Build   string // see ThisBuild
+	Build   string // see executable.Name
 	Log     Log
 
 	cold bool // it may read the log's archive

@@ -81,6 +81,25 @@ func TestCallersAtAHotLockHoldUpNobodyElse(t *testing.T) {
 	})
 }
 
+func TestCallersAtAHotLockDontKeepTheirOtherLocks(t *testing.T) {
+	for hot := range uint64(4) { // the order of the locks matters
+		inCrowd(t, txcontext.Options{}, func(t *testing.T, c *crowd) {
+			for n := range uint64(100) {
+				c.callers.Go(func() {
+					for range 3 {
+						assert.NoError(t, c.write(t.Context(), 1+n%2, 3*hot))
+					}
+				})
+			}
+			time.Sleep(time.Second)
+
+			began := time.Now()
+			require.NoError(t, c.write(t.Context(), 1))
+			require.Less(t, time.Since(began), 100*time.Millisecond)
+		})
+	}
+}
+
 // offer begins runs with a deadline at a rate, for two seconds. It returns the commits of the second one.
 func (c *crowd) offer(t *testing.T, perSec int, accountOf func(run int) uint64) int {
 	var commits atomic.Int64

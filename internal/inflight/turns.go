@@ -70,17 +70,62 @@ func (t *Ticket) takeTurns(ctx context.Context) error {
 		kept++
 	}
 	t.releaseLocked(kept, nil)
+	longest := t.longestLocked()
 	t.p.mu.Unlock()
+
+	if kept == 0 && longest > 0 { // it would hold up the earlier lines while it waits there
+		if err := t.takeTurn(ctx, t.wanted[longest]); err != nil {
+			return err
+		}
+		kept = t.takeEarlier(longest)
+	}
 	for _, lock := range t.wanted[kept:] {
-		if !t.join(lock) {
-			select {
-			case <-t.granted:
-			case <-ctx.Done():
-				return context.Cause(ctx) // End takes it out of the line
-			}
+		if err := t.takeTurn(ctx, lock); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// longestLocked returns the index of the wanted lock for which most decisions wait.
+func (t *Ticket) longestLocked() (longest int) {
+	most := 0
+	for i, lock := range t.wanted {
+		if l := t.p.lines[lock]; l != nil && len(l.waiting) > most {
+			longest, most = i, len(l.waiting)
+		}
+	}
+	return longest
+}
+
+// takeEarlier takes the turns of the first n wanted locks, if all are free, and returns how many the ticket has then.
+// Otherwise it gives up its turn at the next one. It is old enough to get that again soon.
+func (t *Ticket) takeEarlier(n int) int {
+	t.p.mu.Lock()
+	defer t.p.mu.Unlock()
+	if slices.ContainsFunc(t.wanted[:n], func(lock lineID) bool { return t.p.lines[lock] != nil && t.p.lines[lock].holder != nil }) {
+		t.releaseLocked(0, nil)
+		return 0
+	}
+
+	for i, lock := range t.wanted[:n] {
+		l := t.p.useLocked(lock)
+		t.p.grantLocked(l, t)
+		t.held = slices.Insert(t.held, i, l)
+	}
+	return n + 1
+}
+
+func (t *Ticket) takeTurn(ctx context.Context, lock lineID) error {
+	if t.join(lock) {
+		return nil
+	}
+	select {
+	case <-t.granted:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx) // End takes it out of the line
+	}
 }
 
 // join puts the ticket into a line, and reports whether it is its turn.

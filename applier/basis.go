@@ -139,7 +139,7 @@ func (e *execution) Derive(ctx context.Context, tx *waltz.Transaction, executed 
 		switch {
 		case e.needsTables(tx, executed, b):
 			b.Oldest = l.before.HighWaterMark
-		case executed != nil: // it may have read the tables through its own connection, and not have come to its locks
+		case executed != nil && !errors.Is(executed, inflight.ErrWait): // it may have read the tables through its own connection, and not have come to its locks
 			b.Oldest = l.before.HighWaterMark
 			b.InMemory = e.g.a.WaitFor
 		default:

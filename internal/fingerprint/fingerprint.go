@@ -46,9 +46,12 @@ type Request struct {
 // Of returns the fingerprint of a Go value, whose JSON is body.
 func Of(body []byte, value any) *Request {
 	if isFlat(value) {
-		return Type{}.Of(body, value)
+		return ofFlat(body, value)
 	}
+	return ofAny(body, value)
+}
 
+func ofAny(body []byte, value any) *Request {
 	s, tree := strip(body, value)
 	for _, edit := range s.sparseEdits {
 		edit()

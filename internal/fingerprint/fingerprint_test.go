@@ -2,6 +2,7 @@ package fingerprint
 
 import (
 	"encoding/json"
+	"math"
 	"net/http/httptest"
 	"reflect"
 	"testing"
@@ -88,15 +89,16 @@ func TestAFlatValueHasTheFingerprintOfAnyOther(t *testing.T) {
 		Quantity float64
 		Item     int64  `json:"item,string"`
 		Note     string `json:"a <note>"`
+		Gift     bool   `json:",omitempty"`
 	}
-	flat := order{1e21, 17, "<é\u2028>"}
-	body, err := json.Marshal(flat)
-	require.NoError(t, err)
-	stripped, _ := strip(body, flat)
+	for _, flat := range []order{{1e21, 17, "<é\u2028>", true}, {1, 17, "x", false}, {Item: 17}, {Quantity: math.Copysign(0, -1)}, {}} {
+		body, err := json.Marshal(flat)
+		require.NoError(t, err)
+		require.True(t, isFlat(&flat))
+		require.Equal(t, ofAny(body, flat), Of(body, flat), flat)
+	}
 
-	require.True(t, isFlat(&flat))
-	require.Equal(t, stripped.Request, Of(body, flat))
-	for _, other := range []any{order{Item: 17}, card{"1234", "999"}, struct{ Token string }{"x"}, struct{ order }{flat}, nil} {
+	for _, other := range []any{card{"1234", "999"}, struct{ Token string }{"x"}, struct{ order }{}, nil} {
 		require.False(t, isFlat(other), other)
 	}
 }

@@ -1,35 +1,46 @@
 package fingerprint
 
 import (
+	"bytes"
+	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 )
 
 var flatTypes sync.Map // a bool for each type
 
-// isFlat reports whether a value is a struct of numbers and texts, none of which is zero or might be a secret. Its
-// fingerprint then follows from its JSON alone.
+// isFlat reports whether a value is a struct of plain numbers and texts, none of which might be a secret.
 func isFlat(value any) bool {
 	v := reflect.Indirect(reflect.ValueOf(value))
 	if v.Kind() != reflect.Struct {
 		return false
 	}
-	flat, known := flatTypes.Load(v.Type())
-	if !known {
-		flat = !hasOwnJSON(v.Type()) && !slices.ContainsFunc(fieldsOf(v.Type(), nil), needsStripping)
-		flatTypes.Store(v.Type(), flat)
+	if flat, known := flatTypes.Load(v.Type()); known {
+		return flat.(bool)
 	}
 
-	for i := range v.NumField() {
-		if v.Field(i).IsZero() {
-			return false
-		}
+	fields := fieldsOf(v.Type(), nil)
+	flat := !hasOwnJSON(v.Type())
+	for i, f := range fields {
+		scalar := (f.of.Kind() <= reflect.Float64 || f.of.Kind() == reflect.String) && reflect.PointerTo(f.of).NumMethod() == 0
+		twice := slices.ContainsFunc(fields[:i], func(other field) bool { return strings.EqualFold(other.name, f.name) })
+		flat = flat && scalar && !twice && len(f.index) == 1 && !f.secret && f.protoName == "" && !looksSecret(f.name)
 	}
-	return flat.(bool)
+	flatTypes.Store(v.Type(), flat)
+	return flat
 }
 
-func needsStripping(f field) bool {
-	scalar := f.of.Kind() <= reflect.Float64 || f.of.Kind() == reflect.String
-	return !scalar || len(f.index) > 1 || f.secret || f.protoName != "" || looksSecret(f.name) || hasOwnJSON(f.of)
+var withoutZeros = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.OmitZeroStructFields(true))
+
+// ofFlat is like [Of], for a flat value. It need not decode the body.
+func ofFlat(body []byte, value any) *Request {
+	r := Type{}.Of(body, value)
+	sparse, _ := jsonv2.Marshal(value, withoutZeros) // the body was written before
+	if !bytes.Equal(sparse, body) {
+		r.Sparse = Type{}.Of(sparse, value).Locks
+	}
+	return r
 }

@@ -2,6 +2,7 @@ package waltz
 
 import (
 	"runtime"
+	"sync"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
@@ -26,11 +27,29 @@ func (l *link) wakeSenderLocked() {
 // claimLocked makes the caller the one goroutine that sends. It returns false if
 // another one is sending or there is nothing to send.
 func (l *link) claimLocked() bool {
-	if l.sending || l.stream == nil || !l.lane.Sendable() {
+	if l.sending || l.holds > 0 || l.stream == nil || !l.lane.Sendable() {
 		return false
 	}
 	l.sending = true
 	return true
+}
+
+// Hold keeps the next appends to a partition's server back until release is called, so that they share a flush.
+// release may be called more than once.
+func (c *Client) Hold(p Partition) (release func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l := c.routes[p]
+	if l == nil {
+		return func() {}
+	}
+	l.holds++
+	return sync.OnceFunc(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		l.holds--
+		l.wakeSenderLocked()
+	})
 }
 
 // send is the sender goroutine.

@@ -35,6 +35,7 @@ type round struct {
 	members  int
 	unsent   int         // founders that have not sent their transactions; others join until it is 0
 	watchdog *time.Timer // ends it if the founders make no progress
+	release  func()      // sends what its founders have started; nil before it begins
 	extension
 }
 
@@ -173,6 +174,11 @@ func (p *Partition) beginRound(next *round, asked waltz.ID, reserved *waltz.Rese
 	}
 	maps.DeleteFunc(r.contended, func(_ lineID, row *contendedRow) bool { return r.number-row.used > unusedMax })
 	next.reserved = reserved
+	next.release = func() {}
+	if next.unsent > 1 && next.keeper == nil { // otherwise the first member would get a flush of its own
+		next.release = p.client.Hold(p.number)
+		time.AfterFunc(p.latency, next.release)
+	}
 	p.watchLocked(next)
 	close(next.begun)
 }
@@ -201,6 +207,9 @@ func (p *Partition) endRoundLocked(r *round) {
 }
 
 func (p *Partition) closeRoundLocked(r *round) {
+	if r.release != nil {
+		r.release()
+	}
 	if p.rounds.open == r {
 		p.rounds.open = nil
 	}

@@ -373,6 +373,9 @@ func (t *Ticket) settle(ctx context.Context, lock lineID) error {
 
 // await waits until decisions see a transaction, or the one to which it has lost.
 func (t *Ticket) await(ctx context.Context, f *flight, late <-chan time.Time) error {
+	if t.round != nil && t.round.release != nil { // it may hold that transaction back
+		t.round.release()
+	}
 	select {
 	case <-f.done:
 		return t.waitFor(ctx, t.p.number, max(f.id, f.winner))

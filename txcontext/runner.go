@@ -64,7 +64,7 @@ func NewRunner[S any](log Log, view View[S], o Options) (*Runner[S], error) {
 //     committed. If w has a Key, run it again to find out.
 //   - [ErrClosed]: the runner was shut down.
 func (r *Runner[S]) Run(ctx context.Context, w Work[S], opts ...Option) (Result, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(timely.Arrive(ctx))
 	defer cancel(nil)
 	one := r.newRun(w, opts)
 	one.cancel = cancel

@@ -21,7 +21,7 @@ type turns struct {
 	held    []*line      // whose turn it has had; it is over if the line has another holder
 	granted chan struct{}
 
-	joined, deadline time.Time // when it has first entered a line, and when its caller leaves
+	joined, deadline time.Time // when its caller has come, and when it leaves
 }
 
 // lossesMax is how often others may come between before a decision keeps them out.
@@ -62,7 +62,7 @@ func (t *Ticket) takeTurns(ctx context.Context) error {
 	}
 	t.p.mu.Lock()
 	if t.joined.IsZero() {
-		t.joined = time.Now()
+		t.joined = timely.Arrival(ctx)
 		t.deadline, _ = ctx.Deadline()
 	}
 	kept := 0

@@ -68,7 +68,7 @@ func (s *Semaphore) join(ctx context.Context, urgent bool) *waiter {
 		return nil
 	}
 
-	w := &waiter{arrived: time.Now(), granted: make(chan struct{}), queue: &s.waiting}
+	w := &waiter{arrived: Arrival(ctx), granted: make(chan struct{}), queue: &s.waiting}
 	if urgent {
 		w.place = s.waiting.PushFront(w)
 		return w
@@ -132,8 +132,26 @@ func (w *waiter) grant() {
 	close(w.granted)
 }
 
-// IsLate reports whether a caller has too little time left for some work. It also keeps a quarter of its time for what
+// IsLate reports whether a caller has too little time left for some work. It also keeps half of its time for what
 // follows that work. A zero deadline is none.
 func IsLate(arrived, deadline time.Time, work time.Duration) bool {
-	return !deadline.IsZero() && time.Until(deadline) < max(deadline.Sub(arrived)/4, work+work/4)
+	return !deadline.IsZero() && time.Until(deadline) < max(deadline.Sub(arrived)/2, work+work/4)
+}
+
+type arrivalKey struct{}
+
+// Arrive returns the context of a caller that may pass several queues. Otherwise each would take half of what is left.
+func Arrive(ctx context.Context) context.Context {
+	if _, has := ctx.Deadline(); !has {
+		return ctx
+	}
+	return context.WithValue(ctx, arrivalKey{}, time.Now())
+}
+
+// Arrival returns the time of [Arrive], or else the present.
+func Arrival(ctx context.Context) time.Time {
+	if arrived, has := ctx.Value(arrivalKey{}).(time.Time); has {
+		return arrived
+	}
+	return time.Now()
 }

@@ -75,10 +75,17 @@ func (e *execution) early(ctx context.Context, o opening, key string, read reade
 }
 
 // inMemory returns false if the execution must begin on the tables.
-func (e *execution) inMemory(ctx context.Context, o opening, key string, read reader) (ran bool, _ error) {
+func (e *execution) inMemory(ctx context.Context, o opening, key string, read reader) (ran bool, err error) {
 	a := o.a
 	if a.memory == nil || e.Early || a.values != nil && !a.values.InMemory() {
 		return false, nil
+	}
+	var permit timely.Permit
+	defer permit.Release()
+	if a.values == nil { // it will query, and whatever commits during a later wait might spoil it
+		if permit, err = e.awaitConnection(ctx); err != nil {
+			return true, err
+		}
 	}
 	before := o.snapshotStatus()
 	if before.Open > 0 {
@@ -87,13 +94,13 @@ func (e *execution) inMemory(ctx context.Context, o opening, key string, read re
 
 	tables := txcontext.State{Mark: before.HighWaterMark, Epoch: before.Epoch}
 	return a.memory.Snapshot(ctx, e.Partition, key, tables, func(from values.Source, at txcontext.State) error {
-		var permit timely.Permit
-		defer permit.Release()
 		l := &lazySnapshot{opening: o, before: before}
 		start := lookup.Start{
 			Admit: func() (err error) {
 				l.wanted = true
-				permit, err = e.awaitConnection(ctx)
+				if permit == (timely.Permit{}) {
+					permit, err = e.awaitConnection(ctx)
+				}
 				return err
 			},
 			Accept: func(state txcontext.State) error {

@@ -81,10 +81,13 @@ func (w *run[S]) orAgain(err error) error {
 	return err
 }
 
-// awaitTurn leaves the run's place among InFlightMax to the callers that need other locks. It does not queue for a
-// place again, because it then holds up all runs behind it.
+// awaitTurn waits for other runs. If it has to wait for the tables, it leaves its place among InFlightMax to the callers
+// that need other locks. It does not queue for a place again, because it then holds up all runs behind it. Turns in
+// memory are short, and executions of further callers would only take the processor away from them.
 func (w *run[S]) awaitTurn(ctx context.Context) error {
-	w.place.Release()
+	if w.basis.InMemory == nil {
+		w.place.Release()
+	}
 	w.builder, w.tx = nil, waltz.Transaction{}
 	if err := w.ticket.Wait(ctx); err != nil {
 		return fmt.Errorf("wait for other runs that need the same lock: %w", err)

@@ -115,6 +115,7 @@ type line struct {
 	since   time.Time   // when it got its turn
 	tenure  *time.Timer // ends the holder's turn
 	waiting []*Ticket   // the oldest one first
+	late    int         // so many of the first ones have too little time left
 
 	busy   time.Time // since then, no other instance has had the row
 	paused time.Time // until then, it is left to other instances; zero if that is over

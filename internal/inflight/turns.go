@@ -141,9 +141,26 @@ func (t *Ticket) join(lock lineID) bool {
 	if t.granted == nil {
 		t.granted = make(chan struct{}, 1)
 	}
-	i, _ := slices.BinarySearchFunc(l.waiting, t, func(a, b *Ticket) int { return cmp.Compare(a.age, b.age) })
+	i, _ := l.placeOf(t)
 	l.waiting = slices.Insert(l.waiting, i, t)
+	l.late = min(l.late, i)
 	return false
+}
+
+func (l *line) placeOf(t *Ticket) (i int, waits bool) {
+	return slices.BinarySearchFunc(l.waiting, t, func(a, b *Ticket) int { return cmp.Compare(a.age, b.age) })
+}
+
+// leave takes a ticket out of the line, if it waits there.
+func (l *line) leave(t *Ticket) {
+	i, waits := l.placeOf(t)
+	if !waits {
+		return
+	}
+	l.waiting = slices.Delete(l.waiting, i, i+1)
+	if i < l.late {
+		l.late--
+	}
 }
 
 func (p *Partition) grantLocked(l *line, t *Ticket) {
@@ -167,12 +184,11 @@ func (p *Partition) nextLocked(l *line) {
 	l.holder = nil
 	if len(l.waiting) > 0 {
 		needed := spareTurns * time.Since(l.since)
-		i := slices.IndexFunc(l.waiting, func(t *Ticket) bool { return !timely.IsLate(t.joined, t.deadline, needed) })
-		if i < 0 {
-			i = len(l.waiting) - 1
+		for l.late < len(l.waiting) && timely.IsLate(l.waiting[l.late].joined, l.waiting[l.late].deadline, needed) {
+			l.late++
 		}
-		next := l.waiting[i]
-		l.waiting = slices.Delete(l.waiting, i, i+1)
+		next := l.waiting[min(l.late, len(l.waiting)-1)]
+		l.leave(next)
 		p.grantLocked(l, next)
 		next.noteTurnLocked(l)
 		next.granted <- struct{}{}
@@ -184,13 +200,13 @@ func (p *Partition) nextLocked(l *line) {
 func (t *Ticket) releaseLocked(from int, forNothing func(*line) bool) {
 	for _, l := range t.held[from:] {
 		if l.holder != t {
-			l.waiting = slices.DeleteFunc(l.waiting, func(other *Ticket) bool { return other == t })
+			l.leave(t)
 		} else {
 			if forNothing != nil && forNothing(l) {
 				for _, other := range l.waiting {
 					other.granted <- struct{}{}
 				}
-				l.waiting = nil
+				l.waiting, l.late = nil, 0
 			}
 			t.p.nextLocked(l)
 		}

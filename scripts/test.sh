@@ -46,7 +46,10 @@ case ${RACE:-0} in
 	# accesses, which more than doubles the time of all tests that use it, and finds nothing in
 	# it. So SQLite is built without, and so are Go's parser and type checker, with which
 	# internal/test/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
-	flags=(-race -gcflags=go/{types,parser,scanner}'=-race=false' '-gcflags=modernc.org/...=-race=false -dwarf=false')
+	# The linker may take any package's copy of generic code, such as that of sync.Map. So their atomic operations must
+	# stay calls, which the race detector sees.
+	unwatched='-race=false -d=ssa/intrinsics/off'
+	flags=(-race -gcflags=go/{types,parser,scanner}"=$unwatched" "-gcflags=modernc.org/...=$unwatched -dwarf=false")
 
 	# In those packages, size-specialized allocation of small objects does not tell the race detector. It would
 	# then take a new object for the one that had the address before, and report races that don't exist.

@@ -65,7 +65,7 @@
 //
 // The runs of one runner know of each other's appends. A run that reads a value builds on what the runs before it
 // have appended, so many can commit in one write. A run that queries can't. If its lock is in flight, it waits for its
-// turn and executes again. That is no attempt, and no hook reports it as a retry. While it waits, it does not count for
+// turn and executes again. That is no attempt, but [Hooks.Retried] reports it as a lock conflict. While it waits, it does not count for
 // [Options.InFlightMax]. A run whose deadline is too near lets others go first, and a turn ends after a second.
 //
 // A runner that is nearer to the log would win every conflict. So a run that keeps losing against

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/inflight"
 	"github.com/waltz-log/waltz/waltz"
@@ -89,8 +90,13 @@ func (w *run[S]) awaitTurn(ctx context.Context) error {
 		w.place.Release()
 	}
 	w.builder, w.tx = nil, waltz.Transaction{}
+	began, conflict := time.Now(), &waltz.LockConflictError{Partition: w.work.Partition, TransactionID: waltz.None}
+	if w.refusal == nil { // the log would have said so
+		w.refusal = conflict
+	}
 	if err := w.ticket.Wait(ctx); err != nil {
 		return fmt.Errorf("wait for other runs that need the same lock: %w", err)
 	}
+	w.o.Hooks.Retried(w.work.Partition, conflict, time.Since(began))
 	return nil
 }

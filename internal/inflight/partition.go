@@ -209,7 +209,7 @@ func (t *Ticket) end(f *flight, id waltz.ID, err error, sent time.Time) {
 	}
 	if winner != waltz.None {
 		t.conflicts++
-		p.noteConflictLocked(f.changes, now)
+		p.noteConflictLocked(f.changes, sent, now)
 	}
 	f.keep = now.Add(linger)
 	switch {

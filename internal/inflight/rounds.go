@@ -60,9 +60,10 @@ const (
 
 // noteConflictLocked records that a transaction has lost a conflict. The log does not say on which row.
 // Rows that it has only read are skipped, or a row that every decision reads would become contended.
-func (p *Partition) noteConflictLocked(changes []Change, now time.Time) {
+func (p *Partition) noteConflictLocked(changes []Change, sent, now time.Time) {
 	r := &p.rounds
-	if now.Sub(r.since) > suspectLife+2*p.latency || len(r.suspects) >= suspectsMax {
+	nextLoss := 2 * max(p.latency, now.Sub(sent)) // an instance that is far away may never have committed
+	if now.Sub(r.since) > suspectLife+nextLoss || len(r.suspects) >= suspectsMax {
 		clear(r.suspects)
 		r.since = now
 	}
@@ -120,7 +121,9 @@ func (t *Ticket) awaitRound(ctx context.Context) error {
 		t.p.mu.Unlock()
 		return nil
 	}
-	t.passLocked(nil) // members of an earlier round may need its turns
+	if !t.opaque { // members of an earlier round may need its turns, unless they have taken them before that round
+		t.passLocked(nil)
+	}
 	locks, first := t.foundLocked()
 	t.p.mu.Unlock()
 	if first {

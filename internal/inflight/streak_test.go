@@ -27,7 +27,7 @@ func TestOnlyAStreakReservesNewRows(t *testing.T) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		for range 2 {
-			p.noteConflictLocked([]Change{{Row: row, Read: true, id: row.lineID()}}, now)
+			p.noteConflictLocked([]Change{{Row: row, Read: true, id: row.lineID()}}, now, now)
 		}
 	}
 	rounds := func(table waltz.LockName, decisions int) (n int) {

@@ -128,7 +128,18 @@ func (t *Ticket) inFlightLocked(r *read, row Row, slow bool) (*Change, error) {
 	if t.meetsBusyLocked(r) {
 		return nil, t.want(r.id, true)
 	}
+	if l := t.p.lines[r.id]; t.opaque && l != nil { // only one such decision can commit in a round, so the others need none yet
+		if l.holder != nil && l.holder != t {
+			return nil, t.want(r.id, true)
+		}
+		if l.last(t.at) != nil {
+			return nil, t.lose(r.id, true)
+		}
+	}
 	if !t.mayReadLocked(r.id, r.lock) {
+		if t.opaque {
+			return nil, t.want(r.id, true)
+		}
 		if t.loading && t.continuePlain() {
 			return nil, nil
 		}
@@ -153,7 +164,7 @@ func (t *Ticket) inFlightLocked(r *read, row Row, slow bool) (*Change, error) {
 		return nil, nil
 	case r.list:
 		return nil, t.meetWriter(r.id)
-	case !c.Known || c.Row != row || t.opaque:
+	case !c.Known || c.Row != row:
 		return nil, t.lose(r.id, true)
 	case c.flight.number > t.started: // with it, the values would not be of one moment
 		return nil, t.lose(r.id, false)
@@ -322,6 +333,11 @@ func (t *Ticket) Wait(ctx context.Context) error {
 			return err
 		}
 	}
+	if t.needsRound && t.opaque { // its turns come first
+		if err := t.awaitTurns(ctx); err != nil {
+			return err
+		}
+	}
 	if t.needsRound {
 		if err := t.awaitRound(ctx); err != nil {
 			return err
@@ -341,6 +357,11 @@ func (t *Ticket) Wait(ctx context.Context) error {
 			_ = t.want(r.id, false)
 		}
 	}
+	return t.awaitTurns(ctx)
+}
+
+// awaitTurns waits for the turns that the decision wants, and until it can read their rows.
+func (t *Ticket) awaitTurns(ctx context.Context) error {
 	if err := t.takeTurns(ctx); err != nil {
 		return err
 	}

@@ -45,11 +45,14 @@ func (d *workload) hooks() txcontext.Hooks {
 		Appended: func(_ waltz.Partition, took time.Duration, err error) {
 			if err == nil {
 				d.appended.Add(took)
-			} else if _, is := errors.AsType[*waltz.LockConflictError](err); is {
+			}
+		},
+		Retried: func(_ waltz.Partition, refusal error, _ time.Duration) {
+			d.retries.Add(1)
+			if _, is := errors.AsType[*waltz.LockConflictError](refusal); is {
 				d.conflicts.Add(1)
 			}
 		},
-		Retried: func(waltz.Partition, error, time.Duration) { d.retries.Add(1) },
 		Applied: func(_ txcontext.Result, took time.Duration) { d.applied.Add(took) },
 	}
 }

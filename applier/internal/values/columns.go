@@ -77,7 +77,7 @@ func (t *Table) checkColumns(columns []sqlcatalog.Column) error {
 
 	for _, c := range columns {
 		if c.NotNull && !c.HasDefault && t.Type.Column(strings.ToLower(c.Name)) < 0 {
-			return fmt.Errorf("Waltz inserts its rows, but has nothing for the column %s: make that a field of the value, or give it a default", c.Name) //nolint:staticcheck // a name
+			return fmt.Errorf("Waltz inserts its rows, but has nothing for the column %s: make that a field of the value, or give it a default", c.Name)
 		}
 	}
 	return nil

@@ -105,7 +105,11 @@ func (a *engine) openValues(ctx context.Context) (*values.Set, error) {
 		return nil, errors.New("a view with values can't have PolicySkip, because its memory would count what its tables leave out: choose PolicyDeadLetter")
 	}
 	if a.log.Partitions() > 1 {
-		log, can := a.log.(interface{ Unwrap() *waltz.Client })
+		source := a.log
+		if replay, is := source.(interface{ Original() Log }); is {
+			source = replay.Original()
+		}
+		log, can := source.(interface{ Unwrap() *waltz.Client })
 		if !can {
 			return nil, errors.New("values need the log's client to find their partitions: use FromClient")
 		}

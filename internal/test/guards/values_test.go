@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
@@ -427,6 +430,27 @@ func TestARowBelongsToOnePartition(t *testing.T) {
 	s.log.Append(1-home, tx)
 	require.ErrorContains(t, <-in.ended, "a row of debts belongs to partition")
 	require.EqualValues(t, 10, s.number(`SELECT dollars FROM debts`))
+}
+
+func TestValuesInSeveralPartitionsCanBeVerified(t *testing.T) {
+	s := newSite(t, "sqlite", 2).withDebts()
+	in := s.start(applier.Options{})
+	for card := range int64(8) {
+		_, err := in.run(work{partition: debts.Partition(s.client, card), execute: within(debts, 100, charge{Card: card, Dollars: 10})})
+		require.NoError(t, err)
+	}
+	replay := verify.Options{Scratch: filepath.Join(t.TempDir(), "scratch.db"), Migrate: func(ctx context.Context, db *sql.DB) error {
+		_, err := db.ExecContext(ctx, createDebts)
+		return err
+	}}
+
+	nothing := func(context.Context, sqlite.Tx, waltz.Record[charge]) error { return nil }
+	handlers := []sqlite.Handler{sqlite.Handler(debts.On(charged, addDebt)), applier.On(fined, nothing), applier.On(noted, nothing)}
+
+	result, err := sqlite.Verify(t.Context(), s.client, s.db, applier.Options{Name: "cards"}, replay, handlers...)
+
+	require.NoError(t, err)
+	require.NoError(t, result.Err(), result.String())
 }
 
 func TestAValueThatItsColumnCantHoldIsRefused(t *testing.T) {

@@ -82,7 +82,7 @@ func (e *execution) inMemory(ctx context.Context, o opening, key string, read re
 	}
 	var permit timely.Permit
 	defer permit.Release()
-	if a.values == nil { // it will query, and whatever commits during a later wait might spoil it
+	if a.values == nil { // otherwise it would wait in its first query, and commits of that time could make it repeat
 		if permit, err = e.awaitConnection(ctx); err != nil {
 			return true, err
 		}
@@ -146,7 +146,8 @@ func (e *execution) Derive(ctx context.Context, tx *waltz.Transaction, executed 
 		switch {
 		case e.needsTables(tx, executed, b):
 			b.Oldest = l.before.HighWaterMark
-		case executed != nil && !errors.Is(executed, inflight.ErrWait): // it may have read the tables through its own connection, and not have come to its locks
+		case executed != nil && !errors.Is(executed, inflight.ErrWait):
+			// Execute may have read the tables through a connection of its own, and declined before it took its locks.
 			b.Oldest = l.before.HighWaterMark
 			b.InMemory = e.g.a.WaitFor
 		default:

@@ -1,7 +1,6 @@
 package txcontext
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -25,7 +24,11 @@ func (w *run[S]) decide(ctx context.Context) error {
 		return err
 	}
 
-	if err := cmp.Or(execution.Judge(ctx, &w.builder.last, &w.basis), err); err != nil {
+	// The guards also judge a decline, and their refusal replaces it.
+	if refusal := execution.Judge(ctx, &w.builder.last, &w.basis); refusal != nil {
+		err = refusal
+	}
+	if err != nil {
 		w.res.Mark = w.basis.Mark
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 // Partition has the transactions in flight to one partition. All methods may be called concurrently.
 type Partition struct {
 	log    Log
-	client *waltz.Client // the log, if it is one itself; only then can transactions rest on others, or reserve locks
+	client *waltz.Client // the log, if it is one itself; only then can a transaction depend on an uncommitted one, or reserve locks
 	number waltz.Partition
 
 	locksMax        int             // of a reservation

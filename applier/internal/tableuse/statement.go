@@ -14,27 +14,14 @@ type statement struct {
 	noted          atomic.Bool
 }
 
-const (
-	cachedBytesMax = 1 << 20
-	// lookedAtMax limits the part of a text that is searched for tables. What follows is usually a list of values.
-	lookedAtMax = 4 << 10
-)
+// lookedAtMax limits the part of a text that is searched for tables. What follows is usually a list of values.
+const lookedAtMax = 4 << 10
 
 func (t *Tables) parse(text string) *statement {
 	if len(text) > lookedAtMax {
 		return t.scan(text[:lookedAtMax])
 	}
-	if known, cached := t.statements.Load(text); cached {
-		return known.(*statement)
-	}
-
-	if t.cachedBytes.Add(int64(len(text))) > cachedBytesMax { // texts with their values in them never come again
-		t.cachedBytes.Store(0)
-		t.statements.Clear()
-	}
-	s := t.scan(text)
-	t.statements.Store(text, s)
-	return s
+	return t.statements.Get(text, t.scan)
 }
 
 // scan finds the names of the schema's tables that stand where a statement takes a table.

@@ -42,8 +42,7 @@ type Tables struct {
 	served  atomic.Bool
 	raised  sync.Map // the subjects of its alarms
 
-	statements  sync.Map // a *statement for each recent text
-	cachedBytes atomic.Int64
+	statements Cache[*statement]
 
 	mu       sync.Mutex
 	facts    viewstate.KindFacts

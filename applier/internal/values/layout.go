@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier/internal/tableuse"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -21,8 +19,7 @@ type layout struct {
 	indirect map[string]bool
 	hidden   bool // there may be triggers that the user can't see
 
-	statements  sync.Map // a statement for each recent text
-	cachedBytes atomic.Int64
+	statements tableuse.Cache[statement]
 }
 
 type tableLayout struct {
@@ -82,27 +79,7 @@ type statement struct {
 	refusal error // it writes them
 }
 
-const (
-	cachedBytesMax = 1 << 20
-	cachedTextMax  = 4 << 10
-)
-
-func (l *layout) parse(text string) statement {
-	if len(text) > cachedTextMax {
-		return l.scan(text)
-	}
-	if known, cached := l.statements.Load(text); cached {
-		return known.(statement)
-	}
-
-	if l.cachedBytes.Add(int64(len(text))) > cachedBytesMax { // texts with their values in them never come again
-		l.cachedBytes.Store(0)
-		l.statements.Clear()
-	}
-	s := l.scan(text)
-	l.statements.Store(text, s)
-	return s
-}
+func (l *layout) parse(text string) statement { return l.statements.Get(text, l.scan) }
 
 func (l *layout) scan(text string) (s statement) {
 	_, dialect := l.set.DB.Pool()

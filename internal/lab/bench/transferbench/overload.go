@@ -31,6 +31,12 @@ func (t *site) overload(ctx context.Context, b bank, c Case, capacity float64) (
 	})
 
 	l := bench.StartAtRate(ctx, max(1, t.Overload*int(capacity)), func(ctx context.Context) error { return t.transfer(ctx, hurried, c) })
-	err := cmp.Or(retry.Sleep(ctx, t.Duration), l.Drain(), b.CatchUp(ctx))
+	interrupted := retry.Sleep(ctx, t.Duration)
+	failed := l.Drain() // also after an interruption, so that no caller is left running
+	if err := cmp.Or(interrupted, failed); err != nil {
+		return 0, err
+	}
+
+	err := b.CatchUp(ctx)
 	return l.Tally().PerSec() / capacity, err
 }

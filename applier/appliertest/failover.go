@@ -20,7 +20,8 @@ func (s *suite[Tx, S]) loseEverything() {
 	s.exec("DELETE FROM entries")
 	s.exec("DELETE FROM waltz_keys")
 	s.exec("UPDATE accounts SET balance = 0")
-	s.exec("UPDATE waltz_high_water_marks SET high_water_mark = -1, stamp = 0")
+	// Only one mark has moved. An update of all would lock them in any order, and could deadlock with an instance.
+	s.exec("UPDATE waltz_high_water_marks SET high_water_mark = -1, stamp = 0 WHERE high_water_mark >= 0")
 }
 
 func (s *suite[Tx, S]) firstRow(db driver.Database[Tx, S]) driver.Row {

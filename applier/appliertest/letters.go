@@ -305,7 +305,7 @@ func (s *suite[Tx, S]) newRelease() {
 	o.Release = "release 2"
 	next := s.open(o).start()
 	next.wait(0, s.post(0, 1))
-	s.exec("UPDATE waltz_high_water_marks SET meaning_hash = 'release 1', epoch = epoch + 1")
+	s.exec("UPDATE waltz_high_water_marks SET meaning_hash = 'release 1', epoch = epoch + 1 WHERE high_water_mark >= 0")
 	s.obstruct(21)
 	next.wait(0, s.post(0, 5))
 	s.clear()

@@ -1,13 +1,13 @@
 package memory
 
 import (
-	"sync/atomic"
+	"math/rand/v2"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
-// eras gives no two eras of a process the same number, even in a view that replaces another.
-var eras atomic.Uint64
+// newEra returns a random number, so that no two eras have the same one, even in a view that replaces another.
+func newEra() uint64 { return rand.Uint64() }
 
 // Era identifies the time since the view has last forgotten the partition's values, when the execution began.
 // Whatever was computed from the values of another era must not be used.

@@ -74,7 +74,7 @@ func newPartition[S any](v *View[S], n waltz.Partition) *partition[S] {
 	}
 	p.values = newValues(max(1, share))
 	p.tables.Store(int64(waltz.None))
-	p.era.Store(eras.Add(1))
+	p.era.Store(newEra())
 	p.letters = letters{epoch: -1}
 	p.loads.reading = map[*request]waltz.ID{}
 	p.loads.gathers = v.gatherer != nil
@@ -168,7 +168,7 @@ func (p *partition[S]) advance(b waltz.Batch) {
 // forget forgets everything up to the present position, so it must come from the tables. p.mu must be
 // locked.
 func (p *partition[S]) forget() {
-	p.era.Store(eras.Add(1))
+	p.era.Store(newEra())
 	reserved := p.values.reserved
 	p.values = newValues(p.values.bytesMax)
 	p.values.reserve(reserved)

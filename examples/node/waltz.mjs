@@ -48,7 +48,7 @@ export async function readReport(caller, report, query) {
  */
 export async function transact(caller, decide) {
   for (;;) {
-    const { high_water_mark: end } = await call(caller, "/v1/partitions/0");
+    const { high_water_mark: end, stamp: endStamp } = await call(caller, "/v1/partitions/0");
     /** @type {number[]} */
     const marks = [];
     /** @type {Map<string, number>} */
@@ -61,7 +61,7 @@ export async function transact(caller, decide) {
     });
     if ("transaction_id" in decision) return decision;
     if (newest.size > 1) continue; // a failover between two reads may have lost what the first one saw
-    const [stamp] = [...newest].map(([stamp, mark]) => `${mark}-${stamp}`);
+    const [stamp = endStamp] = [...newest].map(([stamp, mark]) => `${mark}-${stamp}`);
     // The lowest mark: a higher one would hide what was committed between two reads.
     const high_water_mark = marks.length > 0 ? Math.min(...marks) : end;
     const position = await call(caller, "/v1/partitions/0/transactions", { ...decision, high_water_mark, stamp, request_id: randomUUID() });

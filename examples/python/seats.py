@@ -52,15 +52,21 @@ def call(path: str, body: Json | None = None) -> Json:
 def open_view(file: str) -> sqlite3.Connection:
     db, log_id = sqlite3.connect(file, timeout=60, isolation_level=None), call("/v1/log")["log_id"]
     db.execute("CREATE TABLE IF NOT EXISTS seats (seat TEXT PRIMARY KEY, customer BIGINT NOT NULL)")
-    db.execute("CREATE TABLE IF NOT EXISTS mark (one INTEGER PRIMARY KEY, log_id TEXT, high_water_mark BIGINT)")
-    db.execute("INSERT INTO mark VALUES (1, ?, -1) ON CONFLICT DO NOTHING", (log_id,))
+    db.execute("CREATE TABLE IF NOT EXISTS mark (one INTEGER PRIMARY KEY, log_id TEXT, high_water_mark BIGINT, stamp TEXT)")
+    db.execute("INSERT INTO mark VALUES (1, ?, -1, '0') ON CONFLICT DO NOTHING", (log_id,))
     if db.execute("SELECT log_id FROM mark").fetchone()[0] != log_id:
         raise RuntimeError(f"{file} is the view of another log: delete it")
     return db
 
 
-def high_water_mark(db: sqlite3.Connection) -> int:
-    return int(db.execute("SELECT high_water_mark FROM mark").fetchone()[0])
+def position(db: sqlite3.Connection) -> tuple[int, str]:
+    """Returns the view's high-water mark, and the stamp of that transaction."""
+    mark, stamp = db.execute("SELECT high_water_mark, stamp FROM mark").fetchone()
+    return int(mark), stamp
+
+
+def stamp_at(mark: int) -> str:
+    return str(call(f"{TRANSACTIONS}/{mark}")["stamp"])
 
 
 def catch_up(db: sqlite3.Connection) -> None:
@@ -69,10 +75,15 @@ def catch_up(db: sqlite3.Connection) -> None:
         with db:
             db.execute("BEGIN")
             db.execute("UPDATE mark SET one = 1")  # takes a lock: another process may apply to the same view
-            page = call(f"{TRANSACTIONS}?kind=booked&limit=1000&from={high_water_mark(db) + 1}")
+            mark, stamp = position(db)
+            page = call(f"{TRANSACTIONS}?kind=booked&limit=1000&from={mark + 1}")
+            if mark >= 0 and page.get("stamp") != stamp and stamp_at(mark) != stamp:
+                raise RuntimeError("the log has lost transactions that the view has applied: delete the view")
             db.executemany("INSERT INTO seats VALUES (:Seat, :Customer)", [t["data"] for t in page["transactions"]])
             if page["scanned"]:
-                db.execute("UPDATE mark SET high_water_mark = ?", (page["scanned"]["to"],))
+                mark = page["scanned"]["to"]
+                stamp = page["stamp"] if mark == page["high_water_mark"] else stamp_at(mark)
+                db.execute("UPDATE mark SET high_water_mark = :mark, stamp = :stamp", {"mark": mark, "stamp": stamp})
         if page["next"] is None:
             return
 
@@ -85,9 +96,9 @@ def transact(db: sqlite3.Connection, decide: Callable[[], Json]) -> int:
             db.execute("BEGIN")
             # The mark comes first. On PostgreSQL, each statement sees what has been committed meanwhile,
             # and a mark that is newer than the rows would hide a sale from the log's check.
-            mark = high_water_mark(db)
+            mark, stamp = position(db)
             transaction = decide()
-        answer = call(TRANSACTIONS, transaction | {"high_water_mark": mark, "request_id": str(uuid.uuid4())})
+        answer = call(TRANSACTIONS, transaction | {"high_water_mark": mark, "stamp": stamp, "request_id": str(uuid.uuid4())})
         if answer.get("code") not in CONFLICTS:
             return int(answer["transaction_id"])
 

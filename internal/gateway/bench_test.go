@@ -109,8 +109,8 @@ func newRivals(b *testing.B) *rivals {
 }
 
 // callers runs one turn of appends. batch gets the high-water mark.
-func (r *rivals) callers(ctx context.Context, newCaller func() (batch func(waltz.ID) error)) error {
-	mark, err := r.client.HighWaterMark(ctx, 0)
+func (r *rivals) callers(ctx context.Context, newCaller func() (batch func(waltz.Bounds) error)) error {
+	end, err := r.client.Bounds(ctx, 0)
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (r *rivals) callers(ctx context.Context, newCaller func() (batch func(waltz
 		all.Go(func() (err error) {
 			batch := newCaller()
 			for i := 0; i < benchBatches && err == nil; i++ {
-				err = batch(mark)
+				err = batch(end)
 			}
 			return err
 		})
@@ -129,12 +129,12 @@ func (r *rivals) callers(ctx context.Context, newCaller func() (batch func(waltz
 
 func (r *rivals) appendGo(ctx context.Context) error {
 	header := waltz.NewKind[order]("ordered").Header
-	return r.callers(ctx, func() func(waltz.ID) error {
+	return r.callers(ctx, func() func(waltz.Bounds) error {
 		txs, locks := make([]waltz.Transaction, benchBatch), make([]waltz.Lock, benchBatch)
-		return func(mark waltz.ID) error {
+		return func(end waltz.Bounds) error {
 			for i := range txs {
 				locks[i] = waltz.LockName("order").ID(rand.Uint64()).Write()
-				txs[i] = waltz.Transaction{Header: header, Data: r.data, Locks: locks[i : i+1], Unseen: mark + 1}
+				txs[i] = waltz.Transaction{Header: header, Data: r.data, Locks: locks[i : i+1], Unseen: end.HighWaterMark + 1}
 			}
 			_, err := r.client.AppendBatch(ctx, 0, txs)
 			return err
@@ -143,10 +143,10 @@ func (r *rivals) appendGo(ctx context.Context) error {
 }
 
 func (r *rivals) appendHTTP(ctx context.Context, requestIDs bool) error {
-	return r.callers(ctx, func() func(waltz.ID) error {
+	return r.callers(ctx, func() func(waltz.Bounds) error {
 		body := make([]byte, 0, 700*benchBatch)
 		var answer bytes.Buffer
-		return func(mark waltz.ID) error {
+		return func(end waltz.Bounds) error {
 			body = append(body[:0], '[')
 			for range benchBatch {
 				body = append(append(body, `{"kind":"ordered","data":`...), r.data...)
@@ -154,7 +154,8 @@ func (r *rivals) appendHTTP(ctx context.Context, requestIDs bool) error {
 					body = append(strconv.AppendUint(append(body, `,"request_id":"`...), rand.Uint64(), 16), '"')
 				}
 				body = strconv.AppendUint(append(body, `,"write":["order:`...), rand.Uint64(), 10)
-				body = append(strconv.AppendInt(append(body, `"],"high_water_mark":`...), int64(mark), 10), "},"...)
+				body = strconv.AppendInt(append(body, `"],"high_water_mark":`...), int64(end.HighWaterMark), 10)
+				body = append(strconv.AppendInt(append(body, `,"stamp":"`...), int64(end.Stamp), 10), `"},`...)
 			}
 			body[len(body)-1] = ']'
 			response, err := r.server.Client().Post(r.server.URL+transactions, "application/json", bytes.NewReader(body))

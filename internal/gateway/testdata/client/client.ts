@@ -5,10 +5,10 @@ import type { components, paths } from "./node_modules/.generated/waltz.js";
 const client = createClient<paths>({ baseUrl: "http://localhost:7180" });
 const path = { partition: 0 };
 
-export async function book(seat: string, mark: number): Promise<number | undefined> {
+export async function book(seat: string, mark: number, stamp: string): Promise<number | undefined> {
   const { data, error } = await client.POST("/v1/partitions/{partition}/append", {
     params: { path },
-    body: { kind: "booked", data: { Seat: seat, Customer: null }, write: [{ name: "seats", text: seat }], high_water_mark: mark },
+    body: { kind: "booked", data: { Seat: seat, Customer: null }, write: [{ name: "seats", text: seat }], high_water_mark: mark, stamp },
   });
   if (data) return data.transaction_id;
   // @ts-expect-error A mistyped code does not compile.

@@ -219,7 +219,7 @@ func (s *Server) partitionOptions(p txn.Partition) partition.Options {
 		DataBytesMax: s.o.DataBytesMax, LocksMax: s.o.LocksMax,
 		InboxBytesMax: s.o.InboxBytesMax, InFlightBytesMax: s.o.InFlightBytesMax, FrameBytesMax: s.o.FrameBytesMax,
 		WindowTransactions: windowTransactions, LockMarksMax: s.o.LockMarksMax,
-		TailBytesMax: s.tailBytes(), Rebuilds: s.rebuilds,
+		TailBytesMax: s.tailBytes(), Rebuilds: s.rebuilds, KeyRoom: s.keyRoom,
 		SearchAttemptsMax: searchAttemptsMax, SearchBytesMax: s.o.InboxBytesMax, SearchNearBytes: searchNearBytes,
 		StallMax: stallMax, ReopenFirst: s.o.ReopenFirst, ReopenMax: s.o.ReopenMax, ReopenDamaged: max(reopenDamaged, s.o.ReopenMax),
 	}

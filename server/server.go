@@ -10,9 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/waltz-log/waltz/internal/base/membudget"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/streams"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
@@ -32,7 +34,9 @@ type Server struct {
 	readers *readers
 	// rebuilds limits how many partitions read the end of their log at a time.
 	rebuilds chan struct{}
-	mu       struct {
+	// keyRoom limits the bytes in which they keep recent idempotency keys.
+	keyRoom *semaphore.Weighted
+	mu      struct {
 		sync.RWMutex
 		started, stopped bool
 		owned            []*owned        // by number; nil if another server owns the partition
@@ -56,6 +60,7 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{o: o, process: rand.Uint64(), cache: feed.NewCache(o.CacheBytesMax), rebuilds: make(chan struct{}, rebuildsMax), streams: streams.New(errStopping())}
+	s.keyRoom = semaphore.NewWeighted(membudget.Keys())
 	if s.readers, err = newReaders(o); err != nil {
 		return nil, err
 	}

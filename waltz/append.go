@@ -134,13 +134,20 @@ func (c *Client) encode(a *attempt, p Partition, tx *Transaction, after []txn.Af
 		return err
 	}
 	a.Partition = p
-	if a.Unsure = tx.Request != ""; a.Unsure {
+	if tx.Request != "" {
 		// Anybody may have sent it before, so it may be anywhere above what its view has applied (I4).
 		a.request, a.SentMark = requestIDOf(tx), tx.Unseen-1
 	} else {
 		// The transaction's ID will be above what is known to be committed now, and above
 		// what its view has applied.
 		a.request, a.SentMark = newRequestID(), max(ID(c.known[p].Load()), tx.Unseen-1)
+	}
+	a.Unsure = tx.repeatable()
+	if mark, once := tx.once(); once {
+		a.SentMark = mark
+	}
+	if tx.Once && tx.Request != "" {
+		a.locks = appendRequestLocks(a.locks, tx.Request)
 	}
 	seen := txn.Point{ID: tx.Unseen - 1, Stamp: tx.Stamp}
 	if tx.Newest > 0 || tx.Stamp != 0 { // only the stamp tells Newest 0 from the default

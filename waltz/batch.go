@@ -52,8 +52,8 @@ func (c *Client) encodeBatch(g *codec.Group, p Partition, txs []Transaction) (in
 		if err := c.checkTransaction(p, &txs[n]); err != nil {
 			return 0, err
 		}
-		if txs[n].Request != "" {
-			return 0, fmt.Errorf("%w: a batch keeps its order, so it can't have a transaction with a Request: use Append or Start", ErrInvalid)
+		if txs[n].repeatable() {
+			return 0, fmt.Errorf("%w: a batch keeps its order, so it can't have a transaction with a Request or Once: use Append or Start", ErrInvalid)
 		}
 		if txs[n].Contender != 0 {
 			return 0, fmt.Errorf("%w: a batch keeps its order, so it can't have a transaction with a Contender: use Append or Start", ErrInvalid)

@@ -115,6 +115,12 @@ type Transaction struct {
 	// commits, and the others return its ID. Their content is not compared. If the server no longer
 	// remembers Unseen, it first searches the log from there, so use a recent one.
 	Request string
+	// Once makes Key and Request each commit at most once in the partition for 24 hours or more, whatever Unseen
+	// is, and without a search of the log. A repeat gets the ID of the first transaction, or a [*LockConflictError]
+	// that names it. Their content is not compared. A Request then takes two locks.
+	Once bool
+	// SharedKey exempts Key from Once, for a key that several transactions have on purpose.
+	SharedKey bool
 	// Contender, if it is not 0, makes the transaction wait for the reservations of other contenders.
 	// Later transactions may then overtake it. See [Client.Reserve].
 	Contender Contender

@@ -478,7 +478,8 @@ type Transaction struct {
 	ClientHighWaterMark int64                  `protobuf:"zigzag64,4,opt,name=client_high_water_mark,json=clientHighWaterMark,proto3" json:"client_high_water_mark,omitempty"` // high-water mark of the view that it was computed from
 	// Highest ID in the partition that the client knew to be committed when it sent the
 	// transaction for the first time, or -1 if it knew of none. The transaction's own ID is
-	// certainly above it.
+	// certainly above it. With -2 or -3, the server looks for a repeat in the whole last day
+	// instead: see "Committing once" in docs/internals/client-protocol.md.
 	SentHighWaterMark int64    `protobuf:"zigzag64,5,opt,name=sent_high_water_mark,json=sentHighWaterMark,proto3" json:"sent_high_water_mark,omitempty"`
 	Resend            bool     `protobuf:"varint,6,opt,name=resend,proto3" json:"resend,omitempty"` // it was sent before, and the answer was lost
 	Header            int32    `protobuf:"zigzag32,7,opt,name=header,proto3" json:"header,omitempty"`

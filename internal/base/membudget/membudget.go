@@ -41,6 +41,15 @@ func Requests() int {
 	return int(min(max(limit, fixedBytes)/2, math.MaxInt))
 }
 
+// Keys returns the memory for a server's recent idempotency keys: a quarter of the limit, or 1 GiB if none is known.
+func Keys() int64 {
+	limit := min(debug.SetMemoryLimit(-1), containerLimit())
+	if limit == noLimit {
+		return ampleBytes
+	}
+	return limit / 4
+}
+
 // LimitHeap tells the garbage collector of the container's limit, unless the operator or the program has chosen
 // a limit. A fifth is left for what the collector does not count, such as the executable and SQLite.
 func LimitHeap() {

@@ -68,6 +68,7 @@ const (
 	TooEarly     // it rests on a request that is not there, but may still come
 	Sealed       // it is not in the log, and the log is sealed
 	Diverged     // it was computed from transactions that the log has lost
+	KeysUnknown  // it may repeat a transaction whose key is not known now; only from TakeOnce
 )
 
 // Sequencer orders the transactions of one partition. Use New to make one, and Open before

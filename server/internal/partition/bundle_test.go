@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -58,6 +59,7 @@ func start(t require.TestingT, change func(*Options)) *bundle {
 		DataBytesMax: 1 << 20, LocksMax: 100, InboxBytesMax: 1 << 20, InFlightBytesMax: 1 << 20, FrameBytesMax: 1 << 16,
 		WindowTransactions: 1 << 10, LockMarksMax: 1 << 12, TailBytesMax: 1 << 20, Rebuilds: make(chan struct{}, 1), SearchAttemptsMax: 100, SearchBytesMax: 1 << 20, SearchNearBytes: 1 << 20,
 		StallMax: time.Millisecond, ReopenFirst: 100 * time.Microsecond, ReopenMax: time.Millisecond, ReopenDamaged: time.Millisecond,
+		KeyRoom: semaphore.NewWeighted(1 << 20),
 	}
 	if change != nil {
 		change(&o)

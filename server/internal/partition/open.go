@@ -49,6 +49,9 @@ func (o *owner) open(ctx context.Context) error {
 	o.seq.Open(session.ID(), session.High(), session.StampAt(session.High()), session.HighTime())
 	p.counters.inFlight.Store(0)
 	p.start.Store(int64(session.Start()))
+	if inherited(session).End() != o.published { // another server has written, or the log has lost its end
+		o.dropKeys()
+	}
 	if inherited(session).lacks(o.published) {
 		p.o.Logger.Error("the log has lost committed transactions", "partition", p.o.Partition, "last_lost", o.published.ID)
 		p.o.Tail.Cut()

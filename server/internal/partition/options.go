@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
@@ -46,6 +48,8 @@ type Options struct {
 	// Rebuilds is shared by all partitions of a server. Its capacity is how many of them
 	// may read the end of their log at a time.
 	Rebuilds chan struct{}
+	// KeyRoom is shared, too. It limits the bytes of their indexes of recent keys.
+	KeyRoom *semaphore.Weighted
 
 	// If an attempt is sent again so late that the request window no longer has it, the
 	// log is searched for it. SearchAttemptsMax and SearchBytesMax limit the number and

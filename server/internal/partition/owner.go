@@ -19,6 +19,7 @@ type owner struct {
 	searcher *searcher
 	doubter  *doubter
 	reserved *reservations.Queue
+	keys     *recentKeys // nil until an attempt needs them
 
 	session    Session
 	commits    *commitPoint
@@ -171,7 +172,16 @@ func (o *owner) take(g *Group, a *wire.Attempt) *wire.Error {
 	if g.searchedIn != o.session.ID() {
 		g.searchedBefore = 0 // that may have been another history
 	}
-	switch o.seq.Take(g.From, a.Seq, &a.Attempt, g.searchedBefore) {
+	var outcome sequencer.Outcome
+	var incomplete *wire.Error
+	if a.SentHWM < txn.None {
+		outcome, incomplete = o.takeOnce(g, a)
+	} else {
+		outcome = o.seq.Take(g.From, a.Seq, &a.Attempt, g.searchedBefore)
+	}
+	switch outcome {
+	case sequencer.KeysUnknown:
+		return incomplete
 	case sequencer.Beyond, sequencer.Diverged:
 		return o.doubter.add(doubt{from: g.From, seq: a.Seq, session: o.session, why: o.misfit(a)})
 	case sequencer.Forgotten:
@@ -225,7 +235,7 @@ func malformed(a *wire.Attempt) *wire.Error {
 		return limited(wire.Invalid, record.KeyMax, "idempotency key has %d bytes, at most %d are allowed", len(a.Key), record.KeyMax)
 	case a.Request == txn.RequestID{}:
 		return wire.Refuse(wire.Invalid, "request ID is zero")
-	case a.ClientHWM < txn.None || a.SentHWM < txn.None:
+	case a.ClientHWM < txn.None || a.SentHWM < txn.OnceByKey:
 		return wire.Refuse(wire.Invalid, "high-water mark %d is below %d", min(a.ClientHWM, a.SentHWM), txn.None)
 	}
 	return nil
@@ -241,6 +251,7 @@ func limited(r wire.Reason, limit int, format string, args ...any) *wire.Error {
 func (o *owner) Publish(f *sequencer.Frame) {
 	o.p.o.Tail.Publish(f.Records, f.First, f.Last)
 	o.published = txn.Point{ID: f.Last, Stamp: o.session.ID()}
+	o.indexKeys(f)
 	began := o.p.created.Add(time.Duration(f.Begun))
 	o.p.counters.committed(f, o.seq.InFlight(), o.p.o.Now().Sub(began))
 }

@@ -255,6 +255,7 @@ func (p *Partition) own() {
 	}()
 	defer o.searcher.stop()
 	defer o.doubter.stop()
+	defer o.dropKeys()
 	if p.o.Ahead != nil {
 		o.rememberAhead(p.openCtx)
 	}

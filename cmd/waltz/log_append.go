@@ -11,6 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -18,6 +19,7 @@ import (
 type logAppendFlags struct {
 	kind   string
 	key    string
+	shared bool
 	read   []string
 	write  []string
 	append []string
@@ -38,8 +40,8 @@ this one. The log refuses this one if a later transaction took one of its --read
 --write locks for write or append. By default, --hwm is the last transaction in the log,
 so there is usually no conflict.
 
-The log checks --key like a write lock. A key that was used long ago is known only to the
-views, which store all keys. So this command can use it again.`,
+A --key commits once in its partition for at least 24 hours, whatever --hwm is. A repeat
+prints the ID of the first transaction. If that one has other content, the command fails.`,
 		Example: `  waltz log append --log waltz://127.0.0.1:7171 --partition 2 --kind paid '{"amount":100}'
   waltz log append --log file:///var/tmp/waltz --write account:42 --hwm 1234 - < body.json`,
 		Args: cobra.MaximumNArgs(1),
@@ -49,7 +51,8 @@ views, which store all keys. So this command can use it again.`,
 	partitionFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.kind, "kind", "", "name of the transaction's kind, or its header as a number (default: 0)")
-	f.StringVar(&flags.key, "key", "", "idempotency key; it works like one more write lock")
+	f.StringVar(&flags.key, "key", "", "idempotency key, with which a repeat appends nothing")
+	f.BoolVar(&flags.shared, "shared-key", false, "several transactions have --key on purpose, so it only works like one more write lock")
 	f.StringArrayVar(&flags.read, "read", nil, "lock to take for read; may be repeated")
 	f.StringArrayVar(&flags.write, "write", nil, "lock to take for write; may be repeated")
 	f.StringArrayVar(&flags.append, "append", nil, "lock to take for append; may be repeated")
@@ -90,7 +93,7 @@ func (flags *logAppendFlags) run(ctx context.Context, cmd *invocation, args []st
 				}
 				tx.Unseen = mark + 1
 			}
-			id, err := c.Append(ctx, p, tx)
+			id, err := appendOnce(ctx, cmd, c, p, &tx)
 			if err != nil {
 				return err
 			}
@@ -99,11 +102,34 @@ func (flags *logAppendFlags) run(ctx context.Context, cmd *invocation, args []st
 	})
 }
 
+// appendOnce returns the ID of a new transaction, or of the earlier one that has its key and its content.
+func appendOnce(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.Partition, tx *waltz.Transaction) (waltz.ID, error) {
+	id, refused := c.Append(ctx, p, *tx)
+	conflict, is := errors.AsType[*waltz.LockConflictError](refused)
+	if !is || tx.Key == "" || tx.SharedKey {
+		return id, refused
+	}
+
+	found, err := c.Fetch(ctx, p, []waltz.ID{conflict.TransactionID})
+	if err != nil {
+		return waltz.None, fmt.Errorf("%w, which may have this key, and can't be compared: %w", refused, err)
+	}
+	first := &found[0]
+	if !fingerprint.SameKey(tx, first) {
+		return waltz.None, refused
+	}
+	if !fingerprint.SameContent(tx, first) {
+		return waltz.None, fmt.Errorf("transaction %d:%d has this --key, but other content: use another key, or add --shared-key if they share it on purpose", p, first.ID)
+	}
+	fmt.Fprintf(cmd.stderr, "this repeats transaction %d:%d, so nothing was appended\n", p, first.ID)
+	return first.ID, nil
+}
+
 func (flags *logAppendFlags) transactionFromFlags(ctx context.Context, cmd *invocation, args []string) (tx waltz.Transaction, err error) {
 	if flags.hwm < int64(waltz.None) {
 		return tx, usagef("--hwm %d: high-water marks start at -1", flags.hwm)
 	}
-	tx.Unseen, tx.Key = waltz.ID(flags.hwm)+1, flags.key
+	tx = waltz.Transaction{Unseen: waltz.ID(flags.hwm) + 1, Key: flags.key, Once: true, SharedKey: flags.shared}
 	locks := map[waltz.LockMode][]string{waltz.LockRead: flags.read, waltz.LockWrite: flags.write, waltz.LockAppend: flags.append}
 	for _, mode := range []waltz.LockMode{waltz.LockRead, waltz.LockWrite, waltz.LockAppend} {
 		for _, text := range locks[mode] {

@@ -11,13 +11,14 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/admission"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // result is what has become of one transaction.
 type result struct {
-	id      waltz.ID
+	id      waltz.ID // its own, or that of the transaction with which it conflicts, or None
 	stamp   waltz.Stamp
 	problem *problem.Problem // nil if it is committed
 }
@@ -111,7 +112,7 @@ func (g *gateway) commit(c *call, transactions []waltz.Transaction) ([]result, e
 	for i := range transactions {
 		var err error
 		if pending[i], err = g.client.Start(c.partition, transactions[i]); err != nil {
-			results[i].problem = problemOf(err)
+			results[i] = refusal(err)
 		}
 	}
 	lost := false
@@ -121,7 +122,7 @@ func (g *gateway) commit(c *call, transactions []waltz.Transaction) ([]result, e
 		}
 		var err error
 		if results[i].id, err = p.Wait(ctx); err != nil {
-			results[i].problem = problemOf(err)
+			results[i] = refusal(err)
 		} else {
 			results[i].stamp = p.Stamp()
 		}
@@ -133,14 +134,25 @@ func (g *gateway) commit(c *call, transactions []waltz.Transaction) ([]result, e
 	return results, nil
 }
 
+func refusal(err error) result {
+	r := result{id: waltz.None, problem: problemOf(err)}
+	if conflict, is := errors.AsType[*waltz.LockConflictError](err); is {
+		r.id = conflict.TransactionID
+	}
+	return r
+}
+
 // compareGapMax is how many transactions of others are read and dropped to save a call.
 const compareGapMax = 1024
 
-// compare reads back what is committed under a request ID. It may be an earlier transaction with other content.
+// compare reads back the transactions that an append may have repeated. The log names them as committed under
+// the same request ID, or in a conflict, and does not compare their content.
 func (g *gateway) compare(c *call, transactions []waltz.Transaction, results []result) {
 	var open []int // in the order of the log
-	for i := range results {
-		if results[i].problem == nil && transactions[i].Request != "" {
+	for i, r := range results {
+		tx := &transactions[i]
+		keyMayRepeat := r.problem != nil && tx.Key != "" && !tx.SharedKey
+		if r.id != waltz.None && (tx.Request != "" || keyMayRepeat) {
 			open = append(open, i)
 		}
 	}
@@ -158,11 +170,11 @@ func (g *gateway) compare(c *call, transactions []waltz.Transaction, results []r
 		near := open[:n]
 		err := g.readBack(ctx, c.partition, results[near[0]].id, results[near[n-1]].id, func(stored *waltz.Committed) {
 			for ; len(near) > 0 && results[near[0]].id == stored.ID; near = near[1:] {
-				results[near[0]].problem = reused(&transactions[near[0]], stored)
+				results[near[0]].settle(&transactions[near[0]], stored)
 			}
 		})
 		for _, i := range near {
-			results[i].problem = unknown(fmt.Errorf("transaction %d has its request_id, but can't be compared with it: %w", results[i].id, cmp.Or(err, waltz.ErrOutOfRange)))
+			results[i].problem = unknown(fmt.Errorf("it may repeat transaction %d, but can't be compared with it: %w", results[i].id, cmp.Or(err, waltz.ErrOutOfRange)))
 		}
 		open = open[n:]
 	}
@@ -186,14 +198,25 @@ func (g *gateway) readBack(ctx context.Context, p waltz.Partition, first, last w
 	return err
 }
 
-// reused returns a problem if what is stored under a transaction's request ID is something else. The log does not keep read locks.
-func reused(tx *waltz.Transaction, stored *waltz.Committed) *problem.Problem {
-	missing := func(l waltz.Lock) bool { return l.Mode.Marks() && !stored.Took(l.LockID) }
-	if tx.Header == stored.Header && tx.Key == stored.Key && bytes.Equal(tx.Data, stored.Data) && !slices.ContainsFunc(tx.Locks, missing) {
-		return nil
+// settle compares a transaction with the stored one that its result names.
+func (r *result) settle(tx *waltz.Transaction, stored *waltz.Committed) {
+	sameRequest := r.problem == nil || fingerprint.SameRequest(tx, stored)
+	if !sameRequest && !fingerprint.SameKey(tx, stored) {
+		return // the conflict is about a lock
 	}
-	return naming(problem.New(http.StatusUnprocessableEntity, "request-id-reused",
-		"transaction %d has this request_id and high_water_mark, but other content: give each transaction a request_id of its own", stored.ID), stored.Partition, stored.ID)
+	if fingerprint.SameContent(tx, stored) {
+		r.problem = nil
+		r.stamp = stored.Stamp
+		return
+	}
+
+	reused := problem.New(http.StatusUnprocessableEntity, "key-reused",
+		`transaction %d has this key, but other content: give each transaction a key of its own, or add "shared_key":true if they share one on purpose`, stored.ID)
+	if sameRequest {
+		reused = problem.New(http.StatusUnprocessableEntity, "request-id-reused",
+			"transaction %d has this request_id, but other content: give each transaction a request_id of its own", stored.ID)
+	}
+	r.problem = naming(reused, stored.Partition, stored.ID)
 }
 
 func (c *call) answerAppend(results []result, array bool, warning string) error {

@@ -41,17 +41,17 @@ func TestLocksAreThoseOfGo(t *testing.T) {
 	} {
 		winner := log.Append(0, waltz.Transaction{Locks: []waltz.Lock{lock.Append()}})
 		for _, mode := range []string{"read", "write"} {
-			got := a.post(fmt.Sprintf(`{%q:[%s],"high_water_mark":%d}`, mode, written, winner-1))
+			got := a.post(fmt.Sprintf(`{%q:[%s],"high_water_mark":%d,"stamp":"0"}`, mode, written, winner-1))
 			a.refused(got, 409, "lock-conflict", "decide again")
 			require.Equal(t, winner.String(), got.field("transaction_id"))
 		}
 		for mode, mark := range map[string]waltz.ID{"read": winner, "append": waltz.None} {
-			id := a.commit(fmt.Sprintf(`{%q:[%s],"high_water_mark":%d}`, mode, written, mark+waltz.ID(len(log.All(0)))-winner-1))
+			id := a.commit(fmt.Sprintf(`{%q:[%s],"high_water_mark":%d,"stamp":"0"}`, mode, written, mark+waltz.ID(len(log.All(0)))-winner-1))
 			require.Equal(t, mode == "append", log.All(0)[id].Took(lock), written)
 		}
 	}
 	log.FailNextAppend(&waltz.StaleError{Floor: 7})
-	got := a.post(`{"key":"k","high_water_mark":0}`)
+	got := a.post(`{"read":["a:1"],"high_water_mark":-1}`)
 	a.refused(got, 409, "stale", "transaction 7")
 	require.Equal(t, "7", got.field("transaction_id"))
 }
@@ -91,9 +91,9 @@ func TestRefusesMistakes(t *testing.T) {
 		`{"write":["a:1"],"write":[]}`: "twice",
 		`{"write":["a:1"]}`:            "locks need high_water_mark",
 		`{"append":["a:1"]}`:           "locks need high_water_mark",
-		`{"read":["a:1"],"high_water_mark":null}`: "locks need high_water_mark",
-		`{"key":"k"}`:                                "needs high_water_mark",
-		`{"request_id":"r"}`:                         "needs high_water_mark",
+		`{"read":["a:1"],"high_water_mark":null}`:    "locks need high_water_mark",
+		`{"key":"k","shared_key":true}`:              "needs high_water_mark",
+		`{"shared_key":1}`:                           "want true or false",
 		`{"request_id":""}`:                          "request_id: it has 0 bytes",
 		`{"high_water_mark":-2}`:                     "at least -1",
 		`{"high_water_mark":1.5}`:                    "whole number",
@@ -169,7 +169,7 @@ func TestArrays(t *testing.T) {
 		require.True(t, all[id].Took(waltz.LockName("b").Int(int64(i))) && all[id].Took(waltz.LockName("c").Int(int64(i))))
 	}
 
-	body := `[{"key":"k","high_water_mark":9,"request_id":"1"},{"key":"k","high_water_mark":9,"request_id":"2"},{"high_water_mark":9,"request_id":"3"}]`
+	body := `[{"write":["d:1"],"high_water_mark":-1,"request_id":"1"},{"write":["d:1"],"high_water_mark":-1,"request_id":"2"},{"high_water_mark":9,"request_id":"3"}]`
 	for range 2 {
 		got := a.post(body)
 		a.refused(got, 409, "incomplete", "2 of 3")
@@ -183,7 +183,7 @@ func TestRepeatCommitsOnce(t *testing.T) {
 	bodies := []string{
 		`{"kind":"k","data":{"a":1},"key":"k","write":["seat:1"],"high_water_mark":-1,"request_id":"locks"}`,
 		`{"data":2,"high_water_mark":-1,"request_id":"none"}`,
-		`{"data":2,"high_water_mark":0,"request_id":"none"}`, // another mark, so another request
+		`{"data":2,"key":"alone"}`,
 	}
 	for id, body := range bodies {
 		var all sync.WaitGroup
@@ -198,7 +198,7 @@ func TestRepeatCommitsOnce(t *testing.T) {
 		}
 		all.Wait()
 	}
-	// The long form has more transactions than a server remembers, so it must search the log.
+	// The long form has more transactions than a server remembers the locks of.
 	between := testrun.Size(2000, 140_000, 140_000)
 	fill(t, log.Client(), 0, make([]waltz.Transaction, between))
 	end := waltz.ID(len(bodies) + between)

@@ -35,7 +35,7 @@ func (g *gateway) checkHeaders(c *call) (int64, error) {
 		return 0, problem.New(http.StatusUnsupportedMediaType, "unsupported-media-type", "send the body uncompressed, with the header Content-Type: application/json")
 	}
 	if h.Get("Idempotency-Key") != "" {
-		return 0, problem.Invalid("the header Idempotency-Key would have no effect: give the fields request_id and high_water_mark")
+		return 0, problem.Invalid("the header Idempotency-Key would have no effect: give the field key or request_id")
 	}
 	for _, condition := range []string{"If-Match", "If-None-Match", "If-Unmodified-Since"} {
 		if h.Get(condition) != "" {

@@ -40,9 +40,10 @@ const (
 	fieldMark
 	fieldRequestID
 	fieldStamp
+	fieldSharedKey
 )
 
-var fieldNames = []string{"kind", "header", "data", "data_text", "data_base64", "key", "read", "write", "append", "high_water_mark", "request_id", "stamp"}
+var fieldNames = []string{"kind", "header", "data", "data_text", "data_base64", "key", "read", "write", "append", "high_water_mark", "request_id", "stamp", "shared_key"}
 
 // fields is a set of them.
 type fields uint16
@@ -185,11 +186,19 @@ func (b *body) number(least, most int64) (int64, error) {
 	return wholeNumber("number", string(v), least, most)
 }
 
+func (b *body) boolean() (bool, error) {
+	kind := b.d.PeekKind()
+	if kind != 't' && kind != 'f' {
+		return false, b.unwanted("true or false")
+	}
+	return kind == 't', b.d.SkipValue()
+}
+
 func (b *body) transaction() error {
 	if b.d.PeekKind() != '{' {
 		return b.unwanted(`a transaction such as {"kind":"booked","data":{}}`)
 	}
-	var tx waltz.Transaction
+	tx := waltz.Transaction{Once: true}
 	var seen, given fields
 	b.locks = b.locks[len(b.locks):]
 	err := b.each(func(int) error {
@@ -253,6 +262,8 @@ func (b *body) field(f field, tx *waltz.Transaction) (err error) {
 		tx.Request, err = b.shortText(1, requestIDBytesMax)
 	case fieldStamp:
 		err = b.readStamp(tx)
+	case fieldSharedKey:
+		tx.SharedKey, err = b.boolean()
 	}
 	return err
 }
@@ -292,16 +303,16 @@ func (b *body) check(tx *waltz.Transaction, given fields) error {
 		return problem.Invalid("give only one of data, data_text and data_base64")
 	case b.limits.DataBytesMax > 0 && int64(len(tx.Data)) > b.limits.DataBytesMax:
 		return tooLarge("the data has %d bytes, and the log takes %d", len(tx.Data), b.limits.DataBytesMax)
+	case len(tx.Locks) > 0 && tx.Unseen > 0 && !given.has(fieldStamp):
+		return problem.Invalid("locks need stamp, so that the log can tell whether it has lost what you read: give the stamp that came with high_water_mark %d", tx.Unseen-1)
 	case given.has(fieldMark):
 		return nil
 	case len(tx.Locks) > 0:
 		return problem.Invalid("locks need high_water_mark: %s", remedy)
 	case given.has(fieldStamp):
 		return problem.Invalid("stamp needs high_water_mark: %s", remedy)
-	case tx.Key != "":
-		return problem.Invalid("key is a lock, and needs high_water_mark: %s", remedy)
-	case tx.Request != "":
-		return problem.Invalid("request_id needs high_water_mark, above which a repeat is looked for: give a recent one of the partition, and the same in each repeat")
+	case tx.Key != "" && tx.SharedKey:
+		return problem.Invalid("a shared key is a lock, and needs high_water_mark: %s", remedy)
 	}
 	return nil
 }

@@ -23,10 +23,10 @@ func trimmed(cause any) *problem.Problem {
 func unknown(cause error) *problem.Problem {
 	if errors.Is(cause, waltz.ErrTrimmed) {
 		return problem.New(http.StatusGatewayTimeout, "unknown",
-			"the transaction may be committed, and a repeat can't find out: give each new transaction a recent high_water_mark: %v", cause)
+			"the transaction may be committed, and a repeat can't find out, because the log has discarded what it needs: %v", cause)
 	}
 	return problem.New(http.StatusGatewayTimeout, "unknown",
-		"the transaction may be committed, now or later: if it has a request_id, send it again unchanged, and otherwise look for it in the log: %v", cause)
+		"the transaction may be committed, now or later: if it has a key or a request_id, send it again unchanged, and otherwise look for it in the log: %v", cause)
 }
 
 // naming adds the position of the transaction that a problem is about.

@@ -86,7 +86,7 @@ paths:
       summary: Append one transaction, or an array of them
       description: |
         An array is not atomic: each transaction commits or is refused by itself. They commit in
-        their order, but after a failover, an overload or a search of the log it may differ. If
+        their order, but after a failover, a restart or an overload it may differ. If
         one is malformed, none is appended. If not all are committed, the answer is the problem
         `incomplete`, which has a result for each. For one transaction, `appendOne` has simpler types.
       requestBody:
@@ -426,10 +426,10 @@ components:
       description: "`unsupported-media-type`: the body must be application/json."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     RequestIDReused:
-      description: "`request-id-reused`: the transaction `transaction_id` has this request ID and high-water mark, but other content. Nothing was written."
+      description: "`request-id-reused` or `key-reused`: the transaction `transaction_id` has this request ID or key, but other content. Nothing was written."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     Unknown:
-      description: "`unknown`: the transaction may be committed, now or later. If it has a request ID, send it again unchanged."
+      description: "`unknown`: the transaction may be committed, now or later. If it has a key or a request ID, send it again unchanged."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     Diverged:
       description: "`diverged`: the log lacks the transaction that the caller has seen last, or has another in its place."
@@ -545,7 +545,10 @@ components:
         data: { description: Any JSON. It is stored without white space and otherwise as written. }
         data_text: { type: string, description: It is stored as UTF-8. }
         data_base64: { type: string, format: byte }
-        key: { type: string, description: An idempotency key of at most 255 bytes. It works like one more write lock. }
+        key:
+          type: string
+          description: An idempotency key of at most 255 bytes. It commits once in its partition for at least 24 hours, and a repeat gets the first position.
+        shared_key: { type: boolean, description: "Several transactions have the key on purpose, so it only works like one more write lock." }
         read: { type: array, items: { $ref: "#/components/schemas/Lock" } }
         write: { type: array, items: { $ref: "#/components/schemas/Lock" } }
         append: { type: array, items: { $ref: "#/components/schemas/Lock" } }
@@ -553,18 +556,18 @@ components:
           type: integer
           format: int64
           minimum: -1
-          description: The last transaction that the caller knew when it decided, or -1 for none. Locks, key and request_id need it.
+          description: The last transaction that the caller knew when it decided, or -1 for none. Locks and a shared key need it.
         stamp:
           type: string
           pattern: "^(-?[0-9]+-)?[0-9]+$"
           description: |
             The stamp that came with high_water_mark. After several reads, give ID-STAMP of the highest mark. If the log has lost
-            that transaction, the append gets 409 `diverged`.
+            that transaction, the append gets 409 `diverged`. Locks need it, unless high_water_mark is -1. If the mark came without one, give "0".
         request_id:
           type: string
           minLength: 1
           maxLength: 255
-          description: A unique text, such as a UUID. A repeat with the same request_id and high_water_mark commits once, and gets the first position.
+          description: A unique text, such as a UUID. It commits once like a key, but readers don't see it. It counts as two locks.
     Position:
       type: object
       required: [partition, transaction_id]
@@ -695,7 +698,7 @@ components:
       description: Later versions may add codes. Treat one that you don't know by its status.
       enum: [
         invalid, unauthenticated, denied, foreign-page, not-found, method-not-allowed, too-slow, lock-conflict, stale, diverged, sealed,
-        not-for-decisions, stopped, trimmed, too-large, unsupported-media-type, request-id-reused, rate-limited, damaged, internal,
+        not-for-decisions, stopped, trimmed, too-large, unsupported-media-type, request-id-reused, key-reused, rate-limited, damaged, internal,
         unavailable, busy, behind, not-built, unknown, incomplete, broken]
     Problem:
       type: object

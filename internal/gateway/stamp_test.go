@@ -37,4 +37,10 @@ func TestStampsComeWithMarksAndGuardAppends(t *testing.T) {
 		a.refused(a.post(with(bad)), http.StatusBadRequest, "invalid", "want the stamp")
 	}
 	a.refused(a.post(`{"stamp":"1"}`), http.StatusBadRequest, "invalid", "needs high_water_mark")
+
+	for _, mode := range []string{"read", "write", "append"} {
+		body := fmt.Sprintf(`{%q:["%[1]s:1"],"high_water_mark":0`, mode)
+		a.refused(a.post(body+"}"), http.StatusBadRequest, "invalid", "give the stamp that came with high_water_mark 0")
+		a.commit(fmt.Sprintf(`%s,"stamp":%q}`, body, stamp))
+	}
 }

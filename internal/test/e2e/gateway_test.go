@@ -33,11 +33,12 @@ type repeater struct {
 	positions map[string]waltz.ID
 }
 
-// commit sends a body to one gateway after the other, until its fate is known. Each answer must be the first one.
-func (r *repeater) commit(body string) (id waltz.ID, ok bool) {
+// commit sends a body with a mark to one gateway after the other, until its fate is known. Each answer must be the first one.
+func (r *repeater) commit(body string, mark waltz.ID) (id waltz.ID, ok bool) {
+	marked := fmt.Sprintf(`%s,"high_water_mark":%d,"stamp":"0"}`, strings.TrimSuffix(body, "}"), mark)
 	for r.ctx.Err() == nil {
 		url := r.gateways[int(r.turn.Add(1))%len(r.gateways)] + "/v1/partitions/0/transactions"
-		got := callHTTP(r.ctx, http.MethodPost, url, "", body)
+		got := callHTTP(r.ctx, http.MethodPost, url, "", marked)
 		if got.status == 0 || got.status == http.StatusGatewayTimeout {
 			continue
 		}
@@ -108,8 +109,8 @@ func (s *severalServers) killOwner(ctx context.Context) *localcluster.Process {
 	return p
 }
 
-// A repeat commits once: through another gateway, while gateways and owners are killed, and when no server remembers it
-// any more. A follower gets each transaction once all the while.
+// A repeat commits once: with another mark, through another gateway, while gateways and owners are killed, and when no
+// server remembers its locks any more. A follower gets each transaction once all the while.
 func TestRepeatsThroughGateways(t *testing.T) {
 	testrun.Long(t)
 	s := startServers(t, 1)
@@ -133,9 +134,9 @@ func TestRepeatsThroughGateways(t *testing.T) {
 		callers.Go(func() {
 			for i, mark, ok := 0, waltz.None, true; ok && !stop.Load(); i++ {
 				locks := []string{"", fmt.Sprintf(`"write":["caller:%d"],`, caller)}[i%2]
-				body := fmt.Sprintf(`{"data":"%d/%d",%s"high_water_mark":%d,"request_id":"%[1]d/%[2]d"}`, caller, i, locks, mark)
-				if mark, ok = r.commit(body); ok {
-					_, ok = r.commit(body)
+				body := fmt.Sprintf(`{"data":"%d/%d",%s%q:"%[1]d/%[2]d"}`, caller, i, locks, []string{"key", "request_id"}[caller%2])
+				if mark, ok = r.commit(body, mark); ok {
+					_, ok = r.commit(body, mark)
 				}
 			}
 		})
@@ -155,7 +156,7 @@ func TestRepeatsThroughGateways(t *testing.T) {
 	}
 	stop.Store(true)
 	callers.Wait()
-	end, _ := r.commit(`{"data":"end","high_water_mark":-1,"request_id":"end"}`)
+	end, _ := r.commit(`{"data":"end","request_id":"end"}`, waltz.None)
 	follower.Wait()
 
 	client, err := waltz.Dial(ctx, s.url(), waltz.Options{})
@@ -172,7 +173,7 @@ func TestRepeatsThroughGateways(t *testing.T) {
 		bodies = append(bodies, body)
 	}
 	for _, body := range bodies[:16] {
-		callers.Go(func() { r.commit(body) })
+		callers.Go(func() { r.commit(body, end) })
 	}
 	callers.Wait()
 

@@ -42,9 +42,9 @@ Lines, CSV with a header, or the output of waltz log export, also compressed wit
 The whole file is checked first. If a row is malformed, nothing is appended.
 
 If the command is killed, run it again. The log remembers which rows it has, so none is
-appended twice. The log knows an import by the file's content, so a file that has changed
-is a new import. For a file that grows, give it a name with --id: then only new rows are
-appended. A last row of CSV without a line end then waits, unless you give --complete.
+appended twice. Of a file that has grown, only the new rows are appended. The log knows
+an import by the file's first row, so give another file with the same first row an --id.
+With --id, a last row of CSV without a line end waits, unless you give --complete.
 
 With --follow, rows are appended as they come: from a pipe until it closes, or from a file
 until you interrupt the command. It never appends half a row, waits for a log that is
@@ -64,7 +64,7 @@ can read as numbers, too.
 	logFlags(cmd)
 	partitionFlag(cmd)
 	f := cmd.Flags()
-	f.StringVar(&o.ID, "id", "", "name by which the log knows this import (default: a hash of the file's content)")
+	f.StringVar(&o.ID, "id", "", "name by which the log knows this import (default: a hash of the file's first row)")
 	f.BoolVar(&o.dryRun, "dry-run", false, "check the file and count the new rows, but append nothing")
 	f.BoolVar(&o.follow, "follow", false, "append rows as they come, from a pipe or a growing file")
 	f.BoolVar(&o.SkipArchive, "skip-archive", false, "if the command asks for the archive: state that no row of this import has been trimmed")
@@ -240,6 +240,10 @@ func importFile(ctx context.Context, stderr io.Writer, c *waltz.Client, file *ro
 	r.ID = im.ID()
 	if r.Rows, r.Appended = im.Rows(); r.Rows == 0 {
 		o.Warn(file.Name() + " has no rows")
+	}
+	if o.ID == "" && 0 < r.Appended && r.Appended < r.Rows {
+		o.Warn(fmt.Sprintf("%s continues the import %s, so %s at its beginning will be skipped. If it is another file that begins in the same way, import those under a new --id",
+			file.Name(), r.ID, counted(int(r.Rows-r.Appended), "row")))
 	}
 	if err := notation.NewNames(c).Check(ctx, im.Kinds()...); err != nil {
 		return r, fmt.Errorf("%w\nnothing was appended", err)

@@ -89,7 +89,7 @@ func (im *Import) Followed() int64 { return im.followed.Load() }
 func (im *Import) findStart(ctx context.Context) error {
 	fresh := im.o.ID == ""
 	if fresh {
-		im.o.ID = "pipe-" + strings.ToLower(rand.Text())
+		im.o.ID, im.named = "pipe-"+strings.ToLower(rand.Text()), true
 	}
 	im.locks = locksOf(im.o.ID)
 	im.begin(searching, 0)

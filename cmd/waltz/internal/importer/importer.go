@@ -30,7 +30,7 @@ type Log interface {
 
 // Options of an import. Timeout and Warn are required.
 type Options struct {
-	ID      string // what the log knows the import by; default: a hash of the file's content
+	ID      string // what the log knows the import by; default: see [identity]
 	Rows    rowfile.Options
 	Timeout time.Duration     // how long the log may take to answer, or to take the next rows
 	Warn    func(text string) // may be called concurrently
@@ -43,6 +43,7 @@ type Import struct {
 	log        Log
 	file       *rowfile.File
 	o          Options
+	named      bool // the options have an ID
 	locks      locks
 	partitions []*partition
 	kinds      map[string]bool
@@ -64,7 +65,7 @@ const (
 
 // New returns an import that has done nothing yet.
 func New(log Log, file *rowfile.File, o Options) *Import {
-	im := &Import{log: log, file: file, o: o, kinds: map[string]bool{}}
+	im := &Import{log: log, file: file, o: o, named: o.ID != "", kinds: map[string]bool{}}
 	for p := range log.Partitions() {
 		im.partitions = append(im.partitions, &partition{im: im, number: waltz.Partition(p), mark: waltz.None, witnessRow: -1})
 	}
@@ -113,12 +114,11 @@ func (im *Import) begin(phase int32, total int64) {
 
 // Check reads the whole file, and finds out which of its rows the log has. It appends nothing.
 func (im *Import) Check(ctx context.Context) error {
-	if err := im.checkFile(ctx); err != nil {
-		return err
+	check := im.checkUnnamed
+	if im.named {
+		check = im.checkNamed
 	}
-	im.locks = locksOf(im.o.ID)
-	im.begin(searching, 0)
-	if err := im.eachPartition(ctx, func(ctx context.Context, p *partition) error { return p.resume(ctx) }); err != nil {
+	if err := check(ctx); err != nil {
 		return err
 	}
 	for _, p := range im.partitions {
@@ -127,6 +127,27 @@ func (im *Import) Check(ctx context.Context) error {
 		}
 	}
 	return im.compare(ctx)
+}
+
+func (im *Import) checkNamed(ctx context.Context) error {
+	if err := im.checkFile(ctx, func(*row) {}); err != nil {
+		return err
+	}
+	im.begin(searching, 0)
+	return im.resume(ctx, im.o.ID)
+}
+
+func (im *Import) checkUnnamed(ctx context.Context) error {
+	im.begin(searching, 0)
+	id, err := im.newIdentity(ctx)
+	if err != nil {
+		return err
+	}
+	if err := im.checkFile(ctx, id.add); err != nil {
+		return err
+	}
+	im.begin(searching, 0)
+	return im.identify(ctx, id)
 }
 
 // partitionsAtOnce is how many partitions are read or written at the same time.
@@ -141,11 +162,10 @@ func (im *Import) eachPartition(ctx context.Context, do func(context.Context, *p
 // badRowsMax is how many bad rows are reported. Checking ends with them.
 const badRowsMax = 10
 
-// checkFile reads all rows, counts them, and makes the ID if there is none.
-func (im *Import) checkFile(ctx context.Context) error {
-	content := xxh3.New()
+// checkFile reads all rows, counts them, and passes them to found.
+func (im *Import) checkFile(ctx context.Context, found func(*row)) error {
+	im.begin(checking, 0)
 	var bad []error
-	var b [8]byte
 	for r, err := range im.read(ctx, im.o.Warn) {
 		if last, is := errors.AsType[*rowfile.UnfinishedError](err); is {
 			im.o.Warn(last.Error())
@@ -167,14 +187,11 @@ func (im *Import) checkFile(ctx context.Context) error {
 		if r.Kind != "" {
 			im.kinds[r.Kind] = true
 		}
-		_, _ = content.Write(binary.LittleEndian.AppendUint64(b[:0], r.Content)) // it never fails
+		found(&r)
 		im.done.Add(1)
 	}
 	if bad != nil {
 		return im.refused(errors.Join(bad...))
-	}
-	if im.o.ID == "" {
-		im.o.ID = fmt.Sprintf("%x", content.Sum128().Bytes())
 	}
 	return nil
 }
@@ -188,7 +205,8 @@ func (im *Import) compare(ctx context.Context) error {
 	_, missing := im.Rows()
 	open := 0
 	for _, p := range im.partitions {
-		if missing > 0 && p.next+int64(len(p.ahead)) > p.rows-p.missing() {
+		// Without a name, a shorter file may be another one that only begins in the same way.
+		if (missing > 0 || !im.named) && p.next+int64(len(p.ahead)) > p.rows-p.missing() {
 			return im.differs(fmt.Sprintf("partition %d has rows of it that this file lacks", p.number))
 		}
 		if p.witnessRow >= 0 && (p.witnessRow < p.rows-1 || !p.agrees(p.witnessRow, p.chain)) {
@@ -219,6 +237,10 @@ var errOtherImport = errors.New("the log has another import")
 
 // differs returns the error about a log that has other rows under the import's ID.
 func (im *Import) differs(how string) error {
+	if !im.named {
+		return fmt.Errorf("%w that begins with the same row, with the ID %q: %s. "+
+			"To go on with it, use the same flags, and a file that has only grown at its end. If this is another file, give it a new --id", errOtherImport, im.o.ID, how)
+	}
 	return fmt.Errorf("%w with the ID %q: %s. "+
 		"To go on with it, use the same flags, and a file that has only grown at its end. To append all rows as new ones, give another --id. %s",
 		errOtherImport, im.o.ID, how, rowfile.AdviceRotated)

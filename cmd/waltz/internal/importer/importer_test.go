@@ -2,17 +2,20 @@ package importer
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
@@ -93,13 +96,18 @@ func requireSpread(t *testing.T, c *waltz.Client, lines []string) {
 
 var spread = rowfile.Options{PartitionField: "p"}
 
-func TestAFileIsKnownByItsContentOrItsID(t *testing.T) {
+func TestAFileIsKnownByItsFirstRowOrItsID(t *testing.T) {
 	t.Parallel()
 	c, lines := newLog(t, 3), numbered(100)
-	must(t, 100, c, lines, Options{Rows: spread})
+	must(t, 40, c, lines[:40], Options{Rows: spread})
+	must(t, 60, c, lines, Options{Rows: spread})
 	must(t, 0, c, lines, Options{Rows: spread})
+	for _, other := range [][]string{lines[:99], {lines[0], lines[4]}, slices.Concat(lines[:1], lines[4:], lines[1:4])} {
+		_, err := run(t, c, other, Options{Rows: spread})
+		require.ErrorContains(t, err, "If this is another file, give it a new --id")
+	}
 	requireSpread(t, c, lines)
-	must(t, 99, c, lines[:99], Options{Rows: spread})
+	must(t, 99, c, lines[:99], Options{ID: "another", Rows: spread})
 
 	c = newLog(t, 3)
 	growing := Options{ID: "growing", Rows: spread}
@@ -107,6 +115,32 @@ func TestAFileIsKnownByItsContentOrItsID(t *testing.T) {
 		must(t, int64(step[1]), c, lines[:step[0]], growing)
 	}
 	requireSpread(t, c, lines)
+}
+
+// formerID returns the ID that releases up to 0.9.0 have given a file of JSON Lines.
+func formerID(lines []string) string {
+	var hashes []byte
+	for _, line := range lines {
+		hashes = binary.LittleEndian.AppendUint64(hashes, xxh3.HashString(line))
+	}
+	return fmt.Sprintf("%x", xxh3.Hash128(hashes).Bytes())
+}
+
+func TestImportsOfEarlierReleasesAreContinued(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, "8c34a66c3707fc8000be0e0615027bba", formerID([]string{`{"a":1}`}))
+
+	c, lines := newLog(t, 3), numbered(100)
+	must(t, 20, c, lines[:20], Options{ID: formerID(lines[:50]), Rows: spread}) // it was killed
+	must(t, 30, c, lines[:50], Options{Rows: spread})
+	must(t, 20, c, lines[:70], Options{Rows: spread})
+	must(t, 30, c, lines, Options{Rows: spread})
+	requireSpread(t, c, lines)
+
+	c = newLog(t, 1)
+	must(t, 100, earlierRelease{c}, lines, Options{ID: formerID(lines)})
+	overflowIndex(t, c)
+	must(t, 0, c, lines, Options{})
 }
 
 // What a log has of an import must be found by all later releases.

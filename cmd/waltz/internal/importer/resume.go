@@ -9,20 +9,35 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// resume finds out what the log has of the import. It searches the log only for what the index can't prove.
-func (p *partition) resume(ctx context.Context) error {
+// resume finds out what the log has under an ID. It must have nothing under an ID that was tried before.
+func (im *Import) resume(ctx context.Context, id string) error {
+	im.o.ID, im.locks = id, locksOf(id)
+	return im.eachPartition(ctx, func(ctx context.Context, p *partition) error {
+		p.mark = waltz.None
+		return p.resume(ctx)
+	})
+}
+
+// index returns the index of the partition up to its end.
+func (p *partition) index(ctx context.Context) (*importindex.Index, waltz.Bounds, error) {
 	asking, cancel := p.im.withTimeout(ctx, 1)
 	defer cancel()
 	bounds, err := p.im.log.Bounds(asking, p.number)
 	if err != nil {
-		return err
+		return nil, bounds, err
 	}
 	x := importindex.Decode(p.exchangeIndex(ctx, nil)) // the server has checked that it fits the log
 	from := x.Next
 	if p.im.o.SkipArchive || from < bounds.First {
 		from = max(from, bounds.LocalStart)
 	}
-	if err := p.extend(ctx, x, from, bounds); err != nil {
+	return x, bounds, p.extend(ctx, x, from, bounds)
+}
+
+// resume finds out what the log has of the import. It searches the log only for what the index can't prove.
+func (p *partition) resume(ctx context.Context) error {
+	x, bounds, err := p.index(ctx)
+	if err != nil {
 		return err
 	}
 	key := p.im.locks.member.ID(0).Hash()
@@ -104,5 +119,5 @@ func (p *partition) explain(err error, trimmed, begun bool) error {
 	if begun {
 		remedy = "If that is lost, import only the missing rows, under another --id"
 	}
-	return fmt.Errorf("%w: only the log's archive can tell which rows of the import %q the log has had. %s", err, p.im.o.ID, remedy)
+	return fmt.Errorf("%w: only the log's archive can tell which rows of this import the log has had. %s", err, remedy)
 }

@@ -44,6 +44,9 @@ func (earlierRelease) ImportIndex(context.Context, waltz.Partition, []byte) ([]b
 	return nil, nil
 }
 
+// fileOf returns n rows. Files of different lengths have different first rows.
+func fileOf(n int) []string { return numbered(2 * n)[n:] }
+
 func TestTheIndexReplacesTheArchive(t *testing.T) {
 	t.Parallel()
 	c := newLog(t, 1)
@@ -56,36 +59,37 @@ func TestTheIndexReplacesTheArchive(t *testing.T) {
 	require.ErrorIs(t, err, errOtherImport)
 	must(t, 2, log, numbered(12), old)
 	must(t, 0, trimmedLog{c, 15}, numbered(5), Options{})
-	must(t, 6, trimmedLog{c, 15}, numbered(6), Options{})
+	must(t, 1, trimmedLog{c, 15}, numbered(6), Options{})
+	must(t, 6, trimmedLog{c, 15}, fileOf(6), Options{})
 }
 
 func TestWhatTheIndexLacksIsNeverGuessed(t *testing.T) {
 	t.Parallel()
 	c := newLog(t, 1)
-	must(t, 10, earlierRelease{c}, numbered(10), Options{})
+	must(t, 10, earlierRelease{c}, fileOf(10), Options{})
 	log := trimmedLog{c, 5}
-	_, err := run(t, log, numbered(3), Options{})
+	_, err := run(t, log, fileOf(3), Options{})
 	require.ErrorContains(t, err, "give --skip-archive")
-	_, err = run(t, log, numbered(10), Options{SkipArchive: true})
+	_, err = run(t, log, fileOf(10), Options{SkipArchive: true})
 	require.ErrorContains(t, err, "only the missing rows")
-	must(t, 3, log, numbered(3), Options{SkipArchive: true})
-	must(t, 0, log, numbered(3), Options{})
-	_, err = run(t, log, numbered(4), Options{})
+	must(t, 3, log, fileOf(3), Options{SkipArchive: true})
+	must(t, 0, log, fileOf(3), Options{})
+	_, err = run(t, log, fileOf(4), Options{})
 	require.ErrorContains(t, err, "give --skip-archive")
 
-	must(t, 0, c, numbered(10), Options{}) // the archive is back
-	must(t, 4, log, numbered(4), Options{})
+	must(t, 0, c, fileOf(10), Options{}) // the archive is back
+	must(t, 4, log, fileOf(4), Options{})
 }
 
 func TestAnEvictedImportIsFoundInTheLog(t *testing.T) {
 	t.Parallel()
 	c := newLog(t, 1)
-	must(t, 2, earlierRelease{c}, numbered(2), Options{})
-	must(t, 3, c, numbered(3), Options{})
+	must(t, 2, earlierRelease{c}, fileOf(2), Options{})
+	must(t, 3, c, fileOf(3), Options{})
 	overflowIndex(t, c)
-	must(t, 0, c, numbered(2), Options{})
-	must(t, 0, trimmedLog{c, 600}, numbered(3), Options{})
-	must(t, 4, trimmedLog{c, 600}, numbered(4), Options{})
+	must(t, 0, c, fileOf(2), Options{})
+	must(t, 0, trimmedLog{c, 600}, fileOf(3), Options{})
+	must(t, 4, trimmedLog{c, 600}, fileOf(4), Options{})
 }
 
 func TestAnIndexOfAnotherHistoryIsIgnored(t *testing.T) {

@@ -13,8 +13,10 @@ import (
 type locks struct{ member, row, hash waltz.LockName }
 
 func locksOf(id string) locks {
-	return locks{waltz.LockName("waltz import " + id), waltz.LockName("waltz import row " + id), waltz.LockName("waltz import hash " + id)}
+	return locks{memberLock(id), waltz.LockName("waltz import row " + id), waltz.LockName("waltz import hash " + id)}
 }
+
+func memberLock(id string) waltz.LockName { return waltz.LockName("waltz import " + id) }
 
 // partition is what the file has for a partition, and what the log has of it. One goroutine at a time
 // uses it.

@@ -28,8 +28,8 @@ and the empty string is "". In JSON, all values are strings, so numbers stay exa
 
 CSV has every string exactly, unless it goes to a terminal. A spreadsheet would run a
 string such as =1+1 as a formula, so the command warns of those. With --spreadsheet, they
-get an apostrophe in front, control characters are escaped, and the file begins with a
-byte order mark.`,
+get an apostrophe in front, and so do digits that a spreadsheet would change: 01067, or
+more than 15. Control characters are escaped, and the file begins with a byte order mark.`,
 		Example: `  waltz sink export balances.yaml --table account_balance --output csv > balances.csv
   waltz sink export balances.yaml --spreadsheet > for-excel.csv`,
 		Args: cobra.ExactArgs(1),

@@ -79,7 +79,7 @@ func (w *csvWriter) field(column int, text string) string {
 	special := ",\"\r\n"
 	if w.spreadsheet {
 		special += ";\t" // in some countries, spreadsheets split there
-		if text = strings.ReplaceAll(text, "\r\n", "\n"); formula {
+		if text = strings.ReplaceAll(text, "\r\n", "\n"); formula || lossyDigits.MatchString(text) {
 			text = "'" + text
 		}
 	}
@@ -89,6 +89,9 @@ func (w *csvWriter) field(column int, text string) string {
 	}
 	return text
 }
+
+// lossyDigits matches the digits that a spreadsheet changes when it reads them as a number: it drops leading zeros, and keeps 15.
+var lossyDigits = regexp.MustCompile(`^(0\d+|\d{16,})$`)
 
 var negativeNumber = regexp.MustCompile(`^-\d+(\.\d+)?([eE][-+]?\d+)?$`)
 

@@ -75,14 +75,14 @@ func exported(t *testing.T, text string) (all []string) {
 
 func TestPlainCSVIsExactAndASpreadsheetGetsText(t *testing.T) {
 	t.Parallel()
-	texts := []string{"a,\"b\"\nc", "=1+1", "+1+1", "-1+1", "@SUM(1)", " =1", "-4.95", "x;=1", "\x1b[31m"}
+	texts := []string{"a,\"b\"\nc", "=1+1", "+1+1", "-1+1", "@SUM(1)", " =1", "-4.95", "x;=1", "\x1b[31m", "01067", "0", "0.5", "4111111111111111"}
 	n := newNotes(t, sqliteFile(t), noteData(t, texts...)...)
 	plain, warning := n.waltz("sink", "export", n.file, "--table", "notes")
 	require.Equal(t, texts, exported(t, plain))
 	require.Regexp(t, `5 cells .* row 3, column note: add --spreadsheet`, warning)
 
 	safe, warning := n.waltz("sink", "export", n.file, "--table", "notes", "--spreadsheet")
-	require.Equal(t, []string{"a,\"b\"\nc", "'=1+1", "'+1+1", "'-1+1", "'@SUM(1)", "' =1", "-4.95", "x;=1", `\u001b[31m`}, exported(t, safe))
+	require.Equal(t, []string{"a,\"b\"\nc", "'=1+1", "'+1+1", "'-1+1", "'@SUM(1)", "' =1", "-4.95", "x;=1", `\u001b[31m`, "'01067", "0", "0.5", "'4111111111111111"}, exported(t, safe))
 	require.True(t, strings.HasPrefix(safe, "\ufeffid,"))
 	require.Contains(t, safe, `"x;=1"`)
 	require.Empty(t, warning)

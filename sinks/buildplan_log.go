@@ -196,6 +196,8 @@ func (p *buildPlanner) explain(ctx context.Context, shown registry.Version) erro
 		p.plan.Reason = fmt.Sprintf("the file has version %d, and readers see version %d", rules.Version, shown.Version)
 	case changed:
 		p.plan.Reason = strings.Join(append([]string{"the rules have changed"}, rules.FormerTexts()...), "; ")
+	case shown.Conflict(rules) != "":
+		p.plan.Reason = shown.Conflict(rules)
 	case unfit != nil:
 		p.plan.Reason = unfit.Error()
 	case edit.rebuilds(p.options):

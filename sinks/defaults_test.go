@@ -66,7 +66,7 @@ func TestMistakesInTheHeadOfAFile(t *testing.T) {
 		"edition: 3\nsource: { changes: { missing: keep } }":        "s.yaml:1:10: SINK004 edition can only be 2",
 		"edition: 1\nsource: { changes: { missing: keep } }":        "edition can only be 2",
 		"source: { changes: true }":                                 "s.yaml:1:20: SINK003 changes must say",
-		"source: { changes: debezium }":                             "s.yaml:1:20: SINK003 changes must say",
+		"source: { changes: maxwell }":                              "s.yaml:1:20: SINK003 changes must say",
 		"source: { changes: { missing: keep }, ignore: [changed] }": `a rule applies the kind "changed"`,
 	} {
 		_, err := Parse("s.yaml", []byte(head+mirror), Options{})

@@ -2,6 +2,7 @@ package sinks
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,7 +22,7 @@ func evaluators(ctx context.Context, s *rules.Sink, meter *rules.Meter, log appl
 		}
 		return e.Measured(asTransaction(c), meter)
 	}
-	if !s.FollowsMoves() {
+	if !s.HasMirrors() {
 		pool := sync.Pool{New: func() any { return s.Evaluator() }}
 		return func(c waltz.Committed) ([]rules.Change, error) {
 			e := pool.Get().(*rules.Evaluator)
@@ -40,7 +41,7 @@ func evaluators(ctx context.Context, s *rules.Sink, meter *rules.Meter, log appl
 		defer p.Unlock()
 		if p.evaluator == nil || c.ID <= p.last {
 			p.evaluator = s.Evaluator()
-			recall(context.WithoutCancel(ctx), p.evaluator, log, c) // the view outlives the call that opens it
+			recall(context.WithoutCancel(ctx), p.evaluator, s.Headers, log, c) // the view outlives the call that opens it
 		}
 		p.last = c.ID
 		return changes(p.evaluator, c)
@@ -53,8 +54,9 @@ const (
 	recallWait  = 3 * time.Second
 )
 
-// recall replays the transactions before next, so that the evaluator knows recent key changes. It stops if a read fails.
-func recall(ctx context.Context, e *rules.Evaluator, log applier.Log, next waltz.Committed) {
+// recall replays the transactions before next, so that the evaluator knows recent key changes, and the source's tables.
+// It stops if a read fails.
+func recall(ctx context.Context, e *rules.Evaluator, headers []int32, log applier.Log, next waltz.Committed) {
 	source, is := unshared(log).(clientLog)
 	if !is || next.ID == 0 {
 		return
@@ -65,6 +67,8 @@ func recall(ctx context.Context, e *rules.Evaluator, log applier.Log, next waltz
 		if err != nil {
 			return
 		}
-		_, _ = e.Changes(asTransaction(c)) // the applier has dealt with its errors
+		if headers == nil || slices.Contains(headers, int32(c.Header)) {
+			_, _ = e.Changes(asTransaction(c)) // the applier has dealt with its errors
+		}
 	}
 }

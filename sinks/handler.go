@@ -2,6 +2,7 @@ package sinks
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -22,7 +23,7 @@ type transaction struct {
 func handler[Tx any](s *rules.Sink, changesOf evaluate, in func(Tx, int32) tables.Batch) applier.Handler[Tx] {
 	decode := func(c waltz.Committed) (transaction, error) {
 		changes, err := changesOf(c)
-		return transaction{int32(c.Partition), changes}, err
+		return transaction{int32(c.Partition), changes}, classify(err)
 	}
 	write := func(ctx context.Context, tx Tx, all []transaction) error {
 		n := 0
@@ -33,7 +34,7 @@ func handler[Tx any](s *rules.Sink, changesOf evaluate, in func(Tx, int32) table
 		for i := range all {
 			changes = append(changes, all[i].changes...)
 		}
-		return in(tx, all[0].partition).Apply(ctx, changes)
+		return classify(in(tx, all[0].partition).Apply(ctx, changes))
 	}
 	keysOf := func(t transaction) []string {
 		keys := make([]string, len(t.changes))
@@ -43,6 +44,14 @@ func handler[Tx any](s *rules.Sink, changesOf evaluate, in func(Tx, int32) table
 		return keys
 	}
 	return applier.OnHeaders(headersOf(s), decode, write, keysOf).Changing(xslices.Integers[waltz.Header](s.Ruled()))
+}
+
+// classify makes an error stop the sink under every policy, if the file is outdated and the event is not to blame.
+func classify(err error) error {
+	if e, is := errors.AsType[*rules.Error](err); is && e.Code == rules.CodeSource {
+		return applier.WithClass(applier.ClassConfiguration, err)
+	}
+	return err
 }
 
 // asTransaction returns a transaction as the rules take it.

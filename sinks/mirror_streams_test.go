@@ -123,14 +123,10 @@ func TestMirrorWarnsOnce(t *testing.T) {
 	for range 2 {
 		e := s.spec.rules.Evaluator()
 		changesOf(e, debeziumEvent("c", "null", `{"id":1,"title":"a"}`))
-		changesOf(e, debeziumEvent("u", "null", `{"id":1}`)) // it erases nothing
-		changesOf(e, strings.Replace(debeziumEvent("c", "null", `{"id":1,"titel":"a"}`), "public", "archive", 1))
-		changesOf(e, strings.Replace(debeziumEvent("u", "null", `{"id":1}`), "public", "archive", 1))
+		changesOf(e, debeziumEvent("u", "null", `{"id":1}`))
 	}
-	require.Len(t, warnings, 3)
+	require.Len(t, warnings, 1)
 	require.Regexp(t, `new snapshot.*"title"`, warnings[0])
-	require.Contains(t, warnings[1], `"public.item" and "archive.item"`)
-	require.Contains(t, warnings[2], "missing: keep")
 }
 
 func TestMirrorNamesTheRemedy(t *testing.T) {
@@ -140,46 +136,24 @@ func TestMirrorNamesTheRemedy(t *testing.T) {
 	require.Contains(t, changesOf(e, `{"Customer":"1"}`), "kind 1 are not changes of rows, give each mirror kind:")
 	e = mirrorOf(t, "changes: { table: none, missing: erase }", view).spec.rules.Evaluator()
 	require.Contains(t, changesOf(e, `{"Customer":"1"}`), "give each mirror kind:")
-
-	s := mirrorOf(t, "changes: { format: debezium, missing: erase }", view+", kind: 2")
-	var warnings []string
-	s.spec.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
-	require.Empty(t, changesOf(s.spec.rules.Evaluator(), `{"Customer":"1"}`))
-	require.Empty(t, warnings)
-	require.Empty(t, changesOf(s.spec.rules.Evaluator(), debeziumEvent("d", `{"id":1}`, "null")))
-	require.Len(t, warnings, 1)
-	require.Contains(t, warnings[0], "skips changes of its table that have kind 1")
-}
-
-func TestMirrorSaysWhenItStopsCheckingSkippedKinds(t *testing.T) {
-	s := mirrorOf(t, "changes: { format: debezium, missing: erase }", "mirror: true, columns: { id: int64 }, kind: 2")
-	var warnings []string
-	s.spec.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
-	e := s.spec.rules.Evaluator()
-
-	for header := range int32(1100) {
-		_, err := e.Changes(rules.Transaction{Header: 10 + header, Data: []byte(`{}`)})
-		require.NoError(t, err)
-	}
-
-	require.Len(t, warnings, 1)
-	require.Contains(t, warnings[0], "no longer checks")
 }
 
 // A wide mirror, a materialized view and a replay follow updates that lack values, changed keys and truncates.
 func TestMirrorKeepsValuesThatWereNotSent(t *testing.T) {
 	testrun.Long(t)
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
-	var columns, fields string
+	const placeholder = `"__debezium_unavailable_value"`
+	var columns, fields, unsent string
 	for i := range 298 {
 		columns += fmt.Sprintf("c%d: int32, ", i)
 		fields += fmt.Sprintf(`"c%d":%[1]d,`, i)
+		unsent += fmt.Sprintf(`"c%d":%s,`, i, placeholder)
 	}
 	onDatabases(t, func(t *testing.T, db string) {
 		w := newWorkbench(t, db)
 		s := w.sink(`
 sink: mirror
-source: { changes: { format: debezium, missing: keep } }
+source: { changes: debezium }
 views: [{ table: item, mirror: true, key: [id], columns: { id: int64, ` + columns + `body: text(9) } }]
 derived: [{ view: bodies, materialized: true, sql: "SELECT id, body FROM item" }]`)
 		seed := rand.Uint64()
@@ -198,8 +172,7 @@ derived: [{ view: bodies, materialized: true, sql: "SELECT id, body FROM item" }
 				case exists && (!taken || id == old):
 					delete(source, old)
 					source[id] = body
-					unsent := []string{"", `,"body":"__debezium_unavailable_value"`}[n%2]
-					log = append(log, debeziumEvent("u", fmt.Sprintf(`{"id":%d}`, old), fmt.Sprintf(`{"id":%d%s}`, id, unsent)))
+					log = append(log, debeziumEvent("u", fmt.Sprintf(`{"id":%d}`, old), fmt.Sprintf(`{"id":%d,%s"body":%s}`, id, unsent, placeholder)))
 				case exists:
 					delete(source, old)
 					log = append(log, debeziumEvent("d", fmt.Sprintf(`{"id":%d}`, old), "null"))
@@ -254,7 +227,7 @@ func TestReplacingAPlaceholderWithNullKeepsTheFingerprint(t *testing.T) {
 func TestExplanationOfAMirror(t *testing.T) {
 	all, err := mirrorOf(t, "changes: { format: debezium, missing: keep }", "mirror: true, columns: { id: int64 }").Explain(1)
 	require.NoError(t, err)
-	require.Regexp(t, "rule patch: when an update has a placeholder or lacks a field.*\n  rule truncate", all[0].String())
+	require.Regexp(t, "rule patch: when an update has a placeholder.*\n  rule truncate", all[0].String())
 }
 
 // A materialized view follows a truncate that takes more than one page of keys.

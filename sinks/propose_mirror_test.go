@@ -54,7 +54,7 @@ func TestProposedMirrors(t *testing.T) {
 				insert(`{"id":9,"tags":[]}`), `{"ts_ms":1}`, `{"schema":null,"payload":null}`, debeziumEvent("t", "null", "null"), `{"op":"m"}`,
 				insert(`{"id":1,"tags":[2]}`), debeziumEvent("u", "null", `{"id":1,"tags":"__debezium_unavailable_value"}`),
 			},
-			rows: []string{"id tags", "1 [2]"}, has: "changes: { format: debezium, missing: erase }\n", warns: "Check the types",
+			rows: []string{"id tags", "1 [2]"}, has: "changes: { format: debezium }\n", warns: "Check the types",
 		},
 		"types from the schema": {
 			log:  []string{described(`{"id":1,"note":"a","rate":"BOI=","sold":20513,"doc":"[1]"}`)},

@@ -37,7 +37,7 @@ message_type: {
 
 const orderSink = `
 sink: sold
-source: { protobuf: { descriptors: order.binpb, message: shop.Order } }
+source: { protobuf: { descriptors: order.binpb, message: shop.Order }, headers: [order] }
 target: sqlite:///unused.db
 views:
   - table: sold
@@ -109,13 +109,13 @@ func TestProtobufFollowsCEL(t *testing.T) {
 		{inner(2, wrapperspb.Int64(0)), "has(d.age)", "true"},
 		{nil, "d.age", "null"},
 		{nil, "has(d.name) || has(d.tags) || has(d.plan)", "false"},
-		{protowire.AppendVarint(protowire.AppendTag(nil, 3, protowire.VarintType), 7), "d.plan", "7"},
+		{protowire.AppendVarint(protowire.AppendTag(nil, 3, protowire.VarintType), 7), "d.name", ""},
 		{inner(4, &anypb.Any{TypeUrl: "types/other.Unknown"}), "d.plan", "FREE"},
 		{inner(4, &anypb.Any{TypeUrl: "types/shop.User"}), `d.more.contains("shop.User")`, "true"},
 	} {
 		s, err := Parse(filepath.Join(dir, "s.yaml"), fmt.Appendf(nil, `
 sink: s
-source: { protobuf: { descriptors: user.binpb, message: shop.User } }
+source: { protobuf: { descriptors: user.binpb, message: shop.User }, headers: [] }
 target: sqlite:///unused.db
 views: [{ table: t, key: { k: 1 }, set: { x: %q } }]`, c.expression), Options{})
 		require.NoError(t, err)

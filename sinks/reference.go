@@ -103,6 +103,7 @@ var codes = [][2]string{
 	{"SINK090", "a materialized view differs from its SELECT, because of the database's time zone or collation"},
 	{"SINK091", "MySQL or MariaDB does not know a time zone that a new materialized view names"},
 	{rules.CodeData, "the data of a transaction does not match its schema"},
+	{rules.CodeSource, "the file or its descriptors no longer describe the source, as after a new enum value or a renamed column; this stops the sink under every policy"},
 	{rules.CodeEval, "an expression has failed, for example because a number is too large"},
 	{rules.CodeValue, "a value does not fit its column"},
 	{rules.CodeExpect, "the row does not have the expected values"},

@@ -38,6 +38,9 @@ func (s *Sink) verifyAndRecord(ctx context.Context, verify func() ([]Verified, e
 		if all, err = verify(); err != nil {
 			return err
 		}
+		if unrecorded == nil {
+			unrecorded = current.acceptDescriptors(ctx, r, all)
+		}
 		if unrecorded != nil {
 			s.spec.db.logger(nil).Warn("waltz status does not know this result", "sink", s.Name(), "error", unrecorded)
 			return nil

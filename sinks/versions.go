@@ -33,6 +33,9 @@ type Version struct {
 	Materialized []MaterializedView `json:"materialized,omitempty"` // those that the database has, and broken plain views; sorted by name
 	Clock        time.Time          `json:"clock,omitzero"`         // the present time for them, if one reads it
 
+	// Unverified means that an earlier release has applied protobuf events without checking them. [Sink.Verify] ends that.
+	Unverified bool `json:"unverified,omitempty"`
+
 	IndexBuilds map[string]string `json:"index_builds,omitempty"` // how far PostgreSQL is with new indexes, by table
 
 	Warnings []string `json:"warnings,omitempty"` // about what readers have built on its views, and old names in the file
@@ -220,8 +223,9 @@ func versionsOf(ctx context.Context, r *registry.Registry, sink string, ofFile *
 	for i, v := range stored {
 		all[i] = Version{
 			Sink: v.Sink, Version: v.Version, Shown: v.Shown, Paused: v.Paused, Created: v.Created,
-			Same: ofFile != nil && registry.Written(v.Version) == registry.Written(ofFile.Version) && v.Fingerprint == ofFile.Fingerprint(),
+			Same: ofFile != nil && registry.Written(v.Version) == registry.Written(ofFile.Version) && v.Fingerprint == ofFile.Fingerprint() && v.Conflict(ofFile) == "",
 		}
+		all[i].Unverified = all[i].Same && v.Unverified(ofFile)
 		for _, m := range marks {
 			if m.Version == v.Version {
 				all[i].LogID = m.LogID

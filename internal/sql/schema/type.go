@@ -46,19 +46,26 @@ type Type struct {
 	Digits int // of a decimal, in all
 	Scale  int // digits of a decimal after the point
 	Null   bool
-	Values []string // all texts that may occur; nil means any
+	Values []string // the texts with which an expression may compare it; nil means any
 
 	Native *NativeType `json:",omitempty"` // of the kind Native
 
 	// Of the fields of protobuf messages.
-	Enum     bool // a value that is not in Values is a number
+	Enum     bool // Values has its names
 	Implicit bool // there is no difference between its default and no value
 	Wrapper  bool // such as google.protobuf.StringValue
+
+	Unsigned bool    `json:"-"` // an Int64 that goes up to the largest uint64
+	Default  *string `json:"-"` // as it is declared; bytes are in base64
+	Map      *Map    `json:"-"` // of JSON that is a map
 
 	Elem   *Type   // of a list
 	Fields []Field // of a record
 	Name   string  // path of a record, such as record.postings
 }
+
+// Map has the types of a map's entries.
+type Map struct{ Key, Value Type }
 
 // Field is a field of a record.
 type Field struct {

@@ -13,6 +13,9 @@ type Declarations struct {
 	Edition int                            // see [peer.Edition]
 	Tables  map[string][]columnlist.Column // none for a captured sink: see [Store.CaptureManifest]
 	Views   []plain.View                   // as the user wrote them; each may read those before it
+
+	// Descriptors says how a sink has read Protocol Buffers. Only its registry needs that.
+	Descriptors map[string]string `json:",omitempty"`
 }
 
 // declaredPrefix begins the comment that has the declarations, after the statements of [Publication.Show].

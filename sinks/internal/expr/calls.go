@@ -54,6 +54,10 @@ func (c *compiler) call(x ast.Expr) *node {
 
 // apply returns the node of a call, or nil if the function does not take such arguments.
 func (c *compiler) apply(x ast.Expr, name string, member bool, args []*node) *node {
+	if name == overloads.Size && len(args) == 1 && args[0].isMapField() {
+		c.correct("the size of a protobuf map is the number of its entries")
+		args = []*node{c.env.asMap(args[0])}
+	}
 	var n *node
 	switch name {
 	case operators.Equals, operators.NotEquals:
@@ -92,7 +96,7 @@ func (c *compiler) index(x ast.Expr, of, index *node) *node {
 	if name, isName := index.constant.(types.String); isRecord && isName {
 		return c.field(x, of, r, string(name), false)
 	}
-	n := c.standard(x, operators.Index, false, []*node{of, index})
+	n := c.standard(x, operators.Index, false, []*node{c.env.asMap(of), index})
 	if n != nil && of.exact != nil {
 		quiet := *c
 		n.exact = quiet.index(x, of.exact, index)
@@ -235,7 +239,17 @@ func (c *compiler) binding(x ast.Expr, name, id string, args []*node) func([]ref
 		}
 		return func(args []ref.Val) ref.Val { return types.Bool(re.MatchString(string(args[0].(types.String)))) }
 	}
-	if id == overloads.IntToTimestamp {
+	switch id {
+	case overloads.IntToString: // CEL's own refuse a large uint64
+		return func(args []ref.Val) ref.Val { return args[0].ConvertToType(types.StringType) }
+	case overloads.IntToDouble:
+		return func(args []ref.Val) ref.Val { return args[0].ConvertToType(types.DoubleType) }
+	case overloads.StringToDuration:
+		return func(args []ref.Val) ref.Val { // a protobuf Duration is JSON, so it has quotes
+			text, _ := args[0].(types.String)
+			return types.String(strings.Trim(string(text), `"`)).ConvertToType(types.DurationType)
+		}
+	case overloads.IntToTimestamp:
 		return func(args []ref.Val) ref.Val {
 			if at := args[0].ConvertToType(types.TimestampType); !types.IsError(at) {
 				return at
@@ -315,9 +329,9 @@ var orders = map[string][3]bool{
 }
 
 var integerArithmetic = map[string]func(x, y ref.Val) ref.Val{
-	operators.Add:      func(x, y ref.Val) ref.Val { return x.(types.Int).Add(y) },
-	operators.Subtract: func(x, y ref.Val) ref.Val { return x.(types.Int).Subtract(y) },
-	operators.Multiply: func(x, y ref.Val) ref.Val { return x.(types.Int).Multiply(y) },
-	operators.Divide:   func(x, y ref.Val) ref.Val { return x.(types.Int).Divide(y) },
-	operators.Modulo:   func(x, y ref.Val) ref.Val { return x.(types.Int).Modulo(y) },
+	operators.Add:      onIntegers(func(x, y ref.Val) ref.Val { return x.(traits.Adder).Add(y) }),
+	operators.Subtract: onIntegers(func(x, y ref.Val) ref.Val { return x.(traits.Subtractor).Subtract(y) }),
+	operators.Multiply: onIntegers(func(x, y ref.Val) ref.Val { return x.(traits.Multiplier).Multiply(y) }),
+	operators.Divide:   onIntegers(func(x, y ref.Val) ref.Val { return x.(traits.Divider).Divide(y) }),
+	operators.Modulo:   onIntegers(func(x, y ref.Val) ref.Val { return x.(traits.Modder).Modulo(y) }),
 }

@@ -158,6 +158,7 @@ func (c *compiler) loop(x ast.Expr) *node {
 	if over == nil || first == nil {
 		return nil
 	}
+	over = c.env.asMap(over)
 	elem := over.element()
 	switch over.kind() {
 	case types.MapKind:

@@ -154,7 +154,7 @@ func (c *compiler) selection(x ast.Expr) *node {
 	if r, is := c.env.provider.records[of.cel.TypeName()]; is {
 		return c.field(x, of, r, s.FieldName(), s.IsTestOnly())
 	}
-	if of.kind() != types.MapKind && of.kind() != types.DynKind {
+	if of = c.env.asMap(of); of.kind() != types.MapKind && of.kind() != types.DynKind {
 		return c.fail(x, "a value of type %s has no fields", of.static)
 	}
 	result := of.element()
@@ -206,7 +206,7 @@ func (c *compiler) field(x ast.Expr, of *node, r *record, name string, has bool)
 		}
 	}
 	if !has {
-		return n
+		return c.orDefault(n)
 	}
 	if t.Implicit {
 		c.corrected = append(c.corrected, "has() of a protobuf field with its default value is false")
@@ -218,20 +218,6 @@ func (c *compiler) field(x ast.Expr, of *node, r *record, name string, has bool)
 		}
 		return types.Bool(!isNull(value) && absent.Equal(value) != types.True)
 	}}
-}
-
-// zero returns the default of a protobuf field.
-func (e *Env) zero(t *schema.Type) ref.Val {
-	switch {
-	case t.Enum:
-		return types.String(t.Values[0])
-	case t.Kind == schema.List:
-		return types.NewRefValList(e.adapter, nil)
-	}
-	return map[schema.Kind]ref.Val{
-		schema.Int64: types.IntZero, schema.Int32: types.IntZero, schema.Float64: types.Double(0), schema.Bool: types.False,
-		schema.Text: types.String(""), schema.Bytes: types.Bytes(nil), schema.JSON: types.String("{}"),
-	}[t.Kind]
 }
 
 // paths returns the paths that are not null if n is not: its own, and those of the records around it.

@@ -56,7 +56,12 @@ func asDecimal(n *node) *node {
 	case isText && ParseDecimal([]byte(text)).Valid():
 		return decimalConstant(ParseDecimal([]byte(text)))
 	case n.is(types.IntType):
-		out := strict1(decimalOf(19, 0), n, func(v ref.Val) ref.Val { return decimalOfInt(int64(v.(types.Int))) })
+		out := strict1(decimalOf(19, 0), n, func(v ref.Val) ref.Val {
+			if large, is := v.(types.Uint); is {
+				return ParseDecimal(strconv.AppendUint(nil, uint64(large), 10))
+			}
+			return decimalOfInt(int64(v.(types.Int)))
+		})
 		if d, is := out.constant.(*Decimal); is {
 			return decimalConstant(d)
 		}

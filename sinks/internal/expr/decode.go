@@ -6,6 +6,7 @@ import (
 	"encoding/json/jsontext"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -31,8 +32,11 @@ func (e *Env) NewDecoder() *Decoder {
 	return &Decoder{env: e, buf: buf, json: jsontext.NewDecoder(buf)}
 }
 
-// Decode decodes one record.
+// Decode decodes one record. The data may be empty if no expression reads a field.
 func (d *Decoder) Decode(data []byte) (*Object, error) {
+	if len(data) == 0 && !slices.Contains(d.env.root.needed, true) {
+		data = []byte("{}")
+	}
 	if _, err := d.begin(data); err != nil {
 		return nil, err
 	}
@@ -152,14 +156,13 @@ func (d *Decoder) value(t *schema.Type, field string) (ref.Val, error) {
 		raw, err := d.json.ReadValue()
 		return types.String(raw), err
 	}
-	number := t.Number() || t.Enum // protobuf writes the number of a value that it does not know
 	switch {
 	case t.Kind == schema.Bool && (kind == 't' || kind == 'f'):
 		token, err := d.json.ReadToken()
 		return types.Bool(token.Bool()), err
 	case t.Kind == schema.Timestamp && kind == '0':
 		return nil, fmt.Errorf("%w: declare a number as int64; %s", d.unexpected(field, t.String()), Milliseconds)
-	case kind != '"' && (kind != '0' || !number): // large numbers are often written as text, and so is all of CSV
+	case kind != '"' && (kind != '0' || !t.Number()): // large numbers are often written as text, and so is all of CSV
 		return nil, d.unexpected(field, t.String())
 	}
 	raw, err := d.json.ReadValue()
@@ -249,6 +252,10 @@ func scalar(t *schema.Type, text []byte) (_ ref.Val, wrong string) {
 
 // integer reads a whole number, also if it is written as 3.0 or 1.2E7.
 func integer(t *schema.Type, text []byte) (_ ref.Val, wrong string) {
+	if t.Unsigned {
+		n, err := strconv.ParseUint(string(text), 10, 64)
+		return ofUnsigned(n), wrongIf(err != nil, "is not a uint64")
+	}
 	n, err := strconv.ParseInt(string(text), 10, 64)
 	fits := err == nil
 	if !fits {

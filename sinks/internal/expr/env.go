@@ -81,6 +81,7 @@ type Env struct {
 	kinds    Kinds
 
 	functions map[string]*decls.FunctionDecl
+	corrected map[string]bool // see [compiler.correct]
 }
 
 // New returns an environment for transactions whose data is a record. Expressions that compare
@@ -91,7 +92,7 @@ func New(data schema.Type, kinds Kinds) (*Env, error) {
 		return nil, err
 	}
 	p := &provider{Provider: registry, records: map[string]*record{}}
-	e := &Env{provider: p, adapter: registry, root: p.add(data), tx: p.add(Transaction), kinds: kinds}
+	e := &Env{provider: p, adapter: registry, root: p.add(data), tx: p.add(Transaction), kinds: kinds, corrected: map[string]bool{}}
 	options := append(
 		functions(),
 		cel.CustomTypeAdapter(registry), cel.CustomTypeProvider(p), cel.Variable("d", e.root.typ), cel.Variable("tx", e.tx.typ),
@@ -104,9 +105,9 @@ func New(data schema.Type, kinds Kinds) (*Env, error) {
 	return e, nil
 }
 
-// Read returns the fields that expressions read, with their types.
+// Read returns the fields that expressions read, with their types, and the later corrections of their values.
 func (e *Env) Read() []string {
-	var all []string
+	all := slices.Collect(maps.Keys(e.corrected))
 	for name, r := range e.provider.records {
 		for i, f := range r.schema.Fields {
 			if r.needed[i] {
@@ -132,6 +133,7 @@ type Values struct {
 	elem   ref.Val
 	locals []ref.Val // variables of the loops that are running
 	cost   int       // see spend
+	maps   map[*schema.Map]decodedMap
 }
 
 // Bind makes v the values for a transaction.

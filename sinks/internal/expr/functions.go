@@ -112,14 +112,15 @@ func (c *compiler) ownFunction(x ast.Expr, name string, args []*node) *node {
 	case operators.Negate + " decimal":
 		return strict1(a.static, a, ofDecimal(func(out, a *apd.Decimal) { out.Neg(a) }))
 	case operators.Negate + " int":
-		return strict1(a.static, a, func(v ref.Val) ref.Val { return v.(types.Int).Negate() })
+		subtract := integerArithmetic[operators.Subtract]
+		return strict1(a.static, a, func(v ref.Val) ref.Val { return subtract(types.IntZero, v) })
 	case "abs decimal":
 		return strict1(a.static, a, ofDecimal(func(out, a *apd.Decimal) { out.Abs(a) }))
 	case "abs double":
 		return strict1(a.static, a, func(v ref.Val) ref.Val { return types.Double(math.Abs(float64(v.(types.Double)))) })
 	case "abs int":
 		return strict1(a.static, a, func(v ref.Val) ref.Val {
-			if n := v.(types.Int); n < 0 {
+			if n, signed := v.(types.Int); signed && n < 0 {
 				return n.Negate()
 			}
 			return v

@@ -1,12 +1,16 @@
 package expr
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
+
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // The operators for which null is not simply the result if it is an argument.
@@ -165,6 +169,8 @@ func (c *compiler) equality(x ast.Expr, a, b *node, want types.Bool) *node {
 
 // comparable returns two values in the form in which they are tested for equality.
 func (c *compiler) comparable(x ast.Expr, a, b *node) (_, _ *node, ok bool) {
+	c.checkValue(x, a, b)
+	c.checkValue(x, b, a)
 	both := c.operands(x, a, b)
 	if _, ok := joinAll(both); !ok {
 		return nil, nil, false
@@ -184,6 +190,17 @@ func (c *compiler) comparable(x ast.Expr, a, b *node) (_, _ *node, ok bool) {
 	return both[0], both[1], true
 }
 
+// checkValue reports a constant that is compared with an enum, and is none of its values.
+func (c *compiler) checkValue(x ast.Expr, enum, other *node) {
+	name, is := other.constant.(types.String)
+	if !is || enum.values == nil || slices.Contains(enum.values, string(name)) {
+		return
+	}
+	const shownMax = 10
+	advice := ": write one such as " + strings.Join(enum.values[:min(len(enum.values), shownMax)], ", ") + ", or add it to them"
+	c.fail(x, "%q is not among the values of this field%s", name, cmp.Or(mistake.Suggestion(string(name), enum.values), advice))
+}
+
 func equal(a, b ref.Val) bool { return types.Equal(a, b) == types.True }
 
 // in compiles value in list, and key in map. Like ==, it is never null.
@@ -191,7 +208,7 @@ func (c *compiler) in(x ast.Expr, value, of *node) *node {
 	if of.items != nil && of.element().kind() != types.DynKind || len(of.items) > 0 && value.is(DecimalType) {
 		return c.inItems(x, value, of.items)
 	}
-	if of.kind() == types.MapKind {
+	if of = c.env.asMap(of); of.kind() == types.MapKind {
 		return c.standard(x, operators.In, false, []*node{value, of})
 	}
 	elem := &node{static: of.element(), eval: func(v *Values) ref.Val { return v.locals[len(v.locals)-1] }}

@@ -33,8 +33,11 @@ func (s *Scope) When(condition *Program) *Scope {
 	return &inner
 }
 
-// Each returns the scope of a rule that goes over a list.
+// Each returns the scope of a rule that goes over a list. If the program is a map field, it now gives its keys.
 func (s *Scope) Each(list *Program) (_ *Scope, err error) {
+	if list.root.isMapField() {
+		list.root, list.stated = s.env.keysOf(list.root), nil
+	}
 	if list.root.kind() != types.ListKind {
 		return nil, fmt.Errorf("each needs a list, but this is %s", list.root.static)
 	}

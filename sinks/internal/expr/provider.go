@@ -69,6 +69,9 @@ func (p *provider) needAll(t *schema.Type) {
 
 // typeOf returns the type that a field has for CEL's checker.
 func (p *provider) typeOf(t schema.Type) *types.Type {
+	if t.Map != nil {
+		p.typeOf(t.Map.Value) // for the records in it
+	}
 	switch t.Kind {
 	case schema.List:
 		return types.NewListType(p.typeOf(*t.Elem))

@@ -55,17 +55,18 @@ func NewRow(fields []RowField, keys int, kinds Kinds) (_ *Row, err error) {
 }
 
 // Split finds the JSON of a row's first fields in a part of the open change. It is nil for a field
-// that the row lacks.
-func (d *ChangeDecoder) Split(r *Row, part Part, fields [][]byte) error {
+// that the row lacks. width is the number of all fields of the row, also of those that r does not know.
+func (d *ChangeDecoder) Split(r *Row, part Part, fields [][]byte) (width int, err error) {
 	clear(fields)
 	switch raw := d.parts[part]; {
 	case raw == nil:
-		return fmt.Errorf("field %s is missing or null, and this operation needs the row there", d.Path(part))
+		return 0, fmt.Errorf("field %s is missing or null, and this operation needs the row there", d.Path(part))
 	case raw[0] != '{':
-		return fmt.Errorf("field %s is not a record", d.Path(part))
+		return 0, fmt.Errorf("field %s is not a record", d.Path(part))
 	}
 	next := 0
-	return d.eachField(part, func(name, value []byte) error {
+	err = d.eachField(part, func(name, value []byte) error {
+		width++
 		i := r.find(name, next)
 		if i < 0 {
 			return nil
@@ -79,6 +80,7 @@ func (d *ChangeDecoder) Split(r *Row, part Part, fields [][]byte) error {
 		fields[i] = value
 		return nil
 	})
+	return width, err
 }
 
 // Names returns the names of the fields of the new row.

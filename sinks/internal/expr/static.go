@@ -1,6 +1,8 @@
 package expr
 
 import (
+	"slices"
+
 	"cel.dev/cel-go/common/types"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -13,6 +15,8 @@ type static struct {
 	uuid          bool    // a text that is a UUID, in the case in which it was written
 	digits, scale int     // of a decimal: at most so many in all, and after the point
 	elem          *static // the elements of a list, or the values of a map; nil if there are none
+
+	values []string // of an enum, or of a text that lists them
 }
 
 var scalars = map[schema.Kind]*types.Type{
@@ -35,6 +39,8 @@ func kindOf(t *types.Type) schema.Kind {
 func (e *Env) ofField(t *schema.Type) static {
 	s := static{cel: scalars[t.Kind], uuid: t.Kind == schema.UUID, digits: t.Digits, scale: t.Scale}
 	switch t.Kind {
+	case schema.Text:
+		s.values = t.Values
 	case schema.List:
 		s = listOf(e.ofField(t.Elem))
 	case schema.Record:
@@ -96,6 +102,9 @@ func join(a, b static) (static, bool) {
 		a = decimalOf(max(a.whole(), b.whole()), max(a.scale, b.scale))
 	case a.elem == nil:
 		b.uuid = a.uuid && b.uuid
+		if !slices.Equal(a.values, b.values) {
+			b.values = nil
+		}
 		a = b
 	case b.elem != nil:
 		elem, ok := join(*a.elem, *b.elem)

@@ -18,7 +18,8 @@ type Changes struct {
 	Before text   `key:"before" default:"before; for maxwell, old" doc:"field with the old row, of which only the key is read"`
 	After  text   `key:"after" default:"after; for maxwell, data" doc:"field with the new row"`
 
-	Missing text `key:"missing" values:"erase,keep" default:"none, so write it" doc:"what an update does with a column whose field it lacks: set it to null, or keep its value"`
+	Missing text `key:"missing" values:"erase,keep" default:"none, so write it, except for debezium" doc:"what an update does with a column whose field it lacks: set it to null, or keep its value; for debezium, it changes no row"`
+	Shards  flag `key:"shards" doc:"tables of the same name in several schemas or databases are parts of one table"`
 }
 
 // changesKeys is Changes without its methods.

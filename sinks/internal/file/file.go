@@ -41,7 +41,7 @@ type Source struct {
 	Log        text                   `key:"log" default:"WALTZ_LOG" doc:"address of the log, such as waltz://127.0.0.1:7171; --log overrides it"`
 	Postgres   text                   `key:"postgres" doc:"address of a PostgreSQL database whose tables the SQL views read; the sink captures its changes into the log; --postgres overrides it"`
 	Capture    text                   `key:"capture" default:"the sink captures for itself" doc:"name of a capture that waltz log capture writes into a shared log; the sink only reads it"`
-	Headers    []text                 `key:"headers" default:"those of kinds or of the schema file, or all" doc:"the events that are read, by their headers or the names of their kinds"`
+	Headers    []text                 `key:"headers" default:"those of kinds or of the schema file, or all" doc:"the events that are read, by their headers or the names of their kinds; protobuf needs it, unless each rule has a kind; an empty list means all"`
 	Record     Record                 `key:"record" doc:"schema of the data, if it is JSON: its fields, or a file with them"`
 	Kinds      yamlfile.Pairs[Record] `key:"kinds" doc:"instead of record: the name or the header of each kind of event, with its own fields"`
 	Ignore     []text                 `key:"ignore" doc:"kinds without a rule whose locks protect none of the rows, or prefixes of their declared names, such as support.*; any other such kind with locks makes a gateway refuse reads for a decision"`
@@ -58,6 +58,7 @@ func (s *Source) Captured() bool { return s.Postgres.At.Line > 0 || s.Capture.At
 type Protobuf struct {
 	Descriptors text `key:"descriptors" need:"yes" doc:"file that buf build -o FILE or protoc --include_imports -o FILE has written"`
 	Message     text `key:"message" need:"yes" doc:"full name of the message, such as shop.v1.Order"`
+	Accept      flag `key:"accept" doc:"accept the tables of a release of Waltz that did not check events against the descriptors, without a verification"`
 }
 
 // Target says where the tables are.
@@ -117,7 +118,7 @@ type Column struct {
 	Unit    text         `key:"unit" values:"days,s,ms,us,ns" doc:"in a mirror, the unit of a date or time that is a number since 1970"`
 
 	Encoding text                         `key:"encoding" values:"base64" doc:"in a mirror, says that a decimal comes in Debezium's binary form without a schema; it has the scale of the column"`
-	Replace  yamlfile.Pairs[yamlfile.Raw] `key:"replace" doc:"in a mirror, what infinity, minus_infinity, nan, zero_date or unavailable (a placeholder in a new row) becomes"`
+	Replace  yamlfile.Pairs[yamlfile.Raw] `key:"replace" doc:"in a mirror, what infinity, minus_infinity, nan, zero_date, unavailable (a placeholder in a new row) or missing (a field that the source has dropped) becomes"`
 }
 
 // Index is an index of a table.

@@ -51,7 +51,7 @@ type longField struct {
 	Type    yamlfile.Text   `key:"type" need:"yes" doc:"type of the field, list or record"`
 	Null    yamlfile.Flag   `key:"null" doc:"whether the field may be null or left out"`
 	Comment yamlfile.Text   `key:"comment" doc:"what the field means"`
-	Values  []yamlfile.Text `key:"values" doc:"the texts that are known; others are accepted, too"`
+	Values  []yamlfile.Text `key:"values" doc:"the texts with which expressions may compare the field; events may have others"`
 	Of      contents        `key:"of" doc:"fields of the record or of the records in the list, or the type of the list's values"`
 }
 
@@ -111,7 +111,7 @@ func (f *FieldType) readLong(d *yamlfile.Decoder, n ast.Node, what string) {
 	}
 	switch long.Type.Value {
 	case "list":
-		f.Elem = &FieldType{At: f.At, Fields: long.Of.Fields, Scalar: long.Of.Scalar}
+		f.Elem = &FieldType{At: f.At, Fields: long.Of.Fields, Scalar: long.Of.Scalar, Values: long.Values}
 	case "record":
 		f.Fields = long.Of.Fields
 	default:

@@ -25,7 +25,7 @@ type mirrorFile struct {
 // file returns the sink file. Its test inserts a row into one table.
 func (s *stream) file(o Options, expect Expect) ([]byte, error) {
 	f := &mirrorFile{stream: s, Options: o}
-	f.keeps = (s.name == "plain" || f.updatesLack()) && !f.omitsNulls()
+	f.keeps = (s.name == "plain" || f.updatesLack()) && !f.omitsNulls() && !s.envelope.Debezium
 	for _, m := range s.mirrors {
 		names := columns{}
 		for _, c := range m.columns {
@@ -135,6 +135,7 @@ func (f *mirrorFile) changes(w *writer) {
 		options = append(options, "table: ["+f.prefix+strings.Join(fields, ", "+f.prefix)+"]")
 	}
 	switch {
+	case f.envelope.Debezium: // it sends every column
 	case f.keeps:
 		say := w.comment
 		if f.updatesLack() {

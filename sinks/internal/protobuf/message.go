@@ -5,6 +5,7 @@ package protobuf
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -71,11 +72,14 @@ func (r resolver) FindMessageByURL(url string) (protoreflect.MessageType, error)
 }
 
 // JSON turns an encoded message into JSON. It has only the fields that are read, so that the others
-// can't fail.
-func (m *Message) JSON(data []byte, reads func(record string, field int) bool) ([]byte, error) {
+// can't fail. The error may be an [ErrUndescribed].
+func (m *Message) JSON(data []byte, reads Reads) ([]byte, error) {
 	v := dynamicpb.NewMessage(m.descriptor)
 	if err := proto.Unmarshal(data, v); err != nil {
 		return nil, fmt.Errorf("the data is not a message %s", m.descriptor.FullName())
+	}
+	if err := m.check(part{m.descriptor, &m.fields, reads}, data); err != nil {
+		return nil, err
 	}
 	keep(v, &m.fields, reads)
 	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, AllowPartial: true, Resolver: m.types}.Marshal(v)
@@ -88,7 +92,7 @@ func (m *Message) JSON(data []byte, reads func(record string, field int) bool) (
 }
 
 // keep clears the fields of a message that are not read.
-func keep(m protoreflect.Message, t *schema.Type, reads func(record string, field int) bool) {
+func keep(m protoreflect.Message, t *schema.Type, reads Reads) {
 	for i := range t.Fields {
 		f, inner := m.Descriptor().Fields().Get(i), &t.Fields[i].Type
 		switch {
@@ -126,16 +130,32 @@ func record(m protoreflect.MessageDescriptor, name string, around []protoreflect
 		elem := single(f, name+"."+string(f.Name()), around)
 		switch {
 		case f.IsMap():
-			elem = schema.Type{Kind: schema.JSON, Implicit: true}
+			value := single(f.MapValue(), name+"."+string(f.Name()), around)
+			value.Null = value.Kind == schema.JSON // such as google.protobuf.Value
+			elem = schema.Type{Kind: schema.JSON, Implicit: true, Map: &schema.Map{Key: single(f.MapKey(), "", nil), Value: value}}
 		case f.IsList():
 			one := elem
 			elem = schema.Type{Kind: schema.List, Elem: &one, Implicit: true, Wrapper: one.Wrapper}
 		default:
 			elem.Null, elem.Implicit = f.HasPresence(), !f.HasPresence()
 		}
+		if f.HasDefault() {
+			elem.Default = new(defaultOf(f))
+		}
 		t.Fields = append(t.Fields, schema.Field{Name: string(f.Name()), Type: elem})
 	}
 	return t
+}
+
+// defaultOf returns the declared default of a field, as JSON would have it in quotes.
+func defaultOf(f protoreflect.FieldDescriptor) string {
+	switch f.Kind() {
+	case protoreflect.EnumKind:
+		return string(f.Enum().Values().ByNumber(f.Default().Enum()).Name())
+	case protoreflect.BytesKind:
+		return base64.StdEncoding.EncodeToString(f.Default().Bytes())
+	}
+	return fmt.Sprint(f.Default().Interface())
 }
 
 func single(f protoreflect.FieldDescriptor, name string, around []protoreflect.FullName) schema.Type {
@@ -169,6 +189,8 @@ func single(f protoreflect.FieldDescriptor, name string, around []protoreflect.F
 		return schema.Type{Kind: schema.Float64}
 	case protoreflect.Int32Kind, protoreflect.Sint32Kind, protoreflect.Sfixed32Kind:
 		return schema.Type{Kind: schema.Int32}
+	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
+		return schema.Type{Kind: schema.Int64, Unsigned: true}
 	}
-	return schema.Type{Kind: schema.Int64} // a uint64 above the largest int64 is an error when it is read
+	return schema.Type{Kind: schema.Int64}
 }

@@ -38,8 +38,10 @@ func (in Installer) Install(ctx context.Context, start func(context.Context) ([]
 	switch {
 	case err != nil:
 		return err
-	case v != nil:
+	case v != nil && v.Unverified(in.Sink) && !in.Sink.AcceptsTables:
 		return in.crashSafe(ctx)
+	case v != nil:
+		return errors.Join(in.Registry.AcceptDescriptors(ctx, *v, in.Layout), in.crashSafe(ctx))
 	case in.External:
 		return in.register(ctx, all, start)
 	}
@@ -164,6 +166,7 @@ func (in Installer) freeTables(ctx context.Context) error {
 
 // insertion returns the statement that adds a version to the registry.
 func (in Installer) insertion(v Version) string {
+	v.show = withDescriptors(v.show, in.Sink.Descriptors)
 	now := time.Now().UnixMilli()
 	var paused viewstate.PauseBit
 	if v.Stamp != "" {

@@ -62,7 +62,7 @@ func textList(names []string) string { return "'" + strings.Join(names, "', '") 
 // that is shown, and nothing else.
 func (r *Registry) Plan(ctx context.Context, all []Version, to Version) (*Publication, error) {
 	shown := ShownOf(all, to.Sink)
-	p := &Publication{registry: r, to: to, At: time.Now().UnixMilli(), old: viewsOf(shown.show), views: viewsOf(to.show)}
+	p := &Publication{registry: r, to: keepingDescriptors(all, to), At: time.Now().UnixMilli(), old: viewsOf(shown.show), views: viewsOf(to.show)}
 	for _, v := range all { // later than all others, even if a clock is wrong: Before depends on the order
 		p.At = max(p.At, v.ShownAt.UnixMilli()+1)
 	}
@@ -179,7 +179,7 @@ func (r *Registry) Edit(ctx context.Context, all []Version, l tables.Layout) (*P
 	if err != nil {
 		return nil, err
 	}
-	shown, same := ShownOf(all, v.Sink), slices.Equal(v.show, VersionOf(l).show)
+	shown, same := ShownOf(all, v.Sink), slices.Equal(v.show, keepingDescriptors(all, VersionOf(l)).show)
 	if same && !v.Shown && shown.Version != 0 {
 		return nil, nil
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
@@ -109,7 +110,18 @@ func (v *Version) Fits(l tables.Layout) error {
 	if v.Fingerprint != l.Sink.Fingerprint() {
 		return &MeaningError{v.Sink, v.Version, l.Sink.Corrected, l.Sink.FormerTexts()}
 	}
+	if conflict := v.Conflict(l.Sink); conflict != "" {
+		return &MeaningError{Sink: v.Sink, Version: v.Version, Advice: []string{conflict}}
+	}
 	return nil
+}
+
+// Conflict says how the descriptors of some rules would read applied events in another way, or returns "".
+func (v *Version) Conflict(s *rules.Sink) string {
+	if conflict := s.Descriptors.Conflict(v.descriptors()); conflict != "" {
+		return "the descriptors have changed: " + conflict
+	}
+	return ""
 }
 
 // MeaningError means that the rules of a sink have changed, but not its version.
@@ -118,8 +130,8 @@ type MeaningError struct {
 	Version int
 	// Corrected says for what the same rules had other results in earlier releases.
 	Corrected []string
-	// FormerTexts says how to keep the columns that earlier releases have stored as text.
-	FormerTexts []string
+	// Advice has further lines, such as how to keep the columns that earlier releases have stored as text.
+	Advice []string
 }
 
 func (e *MeaningError) Error() string {
@@ -127,7 +139,7 @@ func (e *MeaningError) Error() string {
 	if len(e.Corrected) > 0 {
 		text += "\nIf you have not changed the file, an earlier release built these tables, and their rows may be wrong: now " + strings.Join(e.Corrected, ", and ")
 	}
-	for _, advice := range e.FormerTexts {
+	for _, advice := range e.Advice {
 		text += "\n" + advice
 	}
 	return text

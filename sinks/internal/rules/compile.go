@@ -55,6 +55,9 @@ func Compile(f *file.File, dir string, l *mistake.List) *Sink {
 	}
 	c.selects(f)
 	c.ignore(f.Source.Ignore)
+	if s.message != nil {
+		c.describe(&f.Source)
+	}
 	s.Corrected = slices.Compact(slices.Sorted(slices.Values(s.Corrected)))
 	return s
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/sinks/internal/debezium"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
+	"github.com/waltz-log/waltz/sinks/internal/protobuf"
 )
 
 // Op is what a rule does with a row.
@@ -66,7 +67,7 @@ func (c *Change) MissingOK() bool { return c.Rule.missing }
 
 // NeedsRow reports whether the change depends on the row as it is before.
 func (c *Change) NeedsRow() bool {
-	return c.Rule.ReadsRow()
+	return c.Rule.ReadsRow() || len(c.Expect) > 0
 }
 
 // Transaction is a transaction of the log.
@@ -87,6 +88,7 @@ type Evaluator struct {
 	sink     *Sink
 	decoders map[*input]*expr.Decoder
 	mirrors  *mirrorDecoder // nil if the sink has none
+	ruled    []int32        // see [Sink.Ruled]
 	values   expr.Values
 	changes  int // of the last transaction; the next one probably has as many
 }
@@ -100,7 +102,7 @@ type decoded struct {
 
 // Evaluator returns an evaluator.
 func (s *Sink) Evaluator() *Evaluator {
-	e := &Evaluator{sink: s, decoders: map[*input]*expr.Decoder{}, mirrors: s.mirrorDecoder()}
+	e := &Evaluator{sink: s, decoders: map[*input]*expr.Decoder{}, mirrors: s.mirrorDecoder(), ruled: s.Ruled()}
 	for _, in := range s.inputs {
 		e.decoders[in] = in.env.NewDecoder()
 	}
@@ -136,8 +138,12 @@ func (e *Evaluator) Changes(tx Transaction) ([]Change, error) {
 }
 
 // leavesOut reports whether a transaction is the bookkeeping of a service: a record of its reactions,
-// of its fence or of the expiry of its keys. A sink reads that only if it names the kind.
+// of its fence or of the expiry of its keys. A sink reads that only if it names the kind. Likewise,
+// only the kinds with a rule are known to have a sink's protobuf message.
 func (e *Evaluator) leavesOut(tx Transaction) bool {
+	if e.sink.message != nil && e.ruled != nil {
+		return !slices.Contains(e.ruled, tx.Header)
+	}
 	bookkeeping := tx.Header == int32(reaction.Header) || tx.Header == int32(fence.Header) || tx.Header == int32(horizon.Header)
 	return bookkeeping && e.sink.Headers == nil
 }
@@ -175,6 +181,9 @@ func (e *Evaluator) decode(tx Transaction) (d decoded, err error) {
 func dataError(err error) error {
 	if coded, is := errors.AsType[*Error](err); is {
 		return coded
+	}
+	if errors.Is(err, protobuf.ErrUndescribed) {
+		return &Error{Code: CodeSource, Err: err}
 	}
 	return &Error{Code: CodeData, Err: err}
 }

@@ -34,7 +34,7 @@ type mirror struct {
 	row     *expr.Row
 	direct  *Mirror
 
-	doubts doubts
+	absent []atomic.Bool // for each field: a warning has said that rows lack it
 	warn   atomic.Pointer[func(text string)]
 }
 
@@ -82,11 +82,13 @@ func (c *compiler) envelope(source *file.Source) {
 	} else {
 		e.Op, e.Before, e.After = path(f.Op, "op"), path(f.Before, "before"), path(f.After, "after")
 	}
-	if f.Missing.At.Line == 0 {
+	if f.Missing.At.Line == 0 && !e.Debezium {
 		c.list.Add(f.At, yamlfile.CodeMissing, "changes must say what an update does with a column whose field it lacks, as in changes: { format: %s, missing: erase }. "+
 			"Write erase if the source omits only nulls, and keep if it omits unchanged values. Existing tables without this key were built with erase", cmp.Or(f.Format.Value, "plain"))
 	}
-	c.sink.keeps = f.Missing.Value == "keep"
+	c.sink.saysKeep = f.Missing.Value == "keep"
+	c.sink.keeps = c.sink.saysKeep && !e.Debezium // Debezium sends every column
+	c.sink.shards = f.Shards.Value
 	c.sink.envelope = e
 }
 
@@ -145,7 +147,7 @@ func (c *compiler) mirror(f *file.View, before []*View) *View {
 		return []*Rule{r}
 	})
 	m.direct = mirrorOf(v)
-	m.doubts.fields = make([]fieldDoubts, len(m.fields))
+	m.absent = make([]atomic.Bool, len(m.fields))
 	return v
 }
 
@@ -229,7 +231,7 @@ func (c *compiler) fieldOptions(column yamlfile.Pair[file.Column], t *schema.Typ
 	if o.base64 && t.Kind != schema.Decimal {
 		c.list.Add(declared.Encoding.At, yamlfile.CodeType, "encoding is for a decimal, and column %s is %s", column.Key, t)
 	}
-	known := []string{string(infinity), string(minusInfinity), string(notANumber), string(zeroDate), string(unavailable)}
+	known := []string{string(infinity), string(minusInfinity), string(notANumber), string(zeroDate), string(unavailable), string(missing)}
 	o.replace = map[special]Value{}
 	for _, r := range declared.Replace {
 		if !slices.Contains(known, r.Key) {
@@ -292,7 +294,7 @@ func (s *Sink) hashMirrors(h io.Writer) {
 	}
 	e := s.envelope
 	fmt.Fprintf(h, "changes %v %q %q %q %q %t\n", s.Headers, e.Table, e.Op, e.Before, e.After, e.Debezium)
-	if s.keeps {
+	if s.saysKeep {
 		fmt.Fprintln(h, "missing keep")
 	}
 	for _, m := range s.mirrors {
@@ -305,7 +307,7 @@ func (s *Sink) hashMirrors(h io.Writer) {
 			}
 			for _, what := range slices.Sorted(maps.Keys(o.replace)) {
 				value := o.replace[what]
-				if what == unavailable && value.Null { // it changes no row that was applied, so a stopped sink can continue with it
+				if (what == unavailable || what == missing) && value.Null { // it changes no row that was applied, so a stopped sink can continue with it
 					continue
 				}
 				fmt.Fprintf(h, "replace %s %t %d %q\n", what, value.Null, value.Int, value.Text)
@@ -327,15 +329,12 @@ func (s *Sink) MirrorSteps(v *View) []Step {
 		return nil
 	}
 	var steps []Step
-	var lacks []string
-	if s.envelope.Debezium {
-		lacks = append(lacks, "has a placeholder")
-	}
-	if s.keeps {
-		lacks = append(lacks, "lacks a field")
-	}
-	if lacks != nil {
-		steps = append(steps, Step{"patch", "an update " + strings.Join(lacks, " or "), "change only the other columns, instead of rule copy", true})
+	const patches = "change only the other columns, instead of rule copy"
+	switch {
+	case s.envelope.Debezium:
+		steps = append(steps, Step{"patch", "an update has a placeholder", patches, true})
+	case s.keeps:
+		steps = append(steps, Step{"patch", "an update lacks a field", patches, true})
 	}
 	return append(steps, Step{"truncate", fmt.Sprintf("d.op == %q", expr.Truncated), "delete all rows", false})
 }

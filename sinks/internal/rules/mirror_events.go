@@ -17,7 +17,7 @@ type mirrorDecoder struct {
 	sink    *Sink
 	byTable map[string][]*rowReader // by the plain form of its name
 	plain   []byte
-	skipped map[int32]bool // kinds that no mirror reads, and that were checked
+	ruled   []int32 // see [Sink.Ruled]
 }
 
 // mirrorDecoder returns nil if the sink has no mirrors.
@@ -25,7 +25,7 @@ func (s *Sink) mirrorDecoder() *mirrorDecoder {
 	if len(s.mirrors) == 0 {
 		return nil
 	}
-	d := &mirrorDecoder{ChangeDecoder: s.envelope.NewDecoder(), sink: s, byTable: map[string][]*rowReader{}, skipped: map[int32]bool{}}
+	d := &mirrorDecoder{ChangeDecoder: s.envelope.NewDecoder(), sink: s, byTable: map[string][]*rowReader{}, ruled: s.Ruled()}
 	for _, m := range s.mirrors {
 		name := string(expr.AppendPlain(nil, []byte(m.table)))
 		d.byTable[name] = append(d.byTable[name], newRowReader(d, m))
@@ -37,8 +37,7 @@ func (s *Sink) mirrorDecoder() *mirrorDecoder {
 func (d *mirrorDecoder) decode(to []Change, partition, header int32, data []byte) ([]Change, error) {
 	reads := func(m *mirror) bool { return m.kinds == nil || slices.Contains(m.kinds, header) }
 	if !slices.ContainsFunc(d.sink.mirrors, reads) {
-		d.checkSkipped(header, data)
-		return to, nil
+		return to, d.checkSkipped(header, data)
 	}
 	table, is, err := d.Open(data)
 	if !is {
@@ -49,14 +48,14 @@ func (d *mirrorDecoder) decode(to []Change, partition, header int32, data []byte
 			continue
 		}
 		first := len(to)
-		if to, err = r.appendChanges(to); err != nil {
+		if to, err = r.appendChanges(to, partition); err != nil {
 			err = fmt.Errorf("table %s: %w", r.view, err)
 			if _, noChange := d.Operation(); noChange != nil && len(table) == 0 {
 				err = d.suggestKind(header, err)
 			}
 			return nil, err
 		}
-		if d.sink.FollowsMoves() {
+		if d.sink.envelope.Debezium {
 			to = append(to[:first], r.followMoves(to[first:], partition, data)...)
 		}
 	}
@@ -86,15 +85,19 @@ type rowReader struct {
 	before, after [][]byte // the JSON of each field; nil if it is missing
 	schema        []byte   // of the last event
 	described     []*debezium.Field
-	origin        []byte // of the last event
+	origin        []byte // of the first event that names its schema or database
+	used          bool   // there was an event
+	seen          []bool // for each field: an event has had it
 
-	moves map[int32]*debezium.Moves // for each partition
+	// For each partition.
+	moves  map[int32]*debezium.Moves
+	widths map[int32][]int // for each field, the number of fields of the last row that had it
 }
 
 func newRowReader(in *mirrorDecoder, m *mirror) *rowReader {
 	n := len(m.fields)
 	return &rowReader{
-		mirror: m, in: in, moves: map[int32]*debezium.Moves{},
+		mirror: m, in: in, seen: make([]bool, n), moves: map[int32]*debezium.Moves{}, widths: map[int32][]int{},
 		before: make([][]byte, m.direct.View.Keys), after: make([][]byte, n), described: make([]*debezium.Field, n),
 	}
 }
@@ -102,12 +105,15 @@ func newRowReader(in *mirrorDecoder, m *mirror) *rowReader {
 var errTruncateQuarantine = errors.New("a truncate would overtake changes that wait in quarantine: resolve the dead letters, and run the sink past it with errors: stop")
 
 // appendChanges appends the changes that the open transaction makes.
-func (r *rowReader) appendChanges(to []Change) ([]Change, error) {
+func (r *rowReader) appendChanges(to []Change, partition int32) ([]Change, error) {
 	op, err := r.in.Operation()
 	if err != nil {
 		return nil, err
 	}
-	r.checkOrigin()
+	r.used = true
+	if err := r.checkOrigin(); err != nil {
+		return nil, err
+	}
 	r.readSchema()
 	switch op {
 	case expr.Truncated:
@@ -117,13 +123,17 @@ func (r *rowReader) appendChanges(to []Change) ([]Change, error) {
 		return append(to, r.direct.Truncate()), nil
 	case expr.Deleted:
 		part := r.in.Deleted()
-		if err := r.in.Split(r.row, part, r.before); err != nil {
+		if _, err := r.in.Split(r.row, part, r.before); err != nil {
 			return nil, err
 		}
 		cells, err := r.key(part, r.before)
 		return append(to, r.direct.Delete(cells)), err
 	}
-	if err := r.in.Split(r.row, expr.After, r.after); err != nil {
+	width, err := r.in.Split(r.row, expr.After, r.after)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.checkRenamed(partition, width); err != nil {
 		return nil, err
 	}
 	var old []Value
@@ -154,7 +164,7 @@ func (r *rowReader) oldKey() ([]Value, error) {
 	if !r.in.Has(expr.Before) {
 		return nil, nil
 	}
-	if err := r.in.Split(r.row, expr.Before, r.before); err != nil {
+	if _, err := r.in.Split(r.row, expr.Before, r.before); err != nil {
 		return nil, err
 	}
 	for i, raw := range r.before {
@@ -194,6 +204,7 @@ func (r *rowReader) write(cells []Value, update bool) Change {
 	whole := true // it has enough for a new row
 	for i := len(r.before); i < len(cells); i++ {
 		raw := r.after[i]
+		r.seen[i] = r.seen[i] || raw != nil
 		switch {
 		case update && r.isPlaceholder(raw):
 			c.Has = c.Has.Without(i)
@@ -204,8 +215,12 @@ func (r *rowReader) write(cells []Value, update bool) Change {
 			cells[i] = schema.Null
 			whole = whole && r.fields[i].Type.Null
 			continue
+		case raw == nil && r.fields[i].Type.Null && !r.mayLack(i):
+			r.warnOfAbsence(i)
+			if r.in.sink.envelope.Debezium { // the event must be older than the column
+				c.Expect = append(c.Expect, Expected{i, schema.Null})
+			}
 		}
-		r.noteField(i, update)
 		var err error
 		if cells[i], err = r.cell(expr.After, i, raw); err != nil {
 			if raw == nil {
@@ -219,7 +234,7 @@ func (r *rowReader) write(cells []Value, update bool) Change {
 		}
 	}
 	if !whole {
-		return r.direct.Patch(cells, c.Has)
+		c.Rule = r.direct.patch
 	}
 	return c
 }

@@ -2,9 +2,9 @@ package rules
 
 import "github.com/waltz-log/waltz/sinks/internal/debezium"
 
-// FollowsMoves reports whether the changes of a transaction may depend on those before it in its partition.
-// See [debezium.Moves]. An evaluator must then get them in order.
-func (s *Sink) FollowsMoves() bool { return len(s.mirrors) > 0 && s.envelope.Debezium }
+// HasMirrors reports whether the result of a transaction may depend on those before it in its partition.
+// An evaluator must then get them in order.
+func (s *Sink) HasMirrors() bool { return len(s.mirrors) > 0 }
 
 // followMoves links the changes of one event with the moves of rows. It removes the delete of a row that another one
 // has replaced already.

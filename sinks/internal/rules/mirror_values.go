@@ -26,6 +26,7 @@ const (
 	notANumber    special = "nan"
 	zeroDate      special = "zero_date"
 	unavailable   special = "unavailable"
+	missing       special = "missing"
 )
 
 // IsSpecial reports whether a JSON value would be special in a column for times, such as infinity.
@@ -81,6 +82,8 @@ func (r *rowReader) cell(part expr.Part, i int, raw []byte) (Value, error) {
 		return Value{}, fmt.Errorf("in %s, %w", r.in.Path(part), err)
 	}
 	switch {
+	case raw == nil && r.mayLack(i):
+		return r.options[i].replace[missing], nil
 	case (raw == nil || raw[0] == 'n') && f.Type.Null:
 		return schema.Null, nil
 	case raw == nil:

@@ -144,6 +144,10 @@ type Sink struct {
 	NaN bool
 	// Corrected says for what earlier releases gave these rules other results, which were wrong.
 	Corrected []string
+	// Descriptors is nil unless the data is a protobuf message. It is not in the fingerprint, because it may grow.
+	Descriptors protobuf.Meaning
+	// AcceptsTables says that tables without a stored meaning of descriptors need no verification.
+	AcceptsTables bool
 	// DecimalChoices has the columns, as table.column, that are decimals, and that earlier releases have stored as text.
 	DecimalChoices []string
 	// Ignored has the kinds of source.ignore.
@@ -158,6 +162,8 @@ type Sink struct {
 	envelope    *expr.Envelope // nil if the data is no change of a row
 	mirrors     []*mirror
 	keeps       bool // an update of a mirror keeps the columns whose fields it lacks
+	saysKeep    bool // the file has missing: keep, which is in the fingerprint even where it has no effect
+	shards      bool // a mirror may merge tables
 	quarantines bool // later changes of a row wait for one that has failed
 }
 
@@ -271,6 +277,7 @@ const (
 	CodeExists    = "SINK_EXISTS"    // a rule with insert_only found a row
 	CodePartition = "SINK_PARTITION" // the row belongs to another partition
 	CodeAbsent    = "SINK_ABSENT"    // a rule needs a row that does not exist
+	CodeSource    = "SINK_SOURCE"    // the file does not describe the source as it is now; no policy may pass that
 )
 
 // Error implements error.

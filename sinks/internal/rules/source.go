@@ -117,6 +117,17 @@ func (c *compiler) protobuf(p *file.Protobuf, dir string) bool {
 	return c.input(nil, m.Type(), &file.Record{At: p.Message.At})
 }
 
+// describe notes how the descriptors read what the rules use.
+func (c *compiler) describe(f *file.Source) {
+	s := c.sink
+	s.Descriptors = s.message.Meaning(s.inputs[0].env.Reads)
+	s.AcceptsTables = f.Protobuf.Accept.Value
+	if f.Headers == nil && s.Ruled() == nil && c.list.Err() == nil {
+		c.list.Add(f.Protobuf.Message.At, yamlfile.CodeMissing, "the data does not tell which message it is, so source needs the kinds that have this one, as in headers: [paid]. "+
+			"If every event of the log has it, write headers: [], which also keeps the tables of a file without that key")
+	}
+}
+
 // input adds a type of data, which comes from f.
 func (c *compiler) input(headers []int32, record schema.Type, f *file.Record) bool {
 	if len(record.Fields) == 0 && f.Fields == nil {

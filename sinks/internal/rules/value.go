@@ -27,6 +27,11 @@ func valueOf(v ref.Val, t *schema.Type) (Value, error) {
 	switch v := v.(type) {
 	case types.Int:
 		return ofInt(int64(v), t)
+	case types.Uint:
+		if t.Kind != schema.Decimal {
+			return Value{}, fmt.Errorf("the uint64 does not fit into %s: give the column the type decimal(20,0), or store string(…) of it", t)
+		}
+		return ofText(strconv.FormatUint(uint64(v), 10), t)
 	case types.String:
 		return ofText(string(v), t)
 	case *expr.Decimal:

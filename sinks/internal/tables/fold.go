@@ -238,14 +238,18 @@ func (e *entry) check(c *rules.Change, d sqldialect.Dialect) error {
 		return failure(c, rules.CodePartition, "", errors.New(otherPartition))
 	case c.Op() == rules.Insert && !e.Has.Empty() && e.state != absent:
 		return failure(c, rules.CodeExists, "", errors.New(existsAlready))
-	case e.state == absent && c.NeedsRow() && !c.MissingOK():
+	case e.state == absent && c.Rule.ReadsRow() && !c.MissingOK():
 		return failure(c, rules.CodeAbsent, "", errors.New("the row does not exist"))
 	case !e.exists():
 		return nil
 	}
 	for _, want := range c.Expect {
 		column := &c.View.Columns[want.Column]
-		if !equal(d, &column.Type, e.Cells[want.Column], want.Value) {
+		switch {
+		case equal(d, &column.Type, e.Cells[want.Column], want.Value):
+		case c.View.Mirror() != nil:
+			return failure(c, rules.CodeSource, column.Name, rules.ErrFieldGone)
+		default:
 			return failure(c, rules.CodeExpect, column.Name, errors.New("the row does not have the value that the rule expects"))
 		}
 	}

@@ -102,6 +102,9 @@ func (v *comparison) readLog(ctx context.Context) error {
 			return err
 		}
 	}
+	for view, result := range v.results {
+		result.Note = e.Unseen(view)
+	}
 	return nil
 }
 

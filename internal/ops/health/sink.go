@@ -142,6 +142,11 @@ func (v *View) ofSink(source Source, versions []sinkstate.Version) *sinkstate.Ve
 		v.store = viewstate.SinkPrefix(viewstate.View{Name: v.Name, Version: v.Version})
 	}
 	v.addBroken(stored.Broken)
+	if stored.Unverified {
+		const text = "An earlier release has applied events without checking them against the descriptors, so rows may be wrong. " +
+			"If the log no longer has all events, write accept: true under source.protobuf, and start the sink. Otherwise:"
+		v.add(Bad, text, source.Command("verify"))
+	}
 	for _, text := range stored.Warnings {
 		v.add(Warn, "The "+text+".", "")
 	}

@@ -68,7 +68,7 @@ func VersionsIn(ctx context.Context, db, sink string) ([]sinkstate.Version, erro
 }
 
 func describe(v sinks.Version) sinkstate.Version {
-	out := sinkstate.Version{Same: v.Same, Warnings: v.Warnings, Broken: map[string]string{}}
+	out := sinkstate.Version{Same: v.Same, Unverified: v.Unverified, Warnings: v.Warnings, Broken: map[string]string{}}
 	out.SinkVersion = viewstate.SinkVersion{Version: v.Version, Shown: v.Shown, Paused: v.Paused, Materialized: len(v.Materialized) > 0}
 
 	for _, view := range v.Materialized {

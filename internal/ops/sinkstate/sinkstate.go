@@ -50,6 +50,8 @@ type Version struct {
 	Filling  bool              // one of its materialized views is being filled
 	Broken   map[string]string // the reason, by view
 	Warnings []string
+
+	Unverified bool // an earlier release has applied events without checking them against the descriptors
 }
 
 // Capture is a part of sinks.CaptureStatus.

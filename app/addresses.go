@@ -21,6 +21,8 @@ import (
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/schemes"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
@@ -52,6 +54,12 @@ func complete(o service.Options, getenv func(string) string, inFolder embedded.O
 	}
 	if err := checkAddresses(o); err != nil {
 		return o, err
+	}
+	if d := o.KeysDatabase; d != nil {
+		inFolder.Keys.Places = append(inFolder.Keys.Places, func() (keytable.Table, error) {
+			db, dialect, err := service.OpenDB(d)
+			return keytable.Table{DB: db, Dialect: sqldialect.Of(dialect)}, err
+		})
 	}
 	o.Log = withTLS(o.Log, getenv)
 	builtIn, err := schemes.For(o.Log, waltz.TLS{}, inFolder, inDatabase, cmp.Or(inFolder.Logger, o.Logger))

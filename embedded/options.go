@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/backup/archiver"
+	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/base/quiet"
@@ -85,6 +86,9 @@ type Options struct {
 	// PruneAfter is how long the archive keeps incremental objects whose transactions are also in packs.
 	// A negative value keeps them forever. It is not stored. Default: 24 h.
 	PruneAfter time.Duration
+	// Keys says where the archive's backup finds the keys of personal data. Package app sets it. Other programs
+	// with such data back up the keys in another way, and set Keys.Elsewhere. Default: nowhere.
+	Keys keys.Source
 	// Listen is a TCP address on which other processes can reach the log. Port 0 means
 	// any free port. Default: no TCP.
 	Listen string

@@ -26,7 +26,7 @@ import (
 // reach the log at waltz://127.0.0.1:7171. With ?locks-max=N, a transaction may take N
 // locks instead of 256. With ?retention=50GiB&archive=/mnt/archive, the folder keeps 50 GiB,
 // and the archive the whole log: see [Options.Retention]. ?prune-after=168h sets
-// [Options.PruneAfter], and 0 means never.
+// [Options.PruneAfter], and 0 means never. ?keys-db=none keeps the keys of personal data out of the archive.
 var Scheme = NewScheme(Options{})
 
 // NewScheme returns a [Scheme] with options, such as a logger. The address sets Dir
@@ -86,6 +86,7 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 	o.Retention = cmp.Or(given.Limit, o.Retention)
 	o.Archive = cmp.Or(given.Archive, o.Archive)
 	o.PruneAfter = cmp.Or(given.PruneAfter, o.PruneAfter)
+	o.Keys.Elsewhere = o.Keys.Elsewhere || given.KeysElsewhere
 	for name, values := range query {
 		if name == "listen" && len(values) == 1 {
 			host, _, err := net.SplitHostPort(values[0])

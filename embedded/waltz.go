@@ -134,7 +134,7 @@ func (w *Waltz) startArchiver(ctx context.Context) (err error) {
 		Address: address, Open: w.o.Server.OpenArchive, Metadata: w.folder.metadata, Logger: w.o.Logger,
 		Transport: waltz.Transport{Addresses: []string{"embedded"}, Dial: w.Dial},
 		Writer:    &w.writer, Lock: writerlock.New(w.folder.metadata, w.o.Dir),
-		PruneAfter: w.o.PruneAfter, Cluster: w.cluster, HasEarlier: len(w.folder.retention.Earlier) > 0,
+		PruneAfter: w.o.PruneAfter, Keys: w.o.Keys, Cluster: w.cluster, HasEarlier: len(w.folder.retention.Earlier) > 0,
 	})
 	return err
 }

@@ -10,8 +10,12 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/backup/archiver"
+	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/backup/writerlock"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/servicestate/keytable"
+	"github.com/waltz-log/waltz/internal/sql/pgdial"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 )
@@ -39,8 +43,19 @@ func (l *Log) newArchiveDuty(n *node) *archiveDuty {
 	return &archiveDuty{cancel: func() {}, o: archiver.Options{
 		Open: l.options.Server.OpenArchive, Metadata: l.metadata, Transport: transport, Logger: l.options.Logger, Lock: lock,
 		Writer: &archive.LocalWriter{Guest: l.options.Guest}, PruneAfter: l.parameters.archive.PruneAfter, Cluster: l.cluster,
-		EndsAt: n.storage.EndsAt,
+		EndsAt: n.storage.EndsAt, Keys: l.options.Keys,
 	}}
+}
+
+// keysBeside returns the place of the keys of personal data in a log's own database.
+func keysBeside(address string) keys.Place {
+	return func() (keytable.Table, error) {
+		config, err := pgdial.Parse(address)
+		if err != nil {
+			return keytable.Table{}, err
+		}
+		return keytable.Table{DB: pgdial.OpenDB(config, nil), Dialect: sqldialect.PostgreSQL, Address: address}, nil
+	}
 }
 
 // openArchive implements [server.Options.OpenArchive].

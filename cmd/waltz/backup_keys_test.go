@@ -15,10 +15,12 @@ import (
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -53,7 +55,7 @@ func newKeyBackup(t *testing.T, system string) *keyBackup {
 }
 
 func (k *keyBackup) open(system string) keytable.Table {
-	table, err := openKeys(databaseOn(k.T, system))
+	table, err := schemes.OpenKeys(databaseOn(k.T, system))
 	require.NoError(k, err)
 	k.Cleanup(func() { table.DB.Close() })
 	return table
@@ -175,19 +177,83 @@ func TestBackupRefusesAForeignTableOfKeys(t *testing.T) {
 	require.Equal(t, before, k.stored())
 }
 
-func TestTheVariableAloneMovesNoKeys(t *testing.T) {
+func TestTheVariableNamesTheKeysOfABackupAndOfARestore(t *testing.T) {
 	k := newKeyBackup(t, "sqlite")
 	t.Setenv("WALTZ_KEYS_DB", k.table.Address)
+	backUp := []string{"backup", "run", "--log", "file://" + k.log, "--to", k.dir}
 
-	require.NoError(t, k.run("backup", "run", "--log", "file://"+k.log, "--to", k.dir))
-	require.ErrorContains(t, k.load(k.table), "has no keys")
+	k.says(0, backUp...)
+	require.ErrorContains(t, k.load(k.table), "has no keys", "no service of this log has that table")
 
-	require.NoError(t, k.backUp())
+	k.publishRealms()
+	k.appendEvents(sealedWith(usersRealm, annRow, wrappedAnn))
+	k.says(0, backUp...)
 	k.set(keyRows{annRow: ""})
-	_, stderr, code := runHere([]string{"restore", "--from", k.dir, "--dir", t.TempDir()})
-	require.Zero(t, code, stderr)
-	require.Contains(t, stderr, "the backup has keys")
+	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir(), "--keys-db", "none")
 	require.NotContains(t, k.rowsOf(k.table), annRow)
+	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir())
+	require.Equal(t, wrappedAnn, k.rowsOf(k.table)[annRow])
+}
+
+func TestABackupThatFindsNoKeysCopiesTheLogAndFails(t *testing.T) {
+	k := newKeyBackup(t, "sqlite")
+	k.publishRealms()
+	k.appendEvents(sealedWith(usersRealm, annRow, wrappedAnn))
+	backUp := []string{"backup", "run", "--log", "file://" + k.log, "--to", k.dir, "-o", "json"}
+	damaged := filepath.Join(t.TempDir(), "keys.db")
+	require.NoError(t, os.WriteFile(damaged, []byte(strings.Repeat("no database", 100)), 0o600))
+
+	for _, variable := range []string{"", "sqlite://" + damaged} {
+		t.Setenv("WALTZ_KEYS_DB", variable)
+		require.Regexp(t, `"transactions":1.*would lose personal data.*WALTZ_KEYS_DB.*--keys-db none`, k.says(1, backUp...))
+		require.Contains(t, k.verifies(1), `lacks the keys of 1 person in the realm "users"`)
+		require.Regexp(t, `backup bad .*does not copy the keys`, k.status())
+	}
+
+	k.says(0, append(backUp, "--keys-db", "none")...)
+	k.verifies(0)
+	require.NotContains(t, k.status(), "keys")
+
+	t.Setenv("WALTZ_KEYS_DB", k.table.Address)
+	k.says(0, backUp...)
+	k.verifies(0)
+	require.NotContains(t, k.status(), "keys")
+}
+
+func TestTheKeysOfAProgramsFolderAreRestoredWithIt(t *testing.T) {
+	t.Parallel()
+	k := newKeyBackup(t, "sqlite")
+	k.publishRealms()
+	require.NoError(t, k.backUp())
+	first, second := t.TempDir(), t.TempDir()
+
+	require.Contains(t, k.says(2, "restore", "--from", k.dir, "--dir", first), "--keys-db ADDRESS")
+	k.says(0, "restore", "--from", k.dir, "--dir", first+"/log")
+	k.says(0, "backup", "run", "--log", "file://"+first+"/log", "--to", second)
+
+	k.dir = second
+	require.Equal(t, wrappedAnn, k.loaded()[annRow])
+}
+
+func TestAnArchiveHasTheKeysUnlessTheAddressSaysNo(t *testing.T) {
+	t.Parallel()
+	for _, parameter := range []string{"", "&keys-db=none"} {
+		k := newKeyBackup(t, "postgresql")
+		k.publishRealms()
+		require.NoError(t, k.backUp())
+		restored(t, "--from", k.dir, "--into", k.table.Address)
+		k.dir = t.TempDir()
+
+		address := k.table.Address + "&retention=1GiB&archive=" + k.dir + parameter
+		log, err := waltz.Dial(t.Context(), address, waltz.Options{Schemes: []waltz.Scheme{pglog.Scheme}})
+		require.NoError(t, err)
+		_, err = log.Append(t.Context(), 0, sealedWith(usersRealm, annRow, wrappedAnn))
+		require.NoError(t, err)
+		commandSoonSays(t, 0, `"transactions":1`, "backup", "verify", "--from", k.dir, "-o", "json")
+		require.NoError(t, log.Close())
+
+		require.Equal(t, parameter == "", strings.Contains(k.stored(), wrappedAnn))
+	}
 }
 
 func TestDamagedKeysAreNoticedAndCopiedAgain(t *testing.T) {
@@ -240,11 +306,15 @@ func TestNoEventIsBackedUpBeforeItsKey(t *testing.T) {
 		require.NoError(t, saver.Save(t.Context(), log, store, records, false))
 	}
 
-	_, err = backup.Run(t.Context(), log, store, backup.Options{SaveKeys: saver.Save})
+	var o backup.Options
+	defer keys.Attach(&o, keys.Source{Places: schemes.KeysPlaces([]string{k.table.Address}), Named: true}).Close()
+	_, err = backup.Run(t.Context(), log, store, o)
 	require.ErrorContains(t, err, "disk full")
 	report, err := backup.Verify(t.Context(), store, nil)
 	require.NoError(t, err)
 	require.Equal(t, waltz.None, report.Intact.Ends[0].Last)
+	store.next = func() error { return errors.New("disk full") }
+	require.Error(t, saver.Save(t.Context(), log, store, nil, false))
 	save(1, "")
 	require.Contains(t, k.loaded(), annRow, "a failed write is repeated")
 
@@ -287,10 +357,13 @@ func TestKeysThatShareTheDatabaseOfTheLogAreRestoredWithIt(t *testing.T) {
 	t.Parallel()
 	k := newKeyBackup(t, "postgresql")
 	old, empty := k.table.Address, k.open("postgresql")
-	restored(t, "--from", backUpLog(t, dialFolder(t, k.log)), "--into", old)
+	k.publishRealms()
+	first := t.TempDir()
+	k.says(0, "backup", "run", "--log", "file://"+k.log, "--to", first, "--keys-db", "none")
+	restored(t, "--from", first, "--into", old)
 
-	require.NoError(t, k.run("backup", "run", "--log", old, "--to", k.dir, "--keys-db", old))
-	restored(t, "--from", k.dir, "--into", empty.Address, "--keys-db", empty.Address)
+	k.says(0, "backup", "run", "--log", old, "--to", k.dir)
+	restored(t, "--from", k.dir, "--into", empty.Address)
 
 	require.Subset(t, k.rowsOf(empty), keyRows{"vault": wrappedRoot, annRow: wrappedAnn})
 }

@@ -90,17 +90,17 @@ func TestABackupThatLacksKeysFailsUntilTheyArriveOrCountAsLost(t *testing.T) {
 		sealedWith(usersRealm, bobRow, wrappedBob), sealedWith(usersRealm, eveRow, wrappedEve), sealedWith(usersRealm, eveRow, wrappedEve),
 	)
 
-	require.NoError(t, k.backUp())
+	require.ErrorContains(t, k.backUp(), "no table has the keys of at least 2 people")
 	require.Regexp(t, `not_checked .*kind "zipped".*lacks the keys of 2 people in the realm "users".*--keys-db.*--accept-lost-keys 2`, k.verifies(1))
 	require.Contains(t, k.verifies(1, "-o", "json"), `"lacking_keys":[{"realm":"users","realm_id":"11111111","people":2}]`)
 	require.Regexp(t, `backup bad .*at least 2 people in the realm "users"`, k.status())
 
 	// The next run has no new events. It remembers the gap, and the verification finds it in packs.
 	k.set(keyRows{bobRow: wrappedBob})
-	k.says(0, "backup", "run", "--log", "file://"+k.log, "--to", k.dir, "--keys-db", k.table.Address, "--packs")
+	k.says(1, "backup", "run", "--log", "file://"+k.log, "--to", k.dir, "--keys-db", k.table.Address, "--packs")
 	require.Contains(t, k.status(), "at least 1 person")
 	require.Contains(t, k.verifies(1, "--accept-lost-keys", "2"), "nothing was accepted")
-	require.Contains(t, k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir()), "lacks the keys of at least 1 person")
+	require.Contains(t, k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir(), "--keys-db", "none"), "lacks the keys of at least 1 person")
 
 	k.verifies(0, "--accept-lost-keys", "1")
 	require.NoError(t, k.backUp())
@@ -113,13 +113,11 @@ func TestAVerificationTellsTheBackupOfOlderGaps(t *testing.T) {
 	k := newKeyBackup(t, "sqlite")
 	k.appendEvents(sealedWith(usersRealm, bobRow, wrappedBob))
 	k.says(0, "backup", "run", "--log", "file://"+k.log, "--to", k.dir)
-	require.Contains(t, k.verifies(0), "has no keys of personal data, which its events need for at least 1 person")
-	k.verifies(1, "--accept-lost-keys", "1")
 	k.says(2, "backup", "run", "--log", "file://"+k.log, "--to", k.dir, "--keys-db", "")
 
 	require.NoError(t, k.backUp())
 	require.Contains(t, k.verifies(1), "1 person in the realm with the ID 11111111")
-	require.NoError(t, k.backUp())
+	require.ErrorContains(t, k.backUp(), "at least 1 person")
 
 	require.Contains(t, k.status(), "at least 1 person")
 }

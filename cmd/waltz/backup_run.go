@@ -42,6 +42,10 @@ You can stop or kill the process at any time, and start it again. It only reads 
 A destination belongs to one log. Another log is refused, and so is one that has lost
 transactions that are in the backup.
 
+If the log has personal data, the backup copies its wrapped keys, too. If it can't, it
+still copies the log, and the exit code is 1. With --keys-db, the transactions instead
+wait until those databases answer.
+
 Without --packs=false, the transactions are also put into large packs for each partition,
 which replace the incremental objects. The backup is then checked in the background, and
 repaired from the log. A backup that has packs keeps them, and that of a log with an
@@ -65,8 +69,7 @@ archive always has packs. If damage is known and can't be repaired, the exit cod
 	f.DurationVar(&flags.options.CheckEvery, "check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next; for S3, the default is 720h")
 	f.StringVar(&flags.checkRate, "check-rate", "8MiB", "with packs and --follow, the most that a check reads in a second")
 	f.StringVar(&flags.verificationFile, "verification-file", "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
-	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, "also copy the wrapped keys of personal data from this database: sqlite://, postgres:// or mysql://; repeat the flag for each table of keys; WALTZ_KEYS_DB does not set it")
-	config.IgnoreVariable(f, "keys-db") // it is set for services, also where backups must have no keys
+	keysSourceFlag(cmd, &flags.keysDBs)
 	need(cmd, "to")
 	config.Check(f.Lookup("to"), orEmpty(checkDestination))
 	config.Check(f.Lookup("check-rate"), func(text string) error {
@@ -122,17 +125,13 @@ func (flags *backupRunFlags) run(ctx context.Context, cmd *invocation, _ []strin
 	if err != nil {
 		return err
 	}
-	if cmd.given("keys-db") {
-		tables, closeAll, err := openKeyTables(flags.keysDBs)
-		if err != nil {
-			return err
-		}
-		defer closeAll()
-
-		saver := &keys.Saver{Tables: tables, Logger: cmd.logger}
-		o.SaveKeys = saver.Save
-		o.KeyGaps = saver.Gaps
+	source, err := keysSource(cmd, flags.keysDBs, cmd.log)
+	if err != nil {
+		return err
 	}
+	keysCopier := keys.Attach(&o, source)
+	defer keysCopier.Close()
+
 	metrics := o.Monitor.Collectors()
 	if file := flags.verificationFile; file != "" {
 		metrics = append(metrics, verificationMetrics(file, store))
@@ -174,7 +173,13 @@ func (flags *backupRunFlags) run(ctx context.Context, cmd *invocation, _ []strin
 		return err
 	}
 	warn(cmd, result.ClockWarnings(time.Now())...)
-	return printObject(cmd, newBackupResult(store, &result))
+	if err := printObject(cmd, newBackupResult(store, &result)); err != nil {
+		return err
+	}
+	if err := keysCopier.Err(); err != nil {
+		return fmt.Errorf("the log is copied, but a restore would lose personal data: %w", err)
+	}
+	return nil
 }
 
 // runAsWriter runs a backup, unless the log is a copy of the one that writes it.

@@ -35,9 +35,10 @@ are in packs are not needed, and do not count. With packs, the exit code is also
 the first copy is finished. If the command may write, it notes the damage in the backup,
 so that waltz backup run repairs it, and waltz status shows it.
 
-If the backup has keys of personal data, each sealed value must have its key there, unless
-its person was erased, and each service with personal data and events must have its table
-of keys there. Otherwise the exit code is 1. This needs no master secret.
+Each sealed value of personal data must have its key in the backup, unless its person was
+erased, and each service with personal data and events must have its table of keys there.
+Otherwise the exit code is 1, unless the backup runs with --keys-db none. This needs no
+master secret.
 
 With --run-config, the command verifies the backup that waltz backup run makes with that
 configuration file. If the file has the key verification-file, the result is recorded
@@ -203,9 +204,6 @@ func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, sto
 	if err := printObject(cmd, r); err != nil {
 		return err
 	}
-	if lacking.Count() > 0 && !outline.HasKeys { // its keys may be in dumps, or in another backup
-		warnf(cmd, "the backup has no keys of personal data, which its events need for at least %s: keep dumps of the keys, or give waltz backup run --keys-db", lacking.Gaps)
-	}
 
 	remedy := damageRemedy
 	if s.Packs {
@@ -216,9 +214,9 @@ func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, sto
 		return fmt.Errorf("%w. %s", found.Damage[0], remedy)
 	case n > 1:
 		return fmt.Errorf("%w, and %s more. %s", found.Damage[0], counted(n-1, "object"), remedy)
-	case lacking.Count() > 0 && outline.HasKeys:
+	case lacking.Count() > 0:
 		return fmt.Errorf("the backup lacks %s, so a restore would lose personal data. %s. "+
-			"If no table or dump has these keys any more, erase the people, or run this command with --accept-lost-keys %d", lacking, backup.KeyGapRemedy, lacking.Count())
+			"If no table or dump has these keys any more, erase the people, or run this command with --accept-lost-keys %d", lacking, backup.KeysRemedy, lacking.Count())
 	case r.CompleteUntil.at == nil && !s.Packs: // scripts rely on exit code 0
 		warnf(cmd, "the backup's first copy is not finished")
 	case r.CompleteUntil.at == nil:

@@ -11,8 +11,6 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
-	"github.com/waltz-log/waltz/internal/servicestate/keytable"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/migrations"
@@ -32,36 +30,6 @@ func openDB(addr string) (*sql.DB, migrations.Dialect, error) {
 	}
 	db, err := sqldb.Share(addr)
 	return db, dialect, asUsage(err)
-}
-
-// openKeys returns the table in the database that --keys-db names. It does not connect yet.
-func openKeys(addr string) (keytable.Table, error) {
-	dialect, _ := sqldb.DialectOf(addr) // Share returns the same error
-	db, err := sqldb.Share(addr)
-	return keytable.Table{DB: db, Dialect: sqldialect.Of(dialect), Address: addr}, err
-}
-
-// openKeyTables calls [openKeys] for each value of --keys-db. The caller calls closeAll unless there is an error.
-func openKeyTables(addresses []string) (tables []keytable.Table, closeAll func(), _ error) {
-	closeAll = func() {
-		for _, table := range tables {
-			_ = table.DB.Close() // each write has committed by itself
-		}
-	}
-
-	// An unset variable in a script must not leave the keys out.
-	if len(addresses) == 0 {
-		return nil, nil, usagef("--keys-db is empty: want the address of a database")
-	}
-	for _, address := range addresses {
-		table, err := openKeys(address)
-		if err != nil {
-			closeAll()
-			return nil, nil, usagef("--keys-db: %w", err)
-		}
-		tables = append(tables, table)
-	}
-	return tables, closeAll, nil
 }
 
 // checkDB checks the address of a database without connecting to it.

@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/text/fileurl"
 )
 
 type devFlags struct {
@@ -25,6 +26,7 @@ type devFlags struct {
 	httpFlags
 	limitFlags
 	options embedded.Options
+	keysDBs []string
 }
 
 func newDev() *command {
@@ -71,6 +73,7 @@ the process again.`,
 	flags.addRetentionFlags(cmd, "the stored one, or none")
 	flags.addEarlierFlags(cmd)
 	f.DurationVar(&flags.options.PruneAfter, "prune-after", 24*time.Hour, "delete the archive's incremental objects this long after they were packed; 0 means never")
+	keysSourceFlag(cmd, &flags.keysDBs)
 	listenFlags(cmd, "127.0.0.1:7171")
 	flags.addLimitFlags(cmd)
 	flags.addHTTPFlags(cmd, "")
@@ -202,7 +205,10 @@ func (flags *devFlags) devOptions(cmd *invocation) (o embedded.Options, err erro
 	if o.TLSAllow, err = allowed(cmd); err != nil {
 		return o, err
 	}
-	o.Dir, err = filepath.Abs(o.Dir)
+	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
+		return o, err
+	}
+	o.Keys, err = keysSource(cmd, flags.keysDBs, fileurl.New("file", o.Dir, ""))
 	return o, err
 }
 

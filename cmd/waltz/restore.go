@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
-	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/backup/restore"
 	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -71,9 +69,10 @@ ever writes to it.
 --allow-holes restores a damaged backup with all its sound packs. Readers of the new log
 stop at each hole. The log reads what precedes a hole from the backup, as with --adopt.
 
---keys-db first loads the backup's keys of personal data. It overwrites no key and no
-erasure. Without a place for a new log, the command loads only the keys. If the backup
-has several tables of keys, repeat the flag as --keys-db SERVICE=ADDRESS.
+The command first loads the backup's keys of personal data: into --keys-db, or else into
+$WALTZ_KEYS_DB, or else beside the new log. It overwrites no key and no erasure. With only
+--from and --keys-db, it loads only the keys. If the backup has several tables of keys,
+repeat the flag as --keys-db SERVICE=ADDRESS.
 
 The output names the settings of the old log that you must set again.
 
@@ -103,7 +102,7 @@ finished, nobody can use the new log.
 	f.StringArrayVar(&flags.storages, "storage", nil, "a storage node of the new cluster, name=host:port/group; repeat the flag for each storage node")
 	f.IntVar(&flags.replicas, "replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
 	f.StringVar(&flags.name, "name", "", "name of the new log, shown to people (default: that of the old one)")
-	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, "load the keys of personal data that this database lacks: sqlite://, postgres:// or mysql://; for several tables of keys, repeat it as SERVICE=ADDRESS; WALTZ_KEYS_DB does not set it")
+	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, `database for the keys of personal data; for several tables of keys, repeat it as SERVICE=ADDRESS; "none" loads no keys (default: $WALTZ_KEYS_DB, or beside the new log)`)
 	tlsFlags(cmd)
 	need(cmd, "from")
 	return cmd
@@ -140,7 +139,7 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	began := time.Now()
 	// Without a flag that concerns the new log, only the keys are wanted.
 	if cmd.given("keys-db") && !slices.ContainsFunc([]string{"dir", "into", "storage", "zk", "metadata", "until", "move-from"}, cmd.given) {
-		loaded, err := flags.loadKeys(ctx, cmd)
+		loaded, err := flags.loadKeys(ctx, cmd, flags.keysDBs)
 		if err != nil {
 			return err
 		}
@@ -148,9 +147,6 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	}
 
 	into, err := flags.restorePlace(ctx, cmd)
-	if err == nil && cmd.given("keys-db") {
-		_, err = flags.loadKeys(ctx, cmd)
-	}
 	if err != nil {
 		return err
 	}
@@ -162,6 +158,9 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		if err := flags.planMove(ctx, cmd, plan); err != nil {
 			return fmt.Errorf("nothing was restored: %w", err)
 		}
+	}
+	if err := flags.restoreKeys(ctx, cmd); err != nil {
+		return err
 	}
 	o := plan.Options
 	var done atomic.Int64
@@ -203,47 +202,6 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	}
 	return printObject(cmd, out)
 }
-
-// loadedKeys is what restore prints if it loads only keys.
-type loadedKeys struct {
-	Inserted int `json:"keys_inserted"` // of people, including those who were erased
-}
-
-// loadKeys loads the backup's keys of personal data.
-func (flags *restoreFlags) loadKeys(ctx context.Context, cmd *invocation) (out loadedKeys, _ error) {
-	store, err := openDestination("from", flags.options.From)
-	if err != nil {
-		return out, err
-	}
-
-	var names, addresses []string
-	for _, value := range flags.keysDBs {
-		parts := namedAddress.FindStringSubmatch(value)
-		names = append(names, parts[1])
-		addresses = append(addresses, parts[2])
-	}
-	tables, closeAll, err := openKeyTables(addresses)
-	if err != nil {
-		return out, err
-	}
-	defer closeAll()
-
-	var targets []keys.Target
-	for i, table := range tables {
-		targets = append(targets, keys.Target{Table: table, Name: names[i]})
-	}
-
-	stop := progress(ctx, cmd.stderr, func() string { return "loading the keys of personal data" })
-	loaded, err := keys.Load(ctx, store, targets)
-	stop()
-	for _, name := range loaded.Omitted {
-		warnf(cmd, "the backup also has the table of keys of %[1]s: if that is lost, too, run waltz restore with only --from and --keys-db %[1]s=ADDRESS", name)
-	}
-	return loadedKeys{Inserted: loaded.Inserted}, err
-}
-
-// namedAddress splits NAME=ADDRESS, and matches a bare address with an empty name. A URL has a colon before any "=".
-var namedAddress = regexp.MustCompile(`(?s)^(?:([^:=]+)=)?(.*)$`)
 
 // planMove compares the plan with the old log.
 func (flags *restoreFlags) planMove(ctx context.Context, cmd *invocation, plan *restore.Plan) error {
@@ -329,7 +287,6 @@ func (flags *restoreFlags) parseUntil(cmd *invocation) (u restore.Until, err err
 func (flags *restoreFlags) planRestore(ctx context.Context, cmd *invocation) (_ *restore.Plan, err error) {
 	r := flags.options
 	r.Open = s3.Open
-	r.LoadsKeys = cmd.given("keys-db")
 	if r.Until, err = flags.parseUntil(cmd); err != nil {
 		return nil, err
 	}

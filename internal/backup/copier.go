@@ -399,7 +399,7 @@ func (c *copier) store(ctx context.Context, s sealed, newStamp, endOfRound bool)
 	}
 	// The keys come first, so that no crash leaves a record without its key.
 	if c.r.SaveKeys != nil {
-		if err := c.r.SaveKeys(ctx, c.r.client, presentStore{c.r.store}, s.records[min(prefixSize, len(s.records)):], endOfRound && !c.r.Follow); err != nil {
+		if err := c.r.SaveKeys(ctx, c.r.client, presentStore{c.r.store}, s.Declarations, s.records[min(prefixSize, len(s.records)):], endOfRound && !c.r.Follow); err != nil {
 			return err
 		}
 	}

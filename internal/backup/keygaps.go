@@ -17,8 +17,16 @@ type KeyGap struct {
 // KeyGaps has a gap for each realm that has one.
 type KeyGaps []KeyGap
 
-// KeyGapRemedy follows a message about [KeyGaps].
-const KeyGapRemedy = "Give waltz backup run a --keys-db for the present WALTZ_KEYS_DB of each service"
+// KeyState is what the writer of a backup says about the keys of personal data.
+type KeyState struct {
+	Keys          bool    `json:"keys,omitempty"`           // it copies them
+	KeysElsewhere bool    `json:"keys_elsewhere,omitempty"` // its operator saves them in another way
+	KeyGaps       KeyGaps `json:"key_gaps,omitempty"`       // at least these
+}
+
+// KeysRemedy follows a message about a backup that lacks keys.
+const KeysRemedy = "Give the backup's writer the WALTZ_KEYS_DB of the services, or a --keys-db for each of their databases. " +
+	"If you save the keys elsewhere, give it --keys-db none, or keys-db=none in the address of a log that writes its own archive"
 
 // People returns the number of people in all realms.
 func (all KeyGaps) People() (sum int) {

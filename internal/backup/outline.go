@@ -20,8 +20,7 @@ type Heartbeat struct {
 	// Nearing says that the backup lacks transactions, but fewer than at the head before.
 	Nearing  bool            `json:"nearing,omitempty"`
 	Failures []retry.Failure `json:"failures,omitempty"`
-	Keys     bool            `json:"keys,omitempty"`     // the writer copies the keys of personal data
-	KeyGaps  KeyGaps         `json:"key_gaps,omitempty"` // at least these
+	KeyState
 }
 
 // Outline is what a few small reads tell about a backup.
@@ -32,18 +31,18 @@ type Outline struct {
 	HasKeys   bool                     // it has keys of personal data, or should have
 }
 
-// ReadOutline reads a backup's head. Errors can be [ErrNoBackup] and a [*DamageError].
+// ReadOutline reads a backup's head. Errors can be [ErrNoBackup] and a [*DamageError]. HasKeys is set even then.
 func ReadOutline(ctx context.Context, s Store) (Outline, error) {
 	head, err := getHead(ctx, s)
+	keys, _ := s.List(ctx, KeysDir+"vault/", "", 1) // a backup without keys needs no right to list
 	if err != nil {
-		return Outline{}, err
+		return Outline{HasKeys: len(keys) > 0}, err
 	}
 	end := chainEnd{position: named(head)}
 	if end.Earlier != nil {
 		end.base, _, err = lastCheckpoint(ctx, s, head.Checkpoints)
 	}
 
-	keys, _ := s.List(ctx, KeysDir, "", 1) // a backup without keys needs no right to list
 	copiesKeys := head.Heartbeat != nil && head.Heartbeat.Keys
 	return Outline{end.State, head.Heartbeat, end.Needs(), copiesKeys || len(keys) > 0}, err
 }
@@ -68,9 +67,9 @@ func (c *copier) heartbeat(s *State) *Heartbeat {
 	for p, mark := range c.logEnds {
 		lacks += max(0, mark-s.Ends[p].Last)
 	}
-	h := &Heartbeat{At: c.r.now().UTC(), Period: c.r.period, Failures: c.r.Board.Failures(), Keys: c.r.SaveKeys != nil}
-	if c.r.KeyGaps != nil {
-		h.KeyGaps = c.r.KeyGaps()
+	h := &Heartbeat{At: c.r.now().UTC(), Period: c.r.period, Failures: c.r.Board.Failures()}
+	if c.r.KeyState != nil {
+		h.KeyState = c.r.KeyState()
 	}
 	h.Nearing = lacks > 0 && (c.headAt.IsZero() || lacks < c.lacked)
 	c.lacked = lacks

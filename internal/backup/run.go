@@ -61,9 +61,9 @@ type Options struct {
 
 	// SaveKeys, if set, stores the keys of personal data that some records need, or with all set, every key. The
 	// records wait until it succeeds. It is also called without records while the log is idle. See package keys.
-	SaveKeys func(_ context.Context, _ *waltz.Client, _ Store, records record.Frame, all bool) error
-	// KeyGaps, if set, says whose keys SaveKeys could not store. The same goroutine calls both.
-	KeyGaps func() KeyGaps
+	SaveKeys func(_ context.Context, _ *waltz.Client, _ Store, declarations []byte, records record.Frame, all bool) error
+	// KeyState, if set, says what SaveKeys has achieved. The same goroutine calls both.
+	KeyState func() KeyState
 
 	// Monitor tells other goroutines how the backup is doing. It may be nil.
 	Monitor *Monitor

@@ -5,6 +5,7 @@ package schemes
 import (
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/embedded"
@@ -33,7 +34,7 @@ func ExistingFolder() embedded.Options {
 }
 
 // For returns the schemes with which to dial an address. ZooKeeper and a log in PostgreSQL get the
-// TLS files of the address, or else files. Such a log has the hold of inFolder.
+// TLS files of the address, or else files. Such a log has the hold and the keys of inFolder.
 func For(address string, files waltz.TLS, inFolder embedded.Options, inDatabase pglog.Options, logger *slog.Logger) ([]waltz.Scheme, error) {
 	named, _, err := secure.FromAddress(address) // waltz.Dial reports the error
 	if err == nil && named != (waltz.TLS{}) {
@@ -49,7 +50,9 @@ func For(address string, files waltz.TLS, inFolder embedded.Options, inDatabase 
 	encrypted.TLS = identity.ClientConfig
 	inFolder.Logger = logger
 	inFolder.Server.OpenArchive = s3.Open
+	inFolder.Keys.Places = slices.Concat(inFolder.Keys.Places, KeysPlaces(KeysAddresses("")))
 
+	inDatabase.Keys = inFolder.Keys
 	inDatabase.TLS = files
 	inDatabase.Logger = logger
 	inDatabase.Server.OpenArchive = s3.Open

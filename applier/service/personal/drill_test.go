@@ -209,9 +209,9 @@ func (d *drill) restore() {
 	if keysAreLost := d.random.IntN(2) == 0; keysAreLost {
 		d.keys = d.log
 		d.secret = d.backupSecret
-		runWaltz(d.t, append(command, "--keys-db", d.pair.URL(d.keys))...)
-	} else {
 		runWaltz(d.t, command...)
+	} else {
+		runWaltz(d.t, append(command, "--keys-db", "none")...)
 		o := d.options()
 		require.NoError(d.t, Adopt(d.t.Context(), o, withPauses()...))
 		require.NoError(d.t, Adopt(d.t.Context(), staffBeside(d.t, o), staffEvents()...))
@@ -231,7 +231,8 @@ func (d *drill) move() {
 	command := []string{"restore", "--from", d.backup, "--move-from", old, "--into", d.pair.URL(d.log)}
 	if keysMoveToo := d.random.IntN(2) == 0; keysMoveToo {
 		d.keys = d.log
-		command = append(command, "--keys-db", d.pair.URL(d.keys))
+	} else {
+		command = append(command, "--keys-db", "none")
 	}
 	runWaltz(d.t, command...)
 
@@ -249,7 +250,7 @@ func (d *drill) eraseInACopy() {
 	o.Database = newFile(d.t)
 	o.Fence = d.highestFence + 1
 	if isTrial := d.random.IntN(2) == 0; isTrial {
-		runWaltz(d.t, "restore", "--from", d.backup, "--until", "complete", "--into", o.Log)
+		runWaltz(d.t, "restore", "--from", d.backup, "--until", "complete", "--into", o.Log, "--keys-db", "none")
 	} else {
 		require.NoError(d.t, d.pair.Load(copied, d.pair.Dump(d.t, d.log)))
 		o.Log = withParameter(o.Log, "environment=staging")

@@ -99,7 +99,7 @@ func TestARestoredLogDestroysKeysOnlyInItsOwnTable(t *testing.T) {
 			ann := join(t, s, "ann")
 			stop()
 			backup := t.TempDir()
-			runWaltz(t, "backup", "run", "--log", o.Log, "--to", backup)
+			runWaltz(t, "backup", "run", "--log", o.Log, "--to", backup, "--keys-db", "none")
 			restored := func() service.Options {
 				dir := filepath.Join(t.TempDir(), "log")
 				runWaltz(t, "restore", "--from", backup, "--dir", dir)
@@ -137,7 +137,7 @@ func TestAnAbandonedMoveDoesNotGetTheKeys(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "log")
 
 	runWaltz(t, "log", "seal", "--log", o.Log)
-	runWaltz(t, "backup", "run", "--log", o.Log, "--to", backup)
+	runWaltz(t, "backup", "run", "--log", o.Log, "--to", backup, "--keys-db", "none")
 	runWaltz(t, "restore", "--from", backup, "--move-from", o.Log, "--dir", dir)
 	runWaltz(t, "log", "unseal", "--log", o.Log)
 	s, stop = start(t, o)
@@ -222,7 +222,7 @@ func TestACopyOfTheLogsDatabaseDestroysKeysOnlyInItsOwnTable(t *testing.T) {
 	beside.Log = withParameter(o.Log, "log-schema=trial")
 	beside.Database = newFile(t)
 	backup := t.TempDir()
-	runWaltz(t, "backup", "run", "--log", o.Log, "--to", backup)
+	runWaltz(t, "backup", "run", "--log", o.Log, "--to", backup, "--keys-db", "none")
 	runWaltz(t, "restore", "--from", backup, "--into", beside.Log)
 	requireHeld(t, beside, "ann", ann)
 	requireDestroys(t, o, "bob", bob)

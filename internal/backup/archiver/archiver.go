@@ -23,6 +23,7 @@ import (
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/internal/backup/writerlock"
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -51,6 +52,7 @@ type Options struct {
 	PruneAfter time.Duration // as in [backup.Options]; negative: never; 0: a day
 	Cluster    metadata.Cluster
 	Lock       writerlock.Locker
+	Keys       keys.Source
 	HasEarlier bool // the log has earlier archives
 
 	EndsAt func(context.Context, []waltz.ID, []waltz.Stamp) bool // as in [backup.Options]
@@ -185,10 +187,13 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	}
 	a.locked = true
 	a.o.Writer.Decide("")
-	return writerlock.Run(ctx, a.o.Lock, a.client, store, backup.Options{
+
+	o := backup.Options{
 		Follow: follow, PruneAfter: max(cmp.Or(a.o.PruneAfter, pruneDefault), 0),
 		EndsAt: a.o.EndsAt, Monitor: a.monitor, Board: &a.o.Writer.Board, Logger: a.o.Logger,
-	}, a.job.Reset)
+	}
+	defer keys.Attach(&o, a.o.Keys).Close()
+	return writerlock.Run(ctx, a.o.Lock, a.client, store, o, a.job.Reset)
 }
 
 const begunKey = "archive-begun"

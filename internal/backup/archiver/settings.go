@@ -16,10 +16,11 @@ import (
 // Settings are what the address of a log says about its retention.
 type Settings struct {
 	retention.Request
-	PruneAfter time.Duration // as in [Options]
+	PruneAfter    time.Duration // as in [Options]
+	KeysElsewhere bool          // as in Options.Keys
 }
 
-// Take reads the parameters retention, archive and prune-after, and removes them from the query.
+// Take reads the parameters retention, archive, prune-after and keys-db, and removes them from the query.
 func (s *Settings) Take(query url.Values) error {
 	for name, field := range map[string]*string{"retention": &s.Limit, "archive": &s.Archive} {
 		if !query.Has(name) {
@@ -41,6 +42,10 @@ func (s *Settings) Take(query url.Values) error {
 		s.PruneAfter = cmp.Or(after, -1)
 		query.Del("prune-after")
 	}
+	if s.KeysElsewhere = query.Has("keys-db"); s.KeysElsewhere && query.Get("keys-db") != "none" {
+		return fmt.Errorf("%w: parameter keys-db: want none, or remove it and set WALTZ_KEYS_DB", waltz.ErrAddress)
+	}
+	query.Del("keys-db")
 	return nil
 }
 

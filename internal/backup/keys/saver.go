@@ -39,7 +39,7 @@ const prefixLen = len(keytable.PersonRows) + 3
 // listenEvery is how often a [Saver] reads the lacking keys that a verification has noted.
 const listenEvery = 30 * time.Second
 
-// Saver copies some tables, which it only reads, to a backup. Use a new one for each call of [backup.Run].
+// Saver copies some tables, which it only reads, to one backup.
 type Saver struct {
 	Tables []keytable.Table
 	Logger *slog.Logger // learns of lacking keys; required
@@ -55,10 +55,10 @@ type Saver struct {
 	saved map[uint64]uint64 // from the hash of a row's name and key ID to the hash of its content
 }
 
-// Gaps is [backup.Options.KeyGaps]. A gap may have more people than it says.
+// Gaps says whose keys the backup lacks. A gap may have more people than it says.
 func (s *Saver) Gaps() backup.KeyGaps { return s.gaps }
 
-// Save is [backup.Options.SaveKeys].
+// Save stores the keys that some records need, or with all set, every key.
 func (s *Saver) Save(ctx context.Context, log *waltz.Client, store backup.Store, records record.Frame, all bool) error {
 	if s.scanAt.IsZero() {
 		s.saved = map[uint64]uint64{}
@@ -76,7 +76,7 @@ func (s *Saver) save(ctx context.Context, log *waltz.Client, store backup.Store,
 	// The root key is the last to get a new master secret. It must not reach the backup long before the others.
 	newRoots, err := s.place(ctx, log, store)
 	if err != nil {
-		return fmt.Errorf("copy the keys of --keys-db: %w", err)
+		return fmt.Errorf("copy the keys of personal data: %w", err)
 	}
 
 	short, cancel := context.WithTimeout(ctx, time.Second)
@@ -219,9 +219,9 @@ func (s *Saver) copyShards(ctx context.Context, log *waltz.Client, store backup.
 	rootKey := rows[keytable.RootRow]
 	switch {
 	case err != nil:
-		return fmt.Errorf("copy the keys of --keys-db: %w", err)
+		return fmt.Errorf("copy the keys of personal data: %w", err)
 	case keytable.KeyID(rootKey) != keytable.KeyID(s.rootKeys[index]), copied.rootID() != "" && copied.rootID() != keytable.KeyID(rootKey):
-		return fmt.Errorf("copy the keys of --keys-db: %w", errOtherRoot)
+		return fmt.Errorf("copy the keys of personal data: %w", errOtherRoot)
 	case copied.rootID() == "" && !s.scanAt.IsZero(): // the list of shards is lost, too
 		return fmt.Errorf("%s has lost %s, so all keys are copied again", store, copied.root.dir)
 	}
@@ -286,7 +286,7 @@ func (s *Saver) noteLacking(ctx context.Context, store backup.Store, catalog *co
 	hadGaps := len(s.gaps) > 0
 	s.gaps = s.noted.gaps(catalog)
 	if len(s.gaps) > 0 && (again || !hadGaps) {
-		s.Logger.Warn("the backup lacks keys of personal data, so a restore would lose people", "at_least", s.gaps.String(), "remedy", backup.KeyGapRemedy)
+		s.Logger.Warn("the backup lacks keys of personal data, so a restore would lose people", "at_least", s.gaps.String(), "remedy", backup.KeysRemedy)
 	}
 	return nil
 }

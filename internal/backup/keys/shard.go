@@ -46,7 +46,7 @@ func readShard(ctx context.Context, store backup.Store, dir string) (*shard, err
 		return s, err
 	}
 	if isList := dir == tablesDir || dir == lackingDir || dir == acceptedDir; len(names) == 0 && !isList {
-		s.damage = &backup.DamageError{Store: store.String(), Object: s.dir, Reason: "is missing: put back a copy, or run waltz backup run --keys-db"}
+		s.damage = &backup.DamageError{Store: store.String(), Object: s.dir, Reason: "is missing: put back a copy, or run waltz backup run"}
 	}
 
 	for _, name := range slices.Backward(names) {
@@ -58,7 +58,7 @@ func readShard(ctx context.Context, store backup.Store, dir string) (*shard, err
 			}
 			return s, fmt.Errorf("read %s in %s: %w", name, store, err)
 		case path.Ext(name) != s.checksum(data):
-			s.damage = &backup.DamageError{Store: store.String(), Object: name, Reason: "has a wrong checksum: put back a copy, or move it away and run waltz backup run --keys-db"}
+			s.damage = &backup.DamageError{Store: store.String(), Object: name, Reason: "has a wrong checksum: put back a copy, or move it away and run waltz backup run"}
 			continue
 		case json.Unmarshal(data, &stored) != nil || stored.Format != s.Format:
 			return s, fmt.Errorf("read %s in %s: %w", name, store, backup.ErrNewerFormat)

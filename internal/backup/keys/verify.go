@@ -22,9 +22,10 @@ const pendingMax = 1 << 19
 // Verifier checks that a backup has the keys of its events. It needs no master secret. Pass [Verifier.Visit] to
 // [backup.VerifyEach], and then call [Verifier.Finish].
 type Verifier struct {
-	store   backup.Store
-	hasKeys bool // otherwise nothing is listed, which needs a further right
-	catalog *contract.Catalog
+	store     backup.Store
+	hasKeys   bool
+	elsewhere bool // the operator saves the keys in another way, so nothing is checked
+	catalog   *contract.Catalog
 
 	pendingMax int
 
@@ -63,7 +64,8 @@ func (f Findings) String() string {
 // NewVerifier returns a verifier for a backup with some outline.
 func NewVerifier(store backup.Store, o backup.Outline) *Verifier {
 	return &Verifier{
-		store: store, hasKeys: o.HasKeys, catalog: contract.Parse(o.Declarations), pendingMax: pendingMax,
+		store: store, hasKeys: o.HasKeys, elsewhere: o.Heartbeat != nil && o.Heartbeat.KeysElsewhere,
+		catalog: contract.Parse(o.Declarations), pendingMax: pendingMax,
 		headers: map[txn.Header]bool{}, pending: needs{}, lacking: needs{},
 	}
 }
@@ -72,7 +74,7 @@ func NewVerifier(store backup.Store, o backup.Outline) *Verifier {
 func (v *Verifier) Visit(ctx context.Context, records record.Frame) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if !v.hasKeys && len(v.lacking) >= v.pendingMax { // all keys are lacking, so the number is only a warning
+	if v.elsewhere || !v.hasKeys && len(v.lacking) >= v.pendingMax { // all keys are lacking, so more of them tell nothing
 		return
 	}
 
@@ -90,7 +92,7 @@ func (v *Verifier) Visit(ctx context.Context, records record.Frame) {
 func (v *Verifier) lookUp(ctx context.Context) {
 	lacking := v.pending
 	v.pending = needs{}
-	if v.hasKeys && v.err == nil {
+	if v.err == nil {
 		lacking, v.err = lacking.lackingIn(ctx, v.store)
 	}
 	if v.err == nil {
@@ -101,7 +103,11 @@ func (v *Verifier) lookUp(ctx context.Context) {
 
 // Finish also reads all other keys. Its error is the store's, or the first [*backup.DamageError].
 func (v *Verifier) Finish(ctx context.Context) (f Findings, _ error) {
-	if v.hasKeys {
+	if v.elsewhere {
+		return f, nil
+	}
+	// A backup without personal data needs no right to list.
+	if v.hasKeys || slices.ContainsFunc(v.catalog.Others(""), (*contract.Build).HasPersonalData) {
 		if err := v.checkTables(ctx, &f); err != nil {
 			return f, err
 		}
@@ -134,7 +140,7 @@ func (v *Verifier) checkTables(ctx context.Context, f *Findings) error {
 		return err
 	}
 	for _, t := range tables {
-		if err := t.verify(ctx, v.store); err != nil {
+		if err := t.verify(ctx, v.store); err != nil && v.hasKeys { // otherwise nothing was lost
 			return err
 		}
 	}
@@ -168,9 +174,6 @@ func (v *Verifier) checkTables(ctx context.Context, f *Findings) error {
 
 // Note hands the result of Finish to the backup's writer, which tells the status. It writes only if there is news.
 func (v *Verifier) Note(ctx context.Context) error {
-	if !v.hasKeys {
-		return nil
-	}
 	noted, err := readShard(ctx, v.store, lackingDir)
 	if err != nil {
 		return err
@@ -189,9 +192,6 @@ func (v *Verifier) Note(ctx context.Context) error {
 // Accept records that the keys which Finish has found lacking are lost for good. count must be [Findings.Count], so
 // that an acceptance never covers more than the operator has seen.
 func (v *Verifier) Accept(ctx context.Context, f Findings, count int) error {
-	if !v.hasKeys {
-		return fmt.Errorf("nothing was accepted, because %s has no keys at all", v.store)
-	}
 	if f.Count() != count {
 		return fmt.Errorf("nothing was accepted, because the backup lacks %s, which makes %d, and not %d", f, f.Count(), count)
 	}

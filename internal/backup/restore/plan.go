@@ -31,7 +31,6 @@ type Until struct {
 type Request struct {
 	From       string   // the address of the backup
 	Earlier    []string // the new addresses of earlier backups that have moved
-	LoadsKeys  bool     // the caller loads the keys of personal data
 	Until      Until
 	AcceptLoss bool // end each damaged partition before its first lost transaction
 	AllowHoles bool // keep what follows lost transactions, too; it overrides AcceptLoss

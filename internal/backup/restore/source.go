@@ -45,9 +45,6 @@ func (p *Plan) openBackups(ctx context.Context) error {
 		return err
 	}
 	outline, _ := backup.ReadOutline(ctx, own.store) // a damaged backup may have no head
-	if outline.HasKeys && !p.request.LoadsKeys {
-		p.warnf("the backup has keys of personal data: to load them, run waltz restore with only --from and --keys-db")
-	}
 	if beat := outline.Heartbeat; beat != nil && len(beat.KeyGaps) > 0 {
 		p.warnf("the backup lacks the keys of at least %s: keep their table of keys, or a dump of it", beat.KeyGaps)
 	}

@@ -53,8 +53,7 @@ func (m *Monitor) checkArchive(ctx context.Context) (a archiveState, err error) 
 		a.findings = []Finding{{Level: Bad, Text: text, Command: verifyCommand(a.Archive), Runbook: runbook.SecondWriter, afterSetback: true}}
 		return a, nil
 	}
-	c := logCopy{client: m.o.Client, address: a.Archive, run: m.backupRun(a.Archive), isArchive: true, now: a.report.Now}
-	c.isOnly = len(m.o.Backups) == 0 && m.o.LogDatabase == "" // PostgreSQL has backups of its own
+	c := logCopy{client: m.o.Client, address: a.Archive, run: m.backupRun(a.Archive), now: a.report.Now}
 	if a.report.Head != nil {
 		c.Outline, _ = backup.DecodeOutline(a.report.Head) // judgeHead reports the error
 	}

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
-	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/waltz"
@@ -69,7 +67,7 @@ func TestABackupNeedsEvidence(t *testing.T) {
 	want(0, following, Bad)
 }
 
-func TestABackupWithoutKeysIsAProblemOnlyIfItHadThem(t *testing.T) {
+func TestABackupWithoutTheKeysOfItsLogIsAProblem(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, embedded.Options{})
 	store := objectstore.Folder(t.TempDir())
@@ -86,28 +84,26 @@ func TestABackupWithoutKeysIsAProblemOnlyIfItHadThem(t *testing.T) {
 		c := logCopy{client: w.client}
 		c.Outline, err = backup.ReadOutline(t.Context(), store)
 		require.NoError(t, err)
-		return xslices.Map(c.judge(t.Context()), func(f Finding) Level {
-			require.Contains(t, f.Command, "--keys-db")
-			return f.Level
-		})
+		return xslices.Map(c.judge(t.Context()), func(f Finding) Level { return f.Level })
 	}
 	sealing := &contract.Build{Keys: &contract.Keys{}}
 	earlier := &contract.Build{Kinds: []*contract.Kind{{Fields: []contract.Field{{GoType: "[]personal.Text#0badcafe"}}}}}
-	withKeys := backup.Options{SaveKeys: func(ctx context.Context, _ *waltz.Client, s backup.Store, _ record.Frame, _ bool) error {
-		return s.Replace(ctx, backup.KeysDir+"vault/1", nil)
-	}}
+	withKeys := backup.Options{KeyState: func() backup.KeyState { return backup.KeyState{Keys: true} }}
+	elsewhere := backup.Options{KeyState: func() backup.KeyState { return backup.KeyState{KeysElsewhere: true} }}
 
 	require.Empty(t, judge(&contract.Build{}, backup.Options{}))
-	require.Equal(t, []Level{Risk}, judge(earlier, backup.Options{}))
-	require.Equal(t, []Level{Risk}, judge(sealing, backup.Options{}))
+	require.Equal(t, []Level{Bad}, judge(earlier, backup.Options{}))
+	require.Equal(t, []Level{Bad}, judge(sealing, backup.Options{}))
+	require.Empty(t, judge(sealing, elsewhere))
+	require.NoError(t, store.Replace(t.Context(), backup.KeysDir+"vault/1", nil))
 	require.Empty(t, judge(sealing, withKeys))
-	require.Equal(t, []Level{Warn}, judge(sealing, backup.Options{}))
+	require.Equal(t, []Level{Warn}, judge(sealing, elsewhere), "its keys miss erasures")
 }
 
-func TestTheRepairOfABackupKeepsItsKeys(t *testing.T) {
+func TestTheRepairOfABackupAddsNoUnwantedKeys(t *testing.T) {
 	c := logCopy{run: "waltz backup run"}
 	require.Equal(t, "waltz backup run --packs --repair", c.damaged("an object is missing").Command)
 
-	c.HasKeys = true
-	require.Equal(t, `waltz backup run --packs --repair --keys-db "$WALTZ_KEYS_DB"`, c.damaged("an object is missing").Command)
+	c.Heartbeat = &backup.Heartbeat{KeysElsewhere: true}
+	require.Equal(t, "waltz backup run --packs --repair --keys-db none", c.damaged("an object is missing").Command)
 }

@@ -32,18 +32,14 @@ type logCopy struct {
 	address string
 	run     string    // the command that copies the log once
 	now     time.Time // by the servers' clock, before the outline was read
-
-	isArchive bool
-	isOnly    bool // no other backup is known
 }
 
-// keysFlag returns the flag without which a backup would lack keys of personal data, after a space, or "".
+// keysFlag returns the flag that keeps the keys of personal data out of this copy, after a space, or "".
 func (c *logCopy) keysFlag() string {
-	neverHadKeys := !c.HasKeys && (c.Heartbeat == nil || !c.Heartbeat.Keys)
-	if neverHadKeys && (c.isArchive || !contract.MentionsKeys(c.Declarations)) {
-		return ""
+	if c.Heartbeat != nil && c.Heartbeat.KeysElsewhere {
+		return " --keys-db none"
 	}
-	return ` --keys-db "$WALTZ_KEYS_DB"`
+	return ""
 }
 
 // command returns the command that copies the log, with further flags. Each begins with a space.
@@ -87,18 +83,13 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 	}
 	switch {
 	case beat.Keys:
+	case !beat.KeysElsewhere && contract.MentionsKeys(c.Declarations):
+		all = add(Bad, verifyCommand(c.address), "It does not copy the keys of personal data, so a restore from it would lose such data. %s.", backup.KeysRemedy)
 	case c.HasKeys:
-		all = add(Warn, c.command(""), "Its keys of personal data are no longer followed, so it misses new people and erasures.")
-	case !contract.MentionsKeys(c.Declarations):
-	case c.isArchive && c.isOnly: // an archive that the log's own processes write can't have keys, so there is no command
-		all = add(Risk, "", "It lacks the keys of personal data. Keep a backup with --keys-db, and name it with --backup.")
-	case c.isArchive:
-		all = add(Note, "", "It lacks the keys of personal data. Keep dumps of them, or a backup with --keys-db.")
-	default:
-		all = add(Risk, c.command(""), "It lacks the keys of personal data, so a restore from it alone loses all such data. Add --keys-db to its command:")
+		all = add(Warn, "", "Its keys of personal data are no longer followed, so it misses erasures. Delete its folder keys/ if you don't need them.")
 	}
 	if len(beat.KeyGaps) > 0 {
-		all = add(Bad, verifyCommand(c.address), "It lacks the keys of at least %s, so a restore would lose their personal data. %s.", beat.KeyGaps, backup.KeyGapRemedy)
+		all = add(Bad, verifyCommand(c.address), "It lacks the keys of at least %s, so a restore would lose their personal data. %s.", beat.KeyGaps, backup.KeysRemedy)
 	}
 
 	age, err := c.compare(ctx)

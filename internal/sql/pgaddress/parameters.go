@@ -22,7 +22,7 @@ var unneeded = map[string]bool{
 // for the log and for its views.
 var logParameters = []string{
 	"log-schema", "partitions", "listen", "advertise", "tls-ca", "tls-cert", "tls-key",
-	"locks-max", "retention", "archive", "prune-after", "durability", "log-key", "environment", "owner",
+	"locks-max", "retention", "archive", "prune-after", "keys-db", "durability", "log-key", "environment", "owner",
 }
 
 // RemoveLogParameters removes the parameters that configure a log.

@@ -182,7 +182,7 @@ func (a *address) parameters(q url.Values, hostPort string) (wrong []error) {
 	config, err := driver.ParseDSN("tcp(" + hostPort + ")/?" + dsn.Encode())
 	if err == nil {
 		host, _, _ := net.SplitHostPort(hostPort)
-		err = secure.apply(config, host)
+		err = secure.apply(config, host, q.Get("socket") != "")
 	}
 	a.config, wrong = config, append(wrong, err)
 	return slices.DeleteFunc(wrong, func(err error) bool { return err == nil })

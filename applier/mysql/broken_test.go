@@ -33,7 +33,7 @@ func TestConnectionCutDuringCommit(t *testing.T) {
 			proxy := dbtest.NewProxy(t, url)
 			var out logged
 			log := killtest.HitLog(1, 10)
-			v := run(t, log, proxy.URL(), applier.Options{Logger: slog.New(slog.NewTextHandler(&out, nil))})
+			v := run(t, log, proxy.URL()+"?ssl-mode=DISABLED", applier.Options{Logger: slog.New(slog.NewTextHandler(&out, nil))})
 			v.wait(0, 9)
 			for i := 10; i < end; i += 10 {
 				cut := proxy.CutAt(moment, commit)
@@ -60,7 +60,7 @@ func TestConnectionCutAnywhere(t *testing.T) {
 	killtest.HitTables(t, db)
 	proxy := dbtest.NewProxy(t, url)
 	log := killtest.HitLog(1, 10)
-	v := run(t, log, proxy.URL(), applier.Options{Policy: applier.PolicyDeadLetter})
+	v := run(t, log, proxy.URL()+"?ssl-mode=DISABLED", applier.Options{Policy: applier.PolicyDeadLetter})
 	v.wait(0, 9)
 	end := 10
 	for _, text := range []string{"START TRANSACTION", "UPDATE waltz_high_water_marks", "SAVEPOINT waltz_step", "INSERT INTO hits", "UPDATE sums", "INSERT INTO `waltz_keys`", "RELEASE SAVEPOINT"} {

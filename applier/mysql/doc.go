@@ -48,7 +48,8 @@
 // may also be mariadb. An address may have these parameters:
 //
 //	ssl-mode                  DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY;
-//	                          default: VERIFY_IDENTITY with a file below, else DISABLED
+//	                          default: VERIFY_IDENTITY with a file below, DISABLED with socket,
+//	                          and else PREFERRED
 //	ssl-ca                    PEM file with the CA of the server; default: those of the system
 //	ssl-cert, ssl-key         PEM files with a certificate of the client
 //	tls                       true, false, skip-verify or preferred: the driver's form of ssl-mode

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"database/sql"
 	"log/slog"
-	"net/url"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -34,11 +33,7 @@ func disguise(t *testing.T, text, replacement string) *disguised {
 		return true
 	})
 	t.Cleanup(stop)
-
-	u, err := url.Parse(proxy)
-	require.NoError(t, err)
-	u.RawQuery = "ssl-mode=DISABLED" // so that the proxy can read the statements
-	return &disguised{t, u.String(), db}
+	return &disguised{t, proxy, db}
 }
 
 func (d *disguised) exec(query string, args ...any) {

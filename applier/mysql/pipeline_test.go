@@ -221,7 +221,7 @@ func newProxy(t *testing.T, address string, change func(query []byte) []byte) *p
 	require.NoError(t, err)
 	target := u.Host
 	u.Host = listener.Addr().String()
-	p := &proxy{address: withParameter(u.String(), "pool_server_check_period=0")}
+	p := &proxy{address: withParameter(u.String(), "pool_server_check_period=0&ssl-mode=DISABLED")}
 
 	var all sync.WaitGroup
 	t.Cleanup(all.Wait)

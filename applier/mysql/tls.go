@@ -64,10 +64,13 @@ func (s *ssl) set(name, value string) (is bool, err error) {
 	return is, err
 }
 
-// apply sets how the driver uses TLS with a host.
-func (s *ssl) apply(c *driver.Config, host string) (err error) {
+// apply sets how the driver uses TLS with a host. As with the mysql client, a socket needs none by default.
+func (s *ssl) apply(c *driver.Config, host string, isSocket bool) (err error) {
 	if *s == (ssl{}) {
-		return nil
+		if c.TLSConfig != "" || isSocket {
+			return nil
+		}
+		s.mode = sslPreferred
 	}
 	mode := s.mode
 	if c.TLSConfig != "" {

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // pemFile writes a PEM file, and returns its path as the value of a parameter.
@@ -67,9 +69,30 @@ func TestTLSChecksTheHostOfTheAddress(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, a.config.TLS.Certificates, 1)
 	require.True(t, a.config.AllowFallbackToPlaintext)
-	a, err = parse("mysql://h/db?ssl-mode=DISABLED")
+	for _, query := range []string{"ssl-mode=DISABLED", "tls=false", "socket=/run/mysqld.sock"} {
+		a, err = parse("mysql://h/db?" + query)
+		require.NoError(t, err)
+		require.Nil(t, a.config.TLS, query)
+	}
+}
+
+func TestAConnectionHasTLSIfTheServerOffersIt(t *testing.T) {
+	testrun.Also(testrun.OnMySQL)
+	t.Parallel()
+	address := servers.MariaDB(t).NewDatabase(t)
+	cipherAt := func(address string) (cipher string, _ error) {
+		db, err := OpenDB(address)
+		require.NoError(t, err)
+		defer db.Close()
+		err = db.QueryRowContext(t.Context(), "SHOW STATUS LIKE 'Ssl_cipher'").Scan(new(string), &cipher)
+		return cipher, err
+	}
+	want, _ := cipherAt(withParameter(address, "ssl-mode=REQUIRED")) // "" if the server has no TLS
+
+	got, err := cipherAt(address)
+
 	require.NoError(t, err)
-	require.Nil(t, a.config.TLS)
+	require.Equal(t, want, got)
 }
 
 func TestWrongTLSParameters(t *testing.T) {

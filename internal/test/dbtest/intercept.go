@@ -21,6 +21,11 @@ func Intercept(t testing.TB, address string, pass func(piece []byte) bool) (prox
 	if err != nil {
 		t.Fatal(err)
 	}
+	if u.Scheme == "mysql" { // so that pass can read the statements
+		query := u.Query()
+		query.Set("ssl-mode", "DISABLED")
+		u.RawQuery = query.Encode()
+	}
 	server := u.Host
 	u.Host = listener.Addr().String()
 	var relays sync.WaitGroup

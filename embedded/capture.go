@@ -20,11 +20,11 @@ const (
 //	scheme := embedded.NewScheme(embedded.CaptureOptions(sink.Hold))
 //	client, err := waltz.Dial(ctx, sink.Log(), waltz.Options{Schemes: []waltz.Scheme{scheme}})
 //
-// A new log is private, and discards transactions beyond 256 MiB or one hour, unless one of the holds
+// A new log discards transactions beyond 256 MiB or one hour, unless one of the holds
 // still needs them. Their bytes leave the folder within 20 minutes after that. The parameter retention
 // of the address sets other limits. An existing log keeps its own.
 func CaptureOptions(hold func(waltz.Partition) waltz.ID, more ...func(waltz.Partition) waltz.ID) Options {
-	o := Options{NewRetention: captureRetention, Private: true}
+	o := Options{NewRetention: captureRetention}
 	o.Storage.EraseInterval = captureEraseEvery
 	o.Storage.JournalFileBytes = captureJournalBytes
 	o.Server.CacheBytesMax = captureCacheBytes

@@ -74,18 +74,31 @@ func TestTheLowestHoldLimitsTrimmingAlsoForOtherPrograms(t *testing.T) {
 	require.LessOrEqual(t, r.bounds().LocalStart, waltz.ID(48))
 }
 
-func TestOnlyANewLogGetsTheSettingsOfACapture(t *testing.T) {
+func TestOnlyNewFoldersAreClosedToOtherUsers(t *testing.T) {
 	t.Parallel()
 	modeOf := func(path ...string) fs.FileMode {
 		info, err := os.Stat(filepath.Join(path...))
 		require.NoError(t, err)
 		return info.Mode().Perm()
 	}
-	folder := func() string {
-		dir := t.TempDir()
-		require.NoError(t, os.Chmod(dir, 0o755))
-		return dir
-	}
+	home := t.TempDir()
+	require.NoError(t, os.Chmod(home, 0o755))
+
+	openRetained(t, embedded.Options{Dir: filepath.Join(home, "log")}).close()
+	require.EqualValues(t, 0o700, modeOf(home, "log"))
+
+	openRetained(t, embedded.Options{Dir: home}).close()
+	require.EqualValues(t, 0o755, modeOf(home))
+	require.EqualValues(t, 0o700, modeOf(home, "storage"))
+	require.EqualValues(t, 0o700, modeOf(home, "metadata"))
+
+	require.NoError(t, os.Chmod(filepath.Join(home, "storage"), 0o750))
+	openRetained(t, embedded.Options{Dir: home}).close()
+	require.EqualValues(t, 0o750, modeOf(home, "storage"))
+}
+
+func TestOnlyANewLogGetsTheSettingsOfACapture(t *testing.T) {
+	t.Parallel()
 	retentionIn := func(dir string) metadata.Retention {
 		o := embedded.CaptureOptions(holdNothing)
 		o.Dir = dir
@@ -97,22 +110,14 @@ func TestOnlyANewLogGetsTheSettingsOfACapture(t *testing.T) {
 		return got
 	}
 
-	own := folder()
+	own := t.TempDir()
 	require.Equal(t, metadata.Retention{Bytes: 256 << 20, Age: time.Hour, Discard: true}, retentionIn(own))
-	require.EqualValues(t, 0o700, modeOf(own))
 	openRetained(t, embedded.Options{Dir: own, Retention: "2h"}).close()
 	require.Equal(t, metadata.Retention{Age: 2 * time.Hour, Discard: true}, retentionIn(own))
 
-	existing := folder()
+	existing := t.TempDir()
 	openRetained(t, embedded.Options{Dir: existing}).close()
 	require.Zero(t, retentionIn(existing))
-	require.EqualValues(t, 0o755, modeOf(existing))
-
-	home := folder()
-	require.NoError(t, os.WriteFile(filepath.Join(home, "notes.txt"), nil, 0o600))
-	retentionIn(home)
-	require.EqualValues(t, 0o755, modeOf(home))
-	require.EqualValues(t, 0o700, modeOf(home, "storage"))
 }
 
 func TestTheDiskOfACaptureIsBounded(t *testing.T) {

@@ -52,9 +52,6 @@ func openFolder(ctx context.Context, o Options) (_ *folder, err error) {
 	if f.origin, err = loadOrigin(ctx, f.metadata); err != nil {
 		return nil, err
 	}
-	if err := f.origin.protect(o); err != nil {
-		return nil, err
-	}
 	if f.storage, err = openStorage(ctx, o, f.cluster); err != nil {
 		return nil, err
 	}

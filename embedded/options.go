@@ -62,9 +62,6 @@ type Options struct {
 	// A log that is created with a Hold trims nothing while a program without one has it open.
 	// Default: only the retention decides.
 	Hold func(waltz.Partition) waltz.ID
-	// Private keeps other users from reading a log that this call creates. It applies to the file
-	// system of the operating system. Default: the umask decides.
-	Private bool
 	// Archive is where the whole log is kept: a folder outside Dir, s3://BUCKET/PREFIX, or "none".
 	// The log writes a backup there, and reads from it what Retention has trimmed. So it has the
 	// only copy of old transactions. S3 needs package embedded/s3archive. The address is stored.

@@ -6,12 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path"
-	"slices"
 
-	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -25,12 +20,11 @@ type origin struct {
 	Retention string `json:"retention,omitempty"` // the first one
 	Archive   string `json:"archive,omitempty"`
 	Held      bool   `json:"held,omitempty"`
-	Private   bool   `json:"private,omitempty"`
 }
 
 // originOf returns the origin of a log that is created with some options.
 func originOf(o Options) origin {
-	asked := origin{Held: o.Hold != nil, Private: o.Private}
+	asked := origin{Held: o.Hold != nil}
 	if o.NewRetention != "" {
 		request, _ := o.retentionRequest().Resolve() // withDefaults has checked it
 		asked.Retention = cmp.Or(request.Limit, o.NewRetention)
@@ -86,29 +80,4 @@ func (g origin) hold(o Options) func(waltz.Partition) waltz.ID {
 		return func(waltz.Partition) waltz.ID { return 0 }
 	}
 	return o.Hold
-}
-
-// ownerOnly is the mode of a private log's folders.
-const ownerOnly = 0o700
-
-// protect closes a private log to other users, before its storage exists. A folder that also has other
-// files, or belongs to another user, keeps its mode. The storage in it is closed anyway.
-func (g origin) protect(o Options) error {
-	if _, onDisk := o.FS.(vfs.OS); !g.Private || !onDisk {
-		return nil
-	}
-	entries, err := os.ReadDir(o.Dir)
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == storageDir }) {
-		return nil
-	}
-	shared := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != lockName && e.Name() != metadataDir })
-	if !shared {
-		if err := os.Chmod(o.Dir, ownerOnly); err != nil && !errors.Is(err, fs.ErrPermission) {
-			return err
-		}
-	}
-	return os.Mkdir(path.Join(o.Dir, storageDir), ownerOnly)
 }

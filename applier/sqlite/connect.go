@@ -19,7 +19,7 @@ import (
 // again.
 type connector struct {
 	driver.Connector
-	folder string
+	path string
 }
 
 func newConnector(path string) (driver.Connector, error) {
@@ -27,7 +27,7 @@ func newConnector(path string) (driver.Connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	return connector{c, filepath.Dir(path)}, nil
+	return connector{c, path}, nil
 }
 
 // connectPause is the time between two attempts. connectMax limits all attempts together,
@@ -39,17 +39,22 @@ const (
 
 // Connect implements driver.Connector.
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
+	if _, err := os.Stat(c.path); errors.Is(err, os.ErrNotExist) {
+		defer makePrivate(c.path)
+	}
+
+	folder := filepath.Dir(c.path)
 	for began := time.Now(); ; {
 		conn, err := c.Connector.Connect(ctx)
 		if err == nil {
 			return conn, nil
 		}
 		if !busy(err) || time.Since(began) > connectMax {
-			if _, missing := os.Stat(c.folder); missing != nil { // SQLite only says that it can't open the file
+			if _, missing := os.Stat(folder); missing != nil { // SQLite only says that it can't open the file
 				err = fmt.Errorf("%w: %w", missing, err)
 			}
 			if errors.Is(err, os.ErrNotExist) {
-				err = fmt.Errorf("%w: create the folder %s, or correct the address", err, c.folder)
+				err = fmt.Errorf("%w: create the folder %s, or correct the address", err, folder)
 			}
 			return nil, err
 		}
@@ -60,6 +65,14 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 			t.Stop()
 			return nil, ctx.Err()
 		}
+	}
+}
+
+// makePrivate closes a new database to other users. SQLite gives its later files the same mode. The file is not
+// created beforehand, because closing it could release the locks of this process's other connections.
+func makePrivate(path string) {
+	for _, suffix := range []string{"", "-wal", "-shm"} {
+		_ = os.Chmod(path+suffix, 0o600) // the file may not exist, and some file systems have no modes
 	}
 }
 

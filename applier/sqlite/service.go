@@ -51,7 +51,7 @@ func createFolder(file string) error {
 	if err != nil {
 		return err
 	}
-	return os.MkdirAll(filepath.Dir(path), 0o755)
+	return os.MkdirAll(filepath.Dir(path), 0o700)
 }
 
 // existing implements anydb.Driver.Existing. Its connections neither create a file nor change its journal mode.
@@ -82,7 +82,7 @@ func existing(file string) (map[int]*sql.DB, error) {
 			}
 			return nil, err
 		}
-		pools[version] = sql.OpenDB(connector{c, folder})
+		pools[version] = sql.OpenDB(connector{c, path})
 	}
 	return pools, nil
 }

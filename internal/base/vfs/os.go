@@ -52,8 +52,8 @@ func (OS) List(dir string) ([]string, error) {
 // Stat implements FS.
 func (OS) Stat(path string) (fs.FileInfo, error) { return os.Stat(path) }
 
-// MkdirAll implements FS.
-func (OS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o755) }
+// MkdirAll implements FS. Other users can't enter a new folder, which protects the files in it.
+func (OS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o700) }
 
 // SyncDir implements FS.
 func (OS) SyncDir(dir string) (err error) {

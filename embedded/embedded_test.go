@@ -177,7 +177,7 @@ func TestOptionsReportAllMistakes(t *testing.T) {
 }
 
 func TestFailedOpenGivesTheFolderBack(t *testing.T) {
-	o := small(embedded.Options{FS: vfs.NewMem(), Listen: "256.0.0.1:x"})
+	o := small(embedded.Options{FS: vfs.NewMem(), Listen: "256.0.0.1:x", TrustNetwork: true})
 	_, err := embedded.Open(t.Context(), o)
 	require.ErrorContains(t, err, "256.0.0.1:x")
 	o.Listen = ""

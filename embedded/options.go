@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/base/quiet"
 	"github.com/waltz-log/waltz/internal/base/vfs"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/storage"
@@ -87,8 +88,10 @@ type Options struct {
 	// with such data back up the keys in another way, and set Keys.Elsewhere. Default: nowhere.
 	Keys keys.Source
 	// Listen is a TCP address on which other processes can reach the log. Port 0 means
-	// any free port. Default: no TCP.
+	// any free port. Without TLS, it must be a loopback address. Default: no TCP.
 	Listen string
+	// TrustNetwork allows any Listen without TLS. Everybody who reaches it can then read and change the log.
+	TrustNetwork bool
 	// Sharing says whether other processes of the same user can use the folder's address at the same time.
 	// Default: Exclusive.
 	Sharing Sharing
@@ -146,6 +149,7 @@ func (o Options) withDefaults() (Options, error) {
 	m.Want(o.Mode <= CreateNew, "Mode is %d: want OpenOrCreate, OpenExisting or CreateNew", o.Mode)
 	m.Want(o.Sharing <= Guest, "Sharing is %d: want Exclusive, Shared or Guest", o.Sharing)
 	m.Want(o.Policy == "" || o.TLS != waltz.TLS{}, "Policy is set, but TLS is not: roles belong to certificates")
+	m.Want(o.TrustNetwork || o.TLS.CheckListen(o.Listen) == nil, "Listen is %s: %v: use 127.0.0.1, or set TLS, or allow that with TrustNetwork", o.Listen, secure.ErrOpen)
 	options.AtLeast(&m, "ReadyMax", &o.ReadyMax, readyDefault, 0)
 	_, err := o.retentionRequest().Resolve()
 	m.Want(err == nil, "%v", err)

@@ -89,8 +89,8 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 	o.Keys.Elsewhere = o.Keys.Elsewhere || given.KeysElsewhere
 	for name, values := range query {
 		if name == "listen" && len(values) == 1 {
-			host, _, err := net.SplitHostPort(values[0])
-			if err != nil || o.TLS == (waltz.TLS{}) && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+			_, _, err := net.SplitHostPort(values[0])
+			if err != nil || !o.TrustNetwork && o.TLS.CheckListen(values[0]) != nil {
 				return o, fmt.Errorf("%w: parameter listen: want host:port, and without Options.TLS a loopback address such as 127.0.0.1:7171", waltz.ErrAddress)
 			}
 			o.Listen = values[0]

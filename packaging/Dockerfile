@@ -16,4 +16,5 @@ USER 999:999
 VOLUME /var/lib/waltz
 EXPOSE 7171 7272
 ENTRYPOINT ["waltz"]
+# This needs the variables for TLS, or WALTZ_TRUST_NETWORK=true.
 CMD ["dev", "--dir", "/var/lib/waltz/log", "--listen", "0.0.0.0:7171"]

@@ -4,6 +4,7 @@ name: waltz
 
 x-waltz: &waltz
   build: { context: .., dockerfile: packaging/Dockerfile }
+  environment: { WALTZ_TRUST_NETWORK: "true" }
   restart: on-failure
 
 services:

@@ -210,13 +210,17 @@ func TestConfigurationIsKept(t *testing.T) {
 // No container runs here. But waltz accepts each command of the compose file.
 func TestComposeCommands(t *testing.T) {
 	var file struct {
-		Services map[string]struct{ Command string }
+		Services map[string]struct {
+			Command     string
+			Environment map[string]string
+		}
 	}
 	require.NoError(t, yaml.Unmarshal([]byte(read(t, "compose.yaml")), &file))
 	commands := 0
 	for name, s := range file.Services {
 		if s.Command != "" {
-			require.Contains(t, run(t, ".", strings.Fields("../dist/"+platform+"/waltz "+s.Command+" --print-config")...), "name: "+name)
+			env := "env WALTZ_TRUST_NETWORK=" + s.Environment["WALTZ_TRUST_NETWORK"]
+			require.Contains(t, run(t, ".", strings.Fields(env+" ../dist/"+platform+"/waltz "+s.Command+" --print-config")...), "name: "+name)
 			commands++
 		}
 	}

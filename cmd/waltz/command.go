@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -101,7 +102,7 @@ func (cmd *command) checkFlags() error {
 	if err := errors.Join(refuseDatabaseLog(in), loadAddresses(in), loadClusterAddress(cmd.Context(), in)); err != nil {
 		return err
 	}
-	err := checkTLS(in)
+	err := cmp.Or(checkTLS(in), checkExposure(in))
 	if err == nil && cmd.check != nil {
 		err = cmd.check(in)
 	}

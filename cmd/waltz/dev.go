@@ -200,7 +200,7 @@ func (flags *devFlags) devOptions(cmd *invocation) (o embedded.Options, err erro
 	}
 	o.PruneAfter = cmp.Or(o.PruneAfter, -1)
 	flags.setLimits(&o.Server)
-	o.Listen = cmd.process.listen
+	o.Listen, o.TrustNetwork = cmd.process.listen, cmd.process.trustNetwork
 	o.TLS, o.Policy = cmd.tls, cmd.process.policy
 	if o.TLSAllow, err = allowed(cmd); err != nil {
 		return o, err

@@ -233,7 +233,6 @@ func TestTrialClusterHasRoles(t *testing.T) {
 	require.Contains(t, serverLog.String(), `msg="call was denied" call=Admin/Move caller=app`)
 	require.Contains(t, storageLog.String(), `msg="administrative call" call=StorageAdmin/SetAvailable caller=waltz-admin`)
 	require.NotContains(t, storageLog.String(), "call=Storage/Open", "what a server does all the time is not logged")
-	require.NotContains(t, serverLog.String()+storageLog.String(), "no policy is set")
 }
 
 // The role member is enough for everything that servers ask of each other in a hand-over.
@@ -247,11 +246,10 @@ func TestServersNeedNoOtherRole(t *testing.T) {
 	require.NotContains(t, storageLog.String()+firstLog.String()+secondLog.String(), "denied")
 }
 
-func TestProcessWithoutPolicyWarnsAndPprofHasASwitch(t *testing.T) {
+func TestPprofHasASwitch(t *testing.T) {
 	t.Parallel()
 	for flag, want := range map[string]int{"--pprof": http.StatusOK, "--drain=1s": http.StatusNotFound} {
-		m, log := newMember(t, "storage", "run", "--dir", t.TempDir(), "--log-level", "warn", "--metrics-listen", "127.0.0.1:0", flag), &lines{}
-		m.said = log
+		m := newMember(t, "storage", "run", "--dir", t.TempDir(), "--metrics-listen", "127.0.0.1:0", flag)
 		base := strings.TrimSuffix(m.start()["metrics"].(string), "/metrics")
 		pages := map[string]int{"/debug/pprof/": want, "/debug/pprof/heap": want, "/metrics": http.StatusOK}
 		for _, hidden := range []string{"/debug/vars", "/debug/requests", "/debug/events", "/debug/pprof/cmdline"} {
@@ -268,7 +266,6 @@ func TestProcessWithoutPolicyWarnsAndPprofHasASwitch(t *testing.T) {
 			require.Equal(t, want, answer.StatusCode, "%s with %s", page, flag)
 		}
 		require.Zero(t, m.end(syscall.SIGTERM))
-		require.Contains(t, log.String(), "no policy is set")
 	}
 }
 

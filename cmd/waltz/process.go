@@ -30,18 +30,27 @@ type processSettings struct {
 	tlsAllow              []string
 	drain                 time.Duration
 	procs                 int
-	pprof                 bool
+	pprof, trustNetwork   bool
 	profile               string // of a benchmark
 }
 
 // listenFlags are the flags of every command that is a process of a cluster.
 func listenFlags(cmd *command, listen string) {
 	f := cmd.Flags()
-	f.StringVar(&cmd.process.listen, "listen", listen, "address to serve on, host:port; with port 0, the system chooses a port")
+	f.StringVar(&cmd.process.listen, "listen", listen, "address to serve on, host:port; without TLS, a loopback address; with port 0, the system chooses a port")
+	f.BoolVar(&cmd.process.trustNetwork, "trust-network", false, "without TLS, let everybody who reaches --listen from another machine read and change the log")
 	f.StringSliceVar(&cmd.process.tlsAllow, "tls-allow", nil, "names of the certificates with which one may connect, NAME,... (default: all certificates of --tls-ca)")
 	config.Check(f.Lookup("listen"), checkListen)
 	tlsFlags(cmd)
 	processFlags(cmd)
+}
+
+// checkExposure returns an error if --listen would open the log to other machines, and nobody has said that it may.
+func checkExposure(cmd *invocation) error {
+	if err := cmd.tls.CheckListen(cmd.process.listen); err != nil && cmd.has("trust-network") && !cmd.process.trustNetwork {
+		return usagef("--listen %s: %w: use 127.0.0.1, or add --tls-ca, --tls-cert and --tls-key, or allow that with --trust-network or WALTZ_TRUST_NETWORK=true", cmd.process.listen, err)
+	}
+	return nil
 }
 
 // processFlags are the flags of every command that answers requests until it is stopped.

@@ -57,8 +57,8 @@ needs credentials, as waltz backup run does.
 
 SIGTERM and SIGINT stop the process. It gives its partitions to the other servers,
 answers the requests that it has accepted, and ends with exit code 0.`,
-		Example: `  waltz server run --metadata file:///var/lib/waltz/metadata --listen 10.0.0.1:7171
-  waltz server run --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --listen 10.0.0.1:7171
+		Example: `  waltz server run --metadata file:///var/lib/waltz/metadata --listen 10.0.0.1:7171 --tls-ca ca.pem --tls-cert server.pem --tls-key server.key
+  waltz server run --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --listen 10.0.0.1:7171 --tls-ca ca.pem --tls-cert server.pem --tls-key server.key
   waltz server run --metadata file:///var/tmp/m --create --partitions 4 --storages s1=127.0.0.1:7272,s2=127.0.0.1:7273,s3=127.0.0.1:7274`,
 		Args: cobra.NoArgs,
 	})

@@ -20,7 +20,7 @@ func newStorage() *command {
 	return newGroup(&cobra.Command{
 		Use:   "storage",
 		Short: "Run storage nodes, and work on the replicas that they keep",
-		Example: `  waltz storage run --dir /var/lib/waltz/s1 --name s1 --listen 10.0.0.1:7272
+		Example: `  waltz storage run --dir /var/lib/waltz/s1 --name s1 --listen 10.0.0.1:7272 --tls-ca ca.pem --tls-cert storage.pem --tls-key storage.key
   waltz storage list --storage 10.0.0.1:7272`,
 	}, newStorageRun(), newStorageList(), newStorageInspect(), newStorageCreate(), newStorageRemove(), newStorageAvailability(),
 		newStorageReset(), newStorageChecksum(), newStorageScrub(), newStorageRepair())

@@ -42,7 +42,7 @@ read and restarted, and its replicas can move to larger disks.
 
 SIGTERM and SIGINT stop the process with exit code 0. If the disk fails, it ends with 1.
 Then check the disk, and start the process again.`,
-		Example: `  waltz storage run --dir /var/lib/waltz/s1 --name s1 --listen 10.0.0.1:7272
+		Example: `  waltz storage run --dir /var/lib/waltz/s1 --name s1 --listen 10.0.0.1:7272 --tls-ca ca.pem --tls-cert storage.pem --tls-key storage.key
   waltz storage run --dir /var/tmp/s1 --metrics-listen 127.0.0.1:7273`,
 		Args: cobra.NoArgs,
 	})

@@ -6,9 +6,11 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/rpc/secure/securetest"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
@@ -125,6 +128,29 @@ func TestCertificatesAreRenewedUnderLoad(t *testing.T) {
 	h.stop(t, client)
 	followed(mark(t, client))
 	require.Zero(t, c.server.end(syscall.SIGTERM))
+}
+
+func TestListeningBeyondLoopbackNeedsTLSOrAFlag(t *testing.T) {
+	t.Parallel()
+	// The port is taken, so no command opens it to other machines.
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer taken.Close()
+	address := fmt.Sprint("0.0.0.0:", taken.Addr().(*net.TCPAddr).Port)
+	procs := fmt.Sprint("--procs=", runtime.GOMAXPROCS(0)) // the commands run in this process
+
+	for _, command := range []string{"dev --dir ", "storage run " + procs + " --dir ", "server run " + procs + " --create --storages s1=" + taken.Addr().String() + " --metadata file://"} {
+		dir := t.TempDir()
+		args := append(strings.Fields(command+dir+"/new"), "--listen", address)
+
+		commandSays(t, 2, "other machines could reach this address", args...)
+		require.NoDirExists(t, dir+"/new")
+		commandSays(t, 0, "", append(args, "--print-config", "--tls-ca", "ca.pem", "--tls-cert", "own.pem", "--tls-key", "own.key")...)
+		commandSays(t, 1, "address already in use", append(args, "--trust-network")...)
+	}
+
+	_, err = embedded.Open(t.Context(), embedded.Options{Dir: t.TempDir(), Listen: address})
+	require.ErrorContains(t, err, "allow that with TrustNetwork")
 }
 
 // Everybody who may not connect is told why, in words.

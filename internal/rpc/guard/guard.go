@@ -55,10 +55,9 @@ func New(file string, log *slog.Logger) (*Guard, error) {
 }
 
 // Follow applies the changes of the policy's file until stop is called. A process calls it once,
-// when it begins to serve other processes. If there is no policy, it logs a warning.
+// when it begins to serve other processes.
 func (g *Guard) Follow() (stop func()) {
 	if g.file == nil {
-		g.log.Warn("no policy is set, so everybody who can connect may do everything; see waltz certs --help")
 		return func() {}
 	}
 	return parallel.Start(context.Background(), func(ctx context.Context) { g.file.Follow(ctx, g.checkStreams) })

@@ -212,9 +212,15 @@ func (p *program) configure() (err error) {
 		}
 	}
 	p.options, err = complete(o, p.getenv, inFolder, inDatabase)
-
-	if p.hasKeys() && p.options.KeysSecret == zeros && p.line.command != commandDev {
-		p.logger.Warn("the master secret of personal data is all zeros, which is only for development: replace it in WALTZ_KEYS_SECRET")
+	if err != nil {
+		return err
 	}
-	return err
+
+	// Commands may work on the data of dev, but nothing else may be sealed with its secret.
+	isForDev := p.line.command == commandDev || p.line.dir != "" && p.line.command != commandServe
+	if p.hasKeys() && strings.HasPrefix(p.options.KeysSecret, zeros) && !isForDev {
+		return usage.Errorf("the master secret of personal data is all zeros, which is only for dev: make one with openssl rand -hex 32, and set WALTZ_KEYS_SECRET to it; "+
+			"if there is data already, first run the command migrate with WALTZ_KEYS_SECRET=NEW,%s", zeros)
+	}
+	return nil
 }

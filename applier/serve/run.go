@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/crosssite"
 	"github.com/waltz-log/waltz/internal/base/httpstop"
 )
 
@@ -24,6 +25,9 @@ type Options struct {
 	Address  string
 	Listener net.Listener
 	Handler  http.Handler
+	// TrustedOrigins has the other sites whose pages may write, such as https://shop.example.com, or "*" for all.
+	// Default: a browser's write from another origin gets 403.
+	TrustedOrigins []string
 	// Background has the functions that requests depend on, such as the method Run of a view. Each must run until
 	// its context ends, and then return nil.
 	Background []func(context.Context) error
@@ -49,6 +53,11 @@ func Run(ctx context.Context, o Options) error {
 	o.RequestMax = cmp.Or(o.RequestMax, 5*time.Second)
 	o.StopDelay = cmp.Or(o.StopDelay, httpstop.DelayDefault)
 	o.DrainMax = cmp.Or(o.DrainMax, max(10*time.Second, 2*o.StopDelay))
+	origins, err := crosssite.New(o.TrustedOrigins)
+	if err != nil {
+		return err
+	}
+	o.Handler = sameSite(origins, o.Handler)
 	if o.Listener == nil {
 		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", o.Address)
 		if err != nil {

@@ -51,6 +51,33 @@ func TestDrainAnswersWhatItTook(t *testing.T) {
 	}
 }
 
+func TestOnlyTrustedSitesMayWrite(t *testing.T) {
+	t.Parallel()
+	const origin = "https://shop.example.com"
+	require.ErrorContains(t, serve.Run(t.Context(), serve.Options{TrustedOrigins: []string{origin + "/cart"}}), "TrustedOrigins")
+
+	for trusted, want := range map[string]int{"": http.StatusForbidden, "https://other.example.com": http.StatusForbidden, origin: http.StatusOK, "*": http.StatusOK} {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		o := serve.Options{Listener: l, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), TrustedOrigins: strings.Fields(trusted), StopDelay: -1}
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- serve.Run(ctx, o) }()
+
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+l.Addr().String(), nil)
+		require.NoError(t, err)
+		request.Header.Set("Origin", origin)
+		request.Close = true
+		answer, err := http.DefaultClient.Do(request)
+		stop()
+
+		require.NoError(t, err)
+		require.NoError(t, answer.Body.Close())
+		require.Equal(t, want, answer.StatusCode, trusted)
+		require.NoError(t, <-ended)
+	}
+}
+
 // untilTold sends requests on one connection until an answer says "Connection: close". The
 // transport can't send these requests again by itself, so a lost one is noticed.
 func untilTold(t *testing.T, url string, answered *atomic.Int64) {

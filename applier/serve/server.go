@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/crosssite"
 	"github.com/waltz-log/waltz/internal/base/h2c"
 	"github.com/waltz-log/waltz/internal/base/httpstop"
 )
@@ -58,6 +59,17 @@ func (s *server) count(_ net.Conn, state http.ConnState) {
 	case http.StateClosed, http.StateHijacked:
 		s.open.Add(-1)
 	case http.StateActive, http.StateIdle:
+	}
+}
+
+// sameSite answers 403 to a browser's write from another site.
+func sameSite(origins *crosssite.Guard, next http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if err := origins.Check(r); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
 	}
 }
 

@@ -47,20 +47,3 @@ func ExampleRoute() {
 	// 201 {"seat":"A1","sold":1}
 	// 403 {"error":"not for sale"}
 }
-
-// A browser's write from another site is refused before its decision.
-func ExampleHandle_crossOrigin() {
-	s, stop := startTheatre(seatBooked)
-	defer stop()
-	mux := http.NewServeMux()
-
-	sameOrigin := http.NewCrossOriginProtection()
-	mux.Handle("POST /bookings", sameOrigin.Handler(service.Handle(s, bookSeat)))
-
-	request := httptest.NewRequest("POST", "/bookings", strings.NewReader(`{"Seat":"A1","Customer":17}`))
-	request.Header.Set("Sec-Fetch-Site", "cross-site")
-	answer := httptest.NewRecorder()
-	mux.ServeHTTP(answer, request)
-	fmt.Println(answer.Code)
-	// Output: 403
-}

@@ -25,7 +25,7 @@ func Command[T, Answer any](s *Service, method string, decide func(d *Decision, 
 	route := allowAnswering(s, method, decide)
 
 	return func(ctx context.Context, key string, request T) (answer Answer, _ txcontext.Result, _ error) {
-		once, err := Request{Key: key, Method: method, Body: request}.keyed(s.current().environment, CallerOf(ctx))
+		once, err := Request{Key: key, Method: method, Body: request}.keyed(ctx, s.current().environment)
 		if err != nil {
 			return answer, notDone(0), err
 		}

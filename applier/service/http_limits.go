@@ -43,13 +43,13 @@ func (u unlimited) setBodyDeadline(t time.Time) {
 // In another server, use it for handlers of your own that call [Service.Read] or [Entity.Get], and set
 // the server's ReadTimeout, so that a stalled body times out.
 //
-// Like Serve, it takes nil for http.DefaultServeMux, and hides the debug pages of that mux.
+// Like Serve, it refuses writes from other sites, takes nil for http.DefaultServeMux, and hides the debug pages of that mux.
 func (s *Service) Limit(handler http.Handler) http.Handler {
 	s.current().handlers.addRouter(handler)
 	handler = withoutDebugPages(handler)
 
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx := context.WithValue(r.Context(), unlimitedKey{}, unlimitedOf(w, r))
+	return s.sameSite(func(w http.ResponseWriter, r *http.Request) {
+		ctx := context.WithValue(withLogin(r.Context(), r), unlimitedKey{}, unlimitedOf(w, r))
 		ctx, cancel := context.WithTimeout(ctx, s.current().requestMax)
 		defer cancel()
 		handler.ServeHTTP(w, r.WithContext(ctx))

@@ -45,7 +45,7 @@ func answeringRoute[T, R any](s *Service, site string, decide func(*Decision, T)
 }
 
 func (rt *route[T, R]) handler(s *Service) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+	return s.sameSite(func(w http.ResponseWriter, r *http.Request) {
 		counted := s.countBody(w, r)
 		defer counted.leave()
 
@@ -61,7 +61,7 @@ func (rt *route[T, R]) handler(s *Service) http.HandlerFunc {
 			return
 		}
 		rt.answer(s, w, r, result, res)
-	}
+	})
 }
 
 // decide makes the decision of a request, once for each idempotency key.
@@ -70,6 +70,9 @@ func (rt *route[T, R]) decide(s *Service, r *http.Request, body *requestBody[T])
 	key := r.Header.Get(keyHeader)
 	if key == "" && body.refusal != nil {
 		return none, notDone(0), body.refusal
+	}
+	if err := checkCaller(withLogin(r.Context(), r), key); err != nil {
+		return none, notDone(0), err
 	}
 
 	under := func(pattern string) *keyed {

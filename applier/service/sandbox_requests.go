@@ -17,7 +17,7 @@ func DoIn[T any](b *Sandbox, r Request, decide func(d *Decision) (T, error)) (T,
 	if b.err != nil {
 		return none, b.err
 	}
-	request, err := r.keyed(b.decider.environment, "") // it compares only requests of one caller
+	request, err := r.keyed(context.Background(), b.decider.environment) // it compares only requests of one caller
 	if err != nil {
 		return none, err
 	}

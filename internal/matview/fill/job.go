@@ -180,6 +180,7 @@ func (j *Job) private(ctx context.Context, statements ...string) error {
 	if j.Dialect == sqldialect.SQLite {
 		return sqltable.ExecAll(ctx, sqltable.Standard(j.conn), statements...)
 	}
+	statements = sqlcatalog.Closed(j.Dialect, statements...)
 	return j.write(ctx, func(tx *sql.Tx) error { return sqltable.ExecAll(ctx, sqltable.Standard(tx), statements...) })
 }
 

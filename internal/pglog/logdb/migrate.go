@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 	"github.com/waltz-log/waltz/internal/sql/pgdial"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 )
 
 //go:embed migrations/*.sql
@@ -30,7 +31,8 @@ func (db *DB) migrationFiles() fs.FS {
 	entries, _ := migrations.ReadDir("migrations") // they are embedded
 	for _, entry := range entries {
 		text, _ := migrations.ReadFile("migrations/" + entry.Name())
-		files[entry.Name()] = &fstest.MapFile{Data: []byte(db.SQL(string(text)))}
+		closing := "\n-- +goose StatementBegin\n" + sqlcatalog.CloseNew() + ";\n-- +goose StatementEnd\n"
+		files[entry.Name()] = &fstest.MapFile{Data: []byte(db.SQL(string(text)) + closing)}
 	}
 	return files
 }

@@ -41,7 +41,7 @@ var constraints = byDialect{
 // of the HTTP APIs of Supabase, Neon and PostgREST. MySQL shows the privileges of others only to administrators.
 var publicWriters = byDialect{
 	sqldialect.PostgreSQL: `SELECT r.name, t.relname::text FROM pg_class t, (
-			SELECT 0::oid, 'public' UNION SELECT oid, rolname::text FROM pg_roles WHERE rolname IN ('anon', 'anonymous', 'authenticated', 'web_anon')
+			SELECT 0::oid, 'public' UNION SELECT oid, rolname::text FROM pg_roles WHERE oid IN (` + PublicRoles + `)
 		) AS r (id, name)
 		WHERE t.relkind IN ('r', 'p') AND pg_table_is_visible(t.oid) AND has_schema_privilege(r.name, t.relnamespace, 'USAGE')
 		AND (has_table_privilege(r.name, t.oid, 'DELETE, TRUNCATE') OR has_any_column_privilege(r.name, t.oid, 'INSERT, UPDATE'))

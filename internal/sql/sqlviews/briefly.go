@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -28,7 +29,7 @@ const limitLocks = "SELECT set_config('lock_timeout', least(%d, setting::int / 2
 
 // Briefly executes statements that lock readers out. If it has to wait for more than [LockWait], the
 // error is an [ErrInUse]. The statements use one connection, and are one transaction where the database
-// can do that. If a guard is false, the error is [ErrChanged].
+// can do that. If a guard is false, the error is [ErrChanged]. New tables are [sqlcatalog.Closed].
 func Briefly(ctx context.Context, db *sql.DB, d sqldialect.Dialect, statements []string, guards ...Guard) error {
 	switch {
 	case len(statements)+len(guards) == 0:
@@ -36,12 +37,12 @@ func Briefly(ctx context.Context, db *sql.DB, d sqldialect.Dialect, statements [
 	case d == sqldialect.MySQL:
 		return brieflyMySQL(ctx, db, statements, guards...)
 	case d == sqldialect.PostgreSQL: // statements that are sent together are one transaction
-		return brieflyPostgreSQL(ctx, sqltable.Standard(db), statements, guards)
+		return brieflyPostgreSQL(ctx, sqltable.Standard(db), sqlcatalog.Closed(d, statements...), guards)
 	}
 	return Execute(ctx, db, statements, guards...) // readers don't wait on SQLite
 }
 
-// Execute is like [Briefly], without a limit on the wait for locks.
+// Execute is like [Briefly], without a limit on the wait for locks. The caller closes new tables.
 func Execute(ctx context.Context, db *sql.DB, statements []string, guards ...Guard) error {
 	return sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error {
 		if err := Require(ctx, tx, guards...); err != nil {

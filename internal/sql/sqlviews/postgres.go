@@ -28,7 +28,7 @@ func publishPostgreSQL(ctx context.Context, db *sql.DB, c *Change) error {
 	text, _ := json.Marshal(Change{Version: c.Version, Own: c.Own, Stale: c.Stale, Gone: c.Gone, Locks: c.Locks, AnyType: c.AnyType}) // its types can't fail
 	change := sqldialect.PostgreSQL.QuoteText(string(text))
 	views := []string{"SELECT set_config('waltz.change', " + change + ", true)", prepareRetyping(), block, DropWitnesses}
-	script := slices.Concat(c.Record, views, c.Then)
+	script := slices.Concat(c.Record, views, closeNewViews(c), c.Then)
 	endingWith := func(end ...string) func(sqltable.Conn) error {
 		return func(tx sqltable.Conn) error { return brieflyPostgreSQL(ctx, tx, slices.Concat(script, end), c.Guards) }
 	}

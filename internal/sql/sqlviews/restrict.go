@@ -2,9 +2,11 @@ package sqlviews
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -23,6 +25,15 @@ func Restrict(d sqldialect.Dialect, names ...string) []string {
 	if d != sqldialect.PostgreSQL || len(names) == 0 {
 		return nil
 	}
-	return []string{"DO $$ DECLARE g record; BEGIN FOR g IN " + Grants(names) +
-		" LOOP EXECUTE 'REVOKE ALL ON ' || g.relation || ' FROM ' || g.grantee; END LOOP; END $$"}
+	return []string{sqlcatalog.Revoke(Grants(names))}
+}
+
+// closeNewViews returns the statements that take back what default privileges have granted to public roles on the
+// new views of a change. A view that replaces another has the grants of that one.
+func closeNewViews(c *Change) []string {
+	created := slices.DeleteFunc(Names(c.Stale), func(name string) bool { return c.Found[name].View })
+	if len(created) == 0 {
+		return nil
+	}
+	return []string{sqlcatalog.Revoke(Grants(created) + " AND a.grantee IN (" + sqlcatalog.PublicRoles + ")")}
 }

@@ -88,5 +88,8 @@ func (c Checkpoints) prepare(ctx context.Context, mayCreate bool) error {
 	if !mayCreate {
 		return fmt.Errorf("the sink has tables: external, so add this table to your migrations: %s", c.store.write(create))
 	}
-	return c.store.exec(ctx, c.table, create)
+	if err := sqlcatalog.On(c.store.conn, c.store.dialect).Create(ctx, c.store.write(create)); err != nil {
+		return fmt.Errorf("create %s: %w", c.table, err)
+	}
+	return nil
 }

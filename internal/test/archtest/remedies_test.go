@@ -86,6 +86,8 @@ var notRemedies = []string{
 	"--edition",
 	// words of SQL, HTTP, database/sql and S3
 	"DateStyle", "InnoDB", "charset", "RawBytes", "AccessDenied", "ExpiredToken", "RequestError",
+	// annotations of goose
+	"StatementBegin", "StatementEnd",
 	// names of locks, of sessions, and of the purposes of keys
 	"waltz capture", "waltz import", "waltz personal", "waltz ticket",
 	// sentences about a command

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -121,7 +122,8 @@ func (in Installer) create(ctx context.Context, start func(context.Context) ([]i
 
 	// Readers see a first version at once, so it needs its indexes.
 	in.Bulk = in.Bulk && ShownOf(all, v.Sink).Version != 0
-	err = sqlviews.Execute(ctx, in.Registry.DB, slices.Concat(in.Drop(), in.Create(), []string{in.insertion(v)}), in.Guards...)
+	create := sqlcatalog.Closed(in.Dialect, in.Create()...)
+	err = sqlviews.Execute(ctx, in.Registry.DB, slices.Concat(in.Drop(), create, []string{in.insertion(v)}), in.Guards...)
 	if err != nil && in.Dialect == sqldialect.MySQL { // it has committed each statement, and the next start may have other columns
 		if _, exists, failed := in.installed(ctx); exists == nil && failed == nil && !Refused(err) {
 			err = errors.Join(err, sqlviews.Execute(ctx, in.Registry.DB, in.Drop()))

@@ -291,6 +291,7 @@ func (r *Registry) Prepare(ctx context.Context, statements []string) error {
 	if err := r.Migrate(ctx); err != nil {
 		return err
 	}
+	statements = sqlcatalog.Closed(r.Dialect, statements...)
 	return r.Locked(ctx, func(ctx context.Context) error { return sqlviews.Execute(ctx, r.DB, statements) })
 }
 

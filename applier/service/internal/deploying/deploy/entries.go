@@ -20,7 +20,7 @@ func (d *deployment) lacksEntries(ctx context.Context) (bool, error) {
 // makeEntries creates the table for entries, which all services of the database share.
 func (d *deployment) makeEntries(ctx context.Context) error {
 	create := strings.Replace(index.Table(d.Dialect).Create(), "CREATE TABLE", "CREATE TABLE IF NOT EXISTS", 1)
-	if _, err := d.DB.ExecContext(ctx, create); err != nil {
+	if err := d.catalog().Create(ctx, create); err != nil {
 		return fmt.Errorf("create the table %s: %w", index.TableName, err)
 	}
 	return nil

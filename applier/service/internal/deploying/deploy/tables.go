@@ -127,10 +127,11 @@ func (d *deployment) recordMade(ctx context.Context, t *model.Table, indexes []m
 
 // createTable replaces a table. No transaction has reached it, and none can until it is recorded.
 func (d *deployment) createTable(ctx context.Context, t *model.Table) (err error) {
-	for _, statement := range []string{"DROP TABLE IF EXISTS " + d.Dialect.Quote(t.Name), t.In(d.Dialect).Create()} {
-		if _, err := d.DB.ExecContext(ctx, statement); err != nil {
-			return err
-		}
+	if _, err := d.DB.ExecContext(ctx, "DROP TABLE IF EXISTS "+d.Dialect.Quote(t.Name)); err != nil {
+		return err
+	}
+	if err := d.catalog().Create(ctx, t.In(d.Dialect).Create()); err != nil {
+		return err
 	}
 
 	for _, ix := range d.indexesNow(t) {

@@ -26,6 +26,11 @@ func optionalLogFlags(cmd *command) {
 	tlsFlags(cmd)
 }
 
+// createFlag adds --create to a command that appends. Without it, a wrong database is an error.
+func createFlag(cmd *command) {
+	cmd.Flags().BoolVar(&cmd.createsLog, "create", false, "if --log names a PostgreSQL database without a log, create one there")
+}
+
 // dial connects to the log that the flags name.
 func dial(ctx context.Context, cmd *invocation, more ...grpc.DialOption) (*waltz.Client, error) {
 	ctx, cancel := cmd.withTimeout(ctx)

@@ -30,7 +30,8 @@ func newLogAppend() *command {
 		Use:   "append [DATA|-]",
 		Short: "Append one transaction and print its ID",
 		Long: `Append one transaction. Its data is the argument, or what the command reads from stdin.
-The log must exist. waltz dev creates one. For a file of rows, use waltz log import.
+The log must exist: waltz dev creates one in a folder, and --create one in PostgreSQL.
+For a file of rows, use waltz log import.
 
 Write a lock as NAME:NUMBER or NAME:TEXT. If TEXT looks like a number, write
 NAME:"TEXT". The flag --hwm names the last transaction that you knew when you decided on
@@ -45,7 +46,7 @@ views, which store all keys. So this command can use it again.`,
 		Args: cobra.MaximumNArgs(1),
 	})
 	logFlags(cmd)
-	cmd.createsLog = true
+	createFlag(cmd)
 	partitionFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.kind, "kind", "", "name of the transaction's kind, or its header as a number (default: 0)")

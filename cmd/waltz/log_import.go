@@ -62,6 +62,7 @@ can read as numbers, too.
 		Args: cobra.ExactArgs(1),
 	})
 	logFlags(cmd)
+	createFlag(cmd)
 	partitionFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&o.ID, "id", "", "name by which the log knows this import (default: a hash of the file's content)")
@@ -195,7 +196,7 @@ func (o *importFlags) run(ctx context.Context, cmd *invocation, args []string) e
 	if err != nil {
 		return err
 	}
-	cmd.createsLog = !o.dryRun
+	cmd.createsLog = cmd.createsLog && !o.dryRun
 	return errors.Join(onLog(ctx, cmd, func(c *waltz.Client) error {
 		if p := o.Rows.Partition; p != nil && int(*p) >= c.Partitions() {
 			return fmt.Errorf("--partition %d: the log has 0 to %d", *p, c.Partitions()-1)

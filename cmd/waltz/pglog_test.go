@@ -50,12 +50,12 @@ func TestEveryCommandTakesALogInPostgreSQLOrSaysWhyNot(t *testing.T) {
 	// These only read the log, or add to what it has. The values are their other arguments.
 	needALog := map[string]string{
 		"log at": "2020-01-01T00:00:00Z", "log export": "-", "log hwm": "", "log kinds": "", "log read": "", "log tail": "",
-		"log import": "--dry-run $ROWS", "log append": "--cluster other x", "status": "", "backup run": "--to $DIR/backup",
+		"log import": "$ROWS", "log append": "x", "status": "", "backup run": "--to $DIR/backup",
 		"sink init": "--db $PG", "sink run": "$SINK --db $PG", "sink rebuild": "$SINK --db $PG", "sink dry-run": "$SINK --db $PG",
 		"bench read": "", "log seal": "", "log unseal": "", "log promote": "", "resume": "", "cluster retention": "",
 	}
 	instances := map[string]bool{"gateway": true, "log capture": true, "sink run": true}
-	writers := map[string]bool{"gateway": true, "log capture": true, "log append": true}
+	writers := map[string]bool{"gateway": true, "log capture": true}
 	l.says(0, "", "migrate up --db $PG")
 	eachCommand(newRoot(), func(cmd *command) {
 		name := strings.TrimPrefix(cmd.path, "waltz ")
@@ -79,6 +79,8 @@ func TestEveryCommandTakesALogInPostgreSQLOrSaysWhyNot(t *testing.T) {
 			}
 		}
 	})
+	l.says(1, "there is no log", "log import --log $PG --create --dry-run $ROWS")
+	l.says(1, "there is no log", "log append --log $PG --create --cluster other x")
 	require.NoError(t, sqldb.Exec(t.Context(), l.address, "CREATE SCHEMA waltz_log"), "no command has created it")
 }
 
@@ -92,7 +94,7 @@ func TestStrictStatusPassesWithASynchronousStandbyAndTLSFromVariables(t *testing
 	t.Setenv("WALTZ_TLS_CA", dir+"/ca.pem")
 	t.Setenv("WALTZ_TLS_CERT", dir+"/server.pem")
 	t.Setenv("WALTZ_TLS_KEY", dir+"/server.key")
-	commandSays(t, 0, "", "log", "append", "--log", address, `{"a":1}`)
+	commandSays(t, 0, "", "log", "append", "--create", "--log", address, `{"a":1}`)
 	file := writeSink(t, dir, address+"&listen=127.0.0.1:0", address)
 	serveWithPages(t, "sink", "run", file)
 	commandSoonSays(t, 0, "with a synchronous standby; 1 server", "status", "--strict", "--sink", file)
@@ -100,7 +102,7 @@ func TestStrictStatusPassesWithASynchronousStandbyAndTLSFromVariables(t *testing
 
 func TestCommandsAndTheVerdictOnALogInPostgreSQL(t *testing.T) {
 	l := newDatabaseLog(t)
-	l.says(0, "", "log import --log $PG&partitions=2 --partition 1 $ROWS")
+	l.says(0, "", "log import --create --log $PG&partitions=2 --partition 1 $ROWS")
 	l.says(1, "No instance is running", "status --log $PG")
 
 	ready, _ := serveHere(t, "gateway", "--log", l.address, "--http-listen", "127.0.0.1:0")
@@ -131,7 +133,7 @@ func TestCommandsAndTheVerdictOnALogInPostgreSQL(t *testing.T) {
 
 func TestASinkAndAGatewayWorkWithARoleThatMayOnlyRead(t *testing.T) {
 	l := newDatabaseLog(t)
-	l.says(0, "", `log append --log $PG {"a":1}`)
+	l.says(0, "", `log append --create --log $PG {"a":1}`)
 	require.NoError(t, sqldb.Exec(t.Context(), l.address, "CREATE ROLE only_reads LOGIN PASSWORD 'p' IN ROLE pg_read_all_data"))
 	reader := l.address + "&user=only_reads&password=p"
 	file := writeSink(t, t.TempDir(), reader, sqliteFile(t))

@@ -25,7 +25,7 @@ func TestReadersNeedOnlySelectAndWorkOnAStandby(t *testing.T) {
 	at := func(address string) databaseLog {
 		return databaseLog{t, address, strings.NewReplacer("$PG", address, "$SINK", sink, "$DIR", t.TempDir())}
 	}
-	at(primary).says(0, "", `log append --log $PG {"a":17}`)
+	at(primary).says(0, "", `log append --create --log $PG {"a":17}`)
 	at(primary).says(0, "", "sink rebuild $SINK --log $PG --db $PG")
 	require.NoError(t, sqldb.Exec(t.Context(), primary, "CREATE ROLE reader LOGIN"))
 	reader := at(primary + "&user=reader")
@@ -51,7 +51,7 @@ func TestReadersNeedOnlySelectAndWorkOnAStandby(t *testing.T) {
 
 func TestTheStatusShowsWhatOnlyAnOwnerKnows(t *testing.T) {
 	l := newDatabaseLog(t)
-	l.says(0, "", "log append --log $PG x")
+	l.says(0, "", "log append --create --log $PG x")
 	late := server.Options{Now: func() time.Time { return time.Now().Add(-time.Hour) }}
 	owner, err := waltz.Dial(t.Context(), l.address, waltz.Options{Schemes: []waltz.Scheme{pglog.NewScheme(pglog.Options{Server: late})}})
 	require.NoError(t, err)

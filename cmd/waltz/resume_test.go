@@ -156,7 +156,7 @@ func TestResumeAssignsTheArchiveOfAFolderThatHasMoved(t *testing.T) {
 
 func TestResumeFailsWhileNoInstanceHasTriedTheArchive(t *testing.T) {
 	l := newDatabaseLog(t)
-	l.says(0, "", "log append --log $PG hello")
+	l.says(0, "", "log append --create --log $PG hello")
 	l.says(0, "", "cluster retention --log $PG --archive $DIR/archive")
 	var output strings.Builder
 	command := resumeCommand(l.address, "", &output)

@@ -12,7 +12,7 @@ import (
 
 func TestRetentionAndBackupsOfALogInPostgreSQL(t *testing.T) {
 	l := newDatabaseLog(t)
-	l.says(0, "", "log append --log $PG x")
+	l.says(0, "", "log append --create --log $PG x")
 	l.says(1, "only a new log", "cluster retention --log $PG --retention 7d")
 	printed := l.says(0, "1 MiB", "cluster retention --log $PG --retention 1MiB --archive $DIR/archive")
 	require.Regexp(t, `\n0 +0 +0 +[1-9]`, printed)

@@ -23,7 +23,8 @@ type NoLogError struct {
 
 func (e *NoLogError) Error() string {
 	return fmt.Sprintf("there is no log in the schema %s of %s: check the address and its log-schema; "+
-		"if tables of a lost log remain, bring it back with waltz restore or the database's backup; for a new log, start a writer without log-key", e.Schema, e.Address)
+		"if tables of a lost log remain, bring it back with waltz restore or the database's backup; "+
+		"for a new log, omit log-key, and start a service or a gateway, or give waltz log append or log import the flag --create", e.Schema, e.Address)
 }
 
 // explain adds the place to an error of Open.

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/backup/archiver"
+	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/base/quiet"
 	"github.com/waltz-log/waltz/internal/base/vfs"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/storage"
@@ -61,9 +63,6 @@ type Options struct {
 	// A log that is created with a Hold trims nothing while a program without one has it open.
 	// Default: only the retention decides.
 	Hold func(waltz.Partition) waltz.ID
-	// Private keeps other users from reading a log that this call creates. It applies to the file
-	// system of the operating system. Default: the umask decides.
-	Private bool
 	// Archive is where the whole log is kept: a folder outside Dir, s3://BUCKET/PREFIX, or "none".
 	// The log writes a backup there, and reads from it what Retention has trimmed. So it has the
 	// only copy of old transactions. S3 needs package embedded/s3archive. The address is stored.
@@ -85,9 +84,14 @@ type Options struct {
 	// PruneAfter is how long the archive keeps incremental objects whose transactions are also in packs.
 	// A negative value keeps them forever. It is not stored. Default: 24 h.
 	PruneAfter time.Duration
+	// Keys says where the archive's backup finds the keys of personal data. Package app sets it. Other programs
+	// with such data back up the keys in another way, and set Keys.Elsewhere. Default: nowhere.
+	Keys keys.Source
 	// Listen is a TCP address on which other processes can reach the log. Port 0 means
-	// any free port. Default: no TCP.
+	// any free port. Without TLS, it must be a loopback address. Default: no TCP.
 	Listen string
+	// TrustNetwork allows any Listen without TLS. Everybody who reaches it can then read and change the log.
+	TrustNetwork bool
 	// Sharing says whether other processes of the same user can use the folder's address at the same time.
 	// Default: Exclusive.
 	Sharing Sharing
@@ -145,6 +149,7 @@ func (o Options) withDefaults() (Options, error) {
 	m.Want(o.Mode <= CreateNew, "Mode is %d: want OpenOrCreate, OpenExisting or CreateNew", o.Mode)
 	m.Want(o.Sharing <= Guest, "Sharing is %d: want Exclusive, Shared or Guest", o.Sharing)
 	m.Want(o.Policy == "" || o.TLS != waltz.TLS{}, "Policy is set, but TLS is not: roles belong to certificates")
+	m.Want(o.TrustNetwork || o.TLS.CheckListen(o.Listen) == nil, "Listen is %s: %v: use 127.0.0.1, or set TLS, or allow that with TrustNetwork", o.Listen, secure.ErrOpen)
 	options.AtLeast(&m, "ReadyMax", &o.ReadyMax, readyDefault, 0)
 	_, err := o.retentionRequest().Resolve()
 	m.Want(err == nil, "%v", err)

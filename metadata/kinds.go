@@ -10,8 +10,8 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
-// kindsMax is the number of names that a log keeps.
-const kindsMax = 1000
+// KindsMax is the number of names that a log keeps.
+const KindsMax = 1000
 
 // kinds has the names of kinds of transactions. Their headers are not stored, because a header is
 // the hash of its name. Nothing but output for people depends on this key.
@@ -59,8 +59,8 @@ func (k kinds) with(names []string) (_ kinds, refused error) {
 		case err != nil || other == name:
 		case taken:
 			err = fmt.Errorf("the kinds %q and %q have the same header %d, so readers can't tell them apart: choose another name", other, name, header)
-		case len(all) >= kindsMax:
-			err = fmt.Errorf("there is no room for the name %q: a log keeps the names of %d kinds", name, kindsMax)
+		case len(all) >= KindsMax:
+			err = fmt.Errorf("there is no room for the name %q: a log keeps the names of %d kinds", name, KindsMax)
 		default:
 			all[header] = name
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -124,9 +125,9 @@ func (k *kindNames) of(tx *waltz.Committed) string {
 
 // voids returns the void transactions of a partition, from an ID on. A record may lie anywhere after its transaction,
 // so this searches the rest of the partition, unless the log has never had one.
-func (k *kindNames) voids(c *waltz.Client, p waltz.Partition, first waltz.ID) void.Set {
-	if k.all[void.Header] == "" {
-		return nil
+func (k *kindNames) voids(c *waltz.Client, p waltz.Partition, first waltz.ID) (void.Set, error) {
+	if k.all != nil && k.names.Lacks(k.ctx, void.Kind) {
+		return nil, nil
 	}
 
 	_, stop := statusLine(k.ctx, k.cmd.stderr, "searching for void transactions")
@@ -134,10 +135,10 @@ func (k *kindNames) voids(c *waltz.Client, p waltz.Partition, first waltz.ID) vo
 	defer cancel()
 	found, err := void.From(limited, c, p, first)
 	stop()
-	if err != nil && k.ctx.Err() == nil {
-		warnf(k.cmd, "some void transactions may not be marked; a longer --timeout may help: %v", err)
+	if err != nil && limited.Err() != nil {
+		return nil, fmt.Errorf("it is not known which transactions are void: give a longer --timeout: %w", err)
 	}
-	return found
+	return found, err
 }
 
 // warnOfUnknown warns of names that nobody has declared, because they may be mistyped.

@@ -100,8 +100,11 @@ func (e *export) write(ctx context.Context, c *waltz.Client, to io.Writer) error
 	out, kinds := bufio.NewWriterSize(to, 64<<10), newKindNames(ctx, e.cmd, c)
 	kinds.warnOfUnknown(e.filter.names)
 	for p := first; p < end; p++ {
-		voids := kinds.voids(c, p, e.first)
-		err := readEach(ctx, e.cmd, c, p, e.first, e.last, e.filter.only(func(tx waltz.Committed) error {
+		voids, err := kinds.voids(c, p, e.first)
+		if err != nil {
+			return errors.Join(err, out.Flush())
+		}
+		err = readEach(ctx, e.cmd, c, p, e.first, e.last, e.filter.only(func(tx waltz.Committed) error {
 			e.rows.Add(1)
 			_, err := out.Write(rowfile.Export(out.AvailableBuffer(), &tx, kinds.of(&tx), voids.Has(&tx)))
 			return err

@@ -44,7 +44,9 @@ func printHistory(ctx context.Context, cmd *invocation, row string, first, last 
 		}
 		for _, p := range partitions {
 			stop()
-			out.voids = kinds.voids(c, p, first)
+			if out.voids, err = kinds.voids(c, p, first); err != nil {
+				return err
+			}
 			show, stop = statusLine(ctx, cmd.stderr, "searching")
 			if err := readEach(ctx, cmd, c, p, first, last, take); err != nil {
 				return err

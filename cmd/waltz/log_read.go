@@ -26,7 +26,8 @@ func newLogRead() *command {
 		Short: "Print committed transactions of one partition, or the history of a row",
 		Long: `Print committed transactions of one partition. If the name of a kind was declared, the
 table shows it instead of the header, and JSON has it as "kind". A transaction that was
-declared void has the word VOID before its data, and "void": true in JSON.
+declared void has the word VOID before its data, and "void": true in JSON. With
+--output json, "void_reason" says why.
 
 --row prints the history of one row: the transactions that have taken its lock to change
 it. The command searches all partitions, unless you name one. Write TABLE:KEY, or the
@@ -101,7 +102,9 @@ func printRange(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.P
 	if err != nil {
 		return err
 	}
-	out.voids = kinds.voids(c, p, first)
+	if out.voids, err = kinds.voids(c, p, first); err != nil {
+		return err
+	}
 	if err := readEach(ctx, cmd, c, p, first, last, filter.only(out.print)); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -21,7 +22,8 @@ func newLogTail() *command {
 	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "tail",
 		Short: "Print transactions of one partition as they are committed",
-		Long: `Print transactions of one partition as they are committed.
+		Long: `Print transactions of one partition as they are committed. Those that are void at the
+start are marked as in waltz log read. A warning names each one that becomes void later.
 
 ` + linesHelp,
 		Example: `  waltz log tail --log waltz://127.0.0.1:7171 --partition 0
@@ -50,7 +52,12 @@ func (flags *logTailFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	if err != nil {
 		return err
 	}
-	o.Headers = filter.headers
+	if flags.headersOnly {
+		o.Headers = []waltz.Header{void.Header}
+		o.OmitNone = true
+	} else if filter.headers != nil {
+		o.Headers = append([]waltz.Header{void.Header}, filter.headers...)
+	}
 	return onLog(ctx, cmd, func(c *waltz.Client) error {
 		if !cmd.given("from") {
 			ctx, cancel := cmd.withTimeout(ctx)
@@ -63,7 +70,7 @@ func (flags *logTailFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		}
 		kinds := newKindNames(ctx, cmd, c)
 		kinds.warnOfUnknown(filter.names)
-		return flags.tail(ctx, cmd, c, o, kinds)
+		return flags.tail(ctx, cmd, c, o, kinds, filter)
 	})
 }
 
@@ -71,8 +78,7 @@ func (flags *logTailFlags) tailOptions(cmd *invocation) (o waltz.SubscribeOption
 	if o.Partition, err = partition(cmd); err != nil {
 		return o, err
 	}
-	o.HeadersOnly = flags.headersOnly
-	if cmd.output == "jsonl" && o.HeadersOnly {
+	if cmd.output == "jsonl" && flags.headersOnly {
 		return o, usagef("--output jsonl has the data of each transaction: leave out --headers-only, or use --output json")
 	}
 	if flags.from < 0 {
@@ -82,16 +88,19 @@ func (flags *logTailFlags) tailOptions(cmd *invocation) (o waltz.SubscribeOption
 	return o, nil
 }
 
-func (flags *logTailFlags) tail(ctx context.Context, cmd *invocation, c *waltz.Client, o waltz.SubscribeOptions, kinds *kindNames) error {
+func (flags *logTailFlags) tail(ctx context.Context, cmd *invocation, c *waltz.Client, o waltz.SubscribeOptions, kinds *kindNames, filter kindFilter) error {
 	out, err := newRecordPrinter(cmd, o.Partition, kinds)
 	if err != nil {
+		return err
+	}
+	if out.voids, err = kinds.voids(c, o.Partition, o.From); err != nil {
 		return err
 	}
 	feed, err := c.Subscribe(ctx, o)
 	if err != nil {
 		return err
 	}
-	err = printFeed(ctx, feed, out, kindFilter{headers: o.Headers}, flags.count)
+	err = printFeed(ctx, cmd, feed, out, filter, flags.count)
 	if ctx.Err() != nil {
 		err = nil // an interrupt is the normal end of tail
 	}
@@ -100,13 +109,16 @@ func (flags *logTailFlags) tail(ctx context.Context, cmd *invocation, c *waltz.C
 
 // printFeed prints the transactions of a feed. If count is above 0, it stops after count
 // transactions.
-func printFeed(ctx context.Context, feed *waltz.Subscription, out *recordPrinter, filter kindFilter, count int) error {
+func printFeed(ctx context.Context, cmd *invocation, feed *waltz.Subscription, out *recordPrinter, filter kindFilter, count int) error {
 	for {
 		batch, err := feed.Next(ctx, tailBatch)
 		if err != nil {
 			return err
 		}
 		for _, tx := range batch.Transactions {
+			if r, valid := void.Parse(&tx); valid && filter.chooses(&waltz.Committed{Header: r.Header}) {
+				warnf(cmd, "transaction %d:%d is void: %q", tx.Partition, r.ID, r.Reason)
+			}
 			if !filter.chooses(&tx) {
 				continue
 			}

@@ -201,8 +201,9 @@ func (flags *logVoidFlags) declare(ctx context.Context, cmd *invocation, c *walt
 
 	naming, cancel := cmd.withTimeout(ctx)
 	defer cancel()
-	if err := c.DeclareKinds(naming, void.Kind); err != nil {
-		warnf(cmd, "waltz log read and export may not mark void transactions: %v", err)
+	// Readers look for records only if the log has this name, or has no room for it.
+	if err := c.DeclareKinds(naming, void.Kind); err != nil && !errors.Is(err, waltz.ErrInvalid) {
+		return fmt.Errorf("nothing was declared void: run the command again when the log's metadata answers: %w", err)
 	}
 
 	for i := range all {

@@ -166,3 +166,22 @@ func TestRepairedIsOnlyForAViewThatCantBeVerified(t *testing.T) {
 	trimmed.says(t, db, 0, repaired...)
 	require.Contains(t, trimmed.says(t, db, 1, repaired...), "has no alarm")
 }
+
+func TestTailMarksAndAnnouncesVoidTransactions(t *testing.T) {
+	t.Parallel()
+	log := (&payouts{t: t}).serveLog(t.TempDir())
+	log.void(t, 0, 0, log.putNote(t, "wrong"))
+	log.putNote(t, "right")
+	tail := []string{"log", "tail", "--log", log.address, "--from", "0", "--count", "2", "--kind", fmt.Sprint(note.Header), "--timeout", "2m"}
+
+	for want, flags := range map[string][]string{
+		`VOID "wrong"\n.*Z  "right"`:                {},
+		`VOID \(7 bytes\)\n.*Z  \(7 bytes\)`:        {"--headers-only"},
+		`"void":true,"void_reason":"mistake"},\n.*`: {"--output", "json"},
+	} {
+		stdout, stderr, code := runHere(append(tail, flags...))
+		require.Zero(t, code, stderr)
+		require.Regexp(t, want, stdout)
+		require.Contains(t, stderr, `transaction 0:0 is void: "mistake"`)
+	}
+}

@@ -97,7 +97,7 @@ func (r *recordPrinter) partitionCell(partition any) string {
 func (r *recordPrinter) print(c waltz.Committed) error {
 	r.count++
 	kind := r.kinds.of(&c)
-	isVoid := r.voids.Has(&c)
+	record, isVoid := r.voids.Find(&c)
 	if r.lines {
 		_, err := r.out.Write(rowfile.Export(nil, &c, kind, isVoid))
 		return err
@@ -125,9 +125,10 @@ func (r *recordPrinter) print(c waltz.Committed) error {
 	text, err := json.Marshal(struct {
 		Partition *waltz.Partition `json:"partition,omitempty"`
 		recordJSON
-		Kind string `json:"kind,omitempty"`
-		Void bool   `json:"void,omitempty"`
-	}{partition, toJSON(c), kind, isVoid})
+		Kind   string `json:"kind,omitempty"`
+		Void   bool   `json:"void,omitempty"`
+		Reason string `json:"void_reason,omitempty"`
+	}{partition, toJSON(c), kind, isVoid, record.Reason})
 	if err != nil {
 		return err
 	}

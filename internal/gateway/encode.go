@@ -5,10 +5,14 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json/jsontext"
+	"fmt"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -20,14 +24,8 @@ const (
 	asNone   = "none"
 )
 
-// appendTransaction appends a transaction as one line of JSON.
-func (s *selection) appendTransaction(ctx context.Context, b []byte, tx *waltz.Committed) []byte {
-	b = s.appendFields(ctx, append(b, '{'), tx)
-	return append(appendData(b, tx.Data, s.form), '}')
-}
-
 // appendFields appends the fields of a transaction that come before its data.
-func (s *selection) appendFields(ctx context.Context, b []byte, tx *waltz.Committed) []byte {
+func (s *selection) appendFields(ctx context.Context, b []byte, tx *waltz.Committed, voids void.Set) []byte {
 	if l := &s.last; l.json == nil || l.stamp != tx.Stamp || l.header != tx.Header || !l.time.Equal(tx.Time) {
 		l.stamp, l.time, l.header, l.json = tx.Stamp, tx.Time, tx.Header, s.appendLabels(ctx, l.json[:0], tx)
 	}
@@ -35,7 +33,19 @@ func (s *selection) appendFields(ctx context.Context, b []byte, tx *waltz.Commit
 	if tx.Key != "" {
 		b = appendText(b, `,"key":`, tx.Key)
 	}
+	if r, isVoid := voids.Find(tx); isVoid {
+		b = appendVoid(b, r)
+	}
 	return appendNumber(b, `,"data_bytes":`, tx.DataLen)
+}
+
+// appendLockHashes appends the field lock_hashes, unless the transaction has taken no lock.
+func appendLockHashes(b []byte, tx *waltz.Committed) []byte {
+	hashes := xslices.Map(tx.LockHashes(), func(hash uint64) string { return fmt.Sprintf(`"%016x"`, hash) })
+	if len(hashes) == 0 {
+		return b
+	}
+	return fmt.Appendf(b, `,"lock_hashes":[%s]`, strings.Join(hashes, ","))
 }
 
 func (s *selection) appendLabels(ctx context.Context, b []byte, tx *waltz.Committed) []byte {

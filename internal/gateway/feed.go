@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/gateway/sse"
 	"github.com/waltz-log/waltz/internal/gateway/tail"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -24,6 +25,7 @@ var errFeedEnded = errors.New("the feed has ended")
 type source struct {
 	partition waltz.Partition
 	at        tail.Position // everything up to it is sent, in the buffer, or filtered out
+	voids     void.Set      // as of when at was last checked; the event void tells of later ones
 	tail      *tail.Follower
 	restarts  int  // of the tail, when at was last checked
 	stuck     bool // the log has transactions after at, but does not send them
@@ -124,6 +126,7 @@ fill:
 			if wanted && f.isLarge(tx) {
 				break fill
 			}
+			f.announceVoid(s, tx)
 			s.at = tail.Position{ID: tx.ID, Stamp: tx.Stamp}
 			unreported = !wanted
 			if wanted {
@@ -158,7 +161,7 @@ const transactionEnd = "}\n\n"
 // beginTransaction adds the event of the transaction at which s is, up to the fields of its data.
 func (f *feed) beginTransaction(s *source, tx *waltz.Committed) {
 	b := f.format.appendOpening(f.beginEvent(), s.partition)
-	f.stream.Buffer = f.selection.appendFields(f.stream.Context(), b, tx)
+	f.stream.Buffer = f.selection.appendFields(f.stream.Context(), b, tx, s.voids)
 }
 
 func (f *feed) addMark() {

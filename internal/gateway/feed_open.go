@@ -90,6 +90,12 @@ func (f *feed) locate(ctx context.Context, s *source, from origin) error {
 		return trimmed(fmt.Sprintf("the log has discarded transaction %d: partition %d begins with transaction %d",
 			s.at.ID+1, s.partition, bounds.First))
 	}
+	s.voids = nil
+	if s.at.ID < bounds.HighWaterMark {
+		if s.voids, err = f.g.voidsFrom(ctx, s.partition, s.at.ID+1); err != nil {
+			return err
+		}
+	}
 	if s.at.ID == waltz.None {
 		s.at.Stamp = 0
 		return nil

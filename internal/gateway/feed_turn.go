@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/gateway/share"
 	"github.com/waltz-log/waltz/internal/gateway/tail"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -128,9 +129,11 @@ func (t *turn) open() (err error) {
 	t.pendingEnd = s.at
 	t.committed = s.at.ID + 1
 	o := waltz.SubscribeOptions{Partition: s.partition, From: s.at.ID + 1, Stamp: s.at.Stamp, BufferBytes: turnBufferBytes}
-	o.HeadersOnly = selection.form == asNone && selection.lock == nil // it leaves out the locks, too
-	if !o.HeadersOnly {
-		o.Headers = selection.headers
+	if selection.form == asNone {
+		o.Headers = []waltz.Header{void.Header}
+		o.OmitNone = true
+	} else if selection.headers != nil {
+		o.Headers = append([]waltz.Header{void.Header}, selection.headers...)
 	}
 	t.subscription, err = t.f.g.client.Subscribe(t.f.stream.Context(), o)
 	return err
@@ -204,6 +207,9 @@ func (t *turn) fill() (bool, error) {
 		}
 		tx := &t.pending[0]
 		position := tail.Position{ID: tx.ID, Stamp: tx.Stamp}
+		if !f.partial.begun() {
+			f.announceVoid(s, tx)
+		}
 		switch {
 		case f.partial.begun() && tx.ID < f.partial.ID:
 		case f.partial.begun() && position != f.partial.Position:

@@ -34,6 +34,7 @@ import (
 	"github.com/waltz-log/waltz/internal/gateway/sse"
 	"github.com/waltz-log/waltz/internal/gateway/tail"
 	"github.com/waltz-log/waltz/internal/ops/notation"
+	"github.com/waltz-log/waltz/internal/ops/voidindex"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -83,6 +84,7 @@ type gateway struct {
 	client   *waltz.Client
 	identity *identity
 	names    *notation.Names
+	voids    *voidindex.Index
 	tails    *tail.Tails
 	buffers  sync.Pool // of *[]byte
 	openAPI  func() ([]byte, error)
@@ -116,6 +118,7 @@ func New(client *waltz.Client, o Options) http.Handler {
 		feeds:    share.New(int64(o.FeedsMax)),
 		lookups:  share.New(lookupsMax),
 	}
+	g.voids = voidindex.New(client, g.names)
 	mux, methods := http.NewServeMux(), map[string][]string{}
 	for _, r := range g.routes() {
 		mux.HandleFunc(r.method+" "+r.path, g.handler(r))

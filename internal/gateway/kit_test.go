@@ -260,7 +260,7 @@ func (s *events) next() (e event) {
 	require.NoError(s.t, err)
 	var data any
 	require.NoError(s.t, json.Unmarshal([]byte(e.data), &data))
-	schema := map[string]string{"": "Transaction", "mark": "HighWaterMark", "problem": "Problem", "offline": "Problem"}[e.name]
+	schema := map[string]string{"": "Transaction", "mark": "HighWaterMark", "problem": "Problem", "offline": "Problem", "void": "Voiding"}[e.name]
 	if e.name == "mark" && strings.Contains(e.data, "high_water_marks") {
 		schema = "HighWaterMarks"
 	}

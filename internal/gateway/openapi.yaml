@@ -199,6 +199,9 @@ paths:
         every 15 seconds. Both have the `id` ID-STAMP. The event `offline` has a Problem: the feed is cut off from the log, and
         keeps trying. It is the heartbeat until `online` comes. The event `problem` has a Problem, and ends the stream.
 
+        The event `void` has a Voiding: an earlier transaction, which may have come without its field `void`, must not count.
+        Of the filters, only `kind` applies to it, and it may come again after a resume.
+
         An EventSource gives up after any status but 200. So if `Accept` is exactly `text/event-stream`, a 429 or 503 comes
         as a stream with one `problem`.
       parameters:
@@ -399,7 +402,7 @@ components:
     lock:
       name: lock
       in: query
-      description: 'Only transactions that took this lock for write or append: NAME:NUMBER, NAME:TEXT or NAME:"TEXT".'
+      description: 'Only transactions that took this lock for write or append: NAME:NUMBER, NAME:TEXT, NAME:"TEXT", or one of the lock_hashes of a transaction.'
       schema: { type: string }
     data:
       name: data
@@ -595,10 +598,28 @@ components:
         header: { type: integer, format: int32 }
         kind: { type: string, description: Missing if no name was declared for the header. }
         key: { type: string }
+        void: { $ref: "#/components/schemas/Void" }
+        lock_hashes: { type: array, items: { type: string }, description: "Of its write and append locks. Only in the read of one transaction." }
         data_bytes: { type: integer }
         data: { description: "The data as JSON. If JavaScript could round one of its numbers, data_text comes too." }
         data_text: { type: string }
         data_base64: { type: string, format: byte }
+    Void:
+      type: object
+      description: An operator has declared the transaction void, so it must not count.
+      required: [record_id, time, reason, by]
+      properties:
+        record_id: { type: integer, format: int64, description: The later transaction of the kind waltz.void that says so. }
+        time: { type: string, format: date-time }
+        reason: { type: string }
+        by: { type: string }
+    Voiding:
+      type: object
+      required: [partition, transaction_id, void]
+      properties:
+        partition: { type: integer, format: int32 }
+        transaction_id: { type: integer, format: int64 }
+        void: { $ref: "#/components/schemas/Void" }
     Page:
       type: object
       required: [partition, high_water_mark, transactions, scanned, remaining, next]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/gateway/tail"
+	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -35,7 +36,13 @@ func (g *gateway) transaction(c *call) error {
 		if err != nil {
 			return b, err
 		}
-		return s.appendTransaction(ctx, b, &found[0]), nil
+		tx := &found[0]
+		voids, err := g.voidsFrom(ctx, c.partition, tx.ID)
+		if err != nil {
+			return b, err
+		}
+		b = appendLockHashes(s.appendFields(ctx, append(b, '{'), tx, voids), tx)
+		return append(appendData(b, tx.Data, s.form), '}'), nil
 	})
 }
 
@@ -67,7 +74,8 @@ type scan struct {
 
 	first    waltz.ID // that the log has
 	from, to waltz.ID // what is still to be looked at
-	json     []byte   // that is not sent yet
+	voids    void.Set
+	json     []byte // that is not sent yet
 	sent     int
 	call     *call
 	found    int
@@ -84,7 +92,7 @@ func (g *gateway) page(c *call) error {
 		// If the log has just discarded more, a range without a beginning gets a new one.
 		for before := waltz.None; ; {
 			try := *s
-			page, err := try.fill(ctx, b)
+			page, err := try.fill(ctx, g, b)
 			if !errors.Is(err, waltz.ErrTrimmed) || s.hasBeginning() || try.first == before {
 				return page, err
 			}
@@ -94,7 +102,7 @@ func (g *gateway) page(c *call) error {
 }
 
 // fill appends the page to b.
-func (s *scan) fill(ctx context.Context, b []byte) ([]byte, error) {
+func (s *scan) fill(ctx context.Context, g *gateway, b []byte) ([]byte, error) {
 	end, err := s.narrow(ctx)
 	if err != nil {
 		return b, err
@@ -104,9 +112,14 @@ func (s *scan) fill(ctx context.Context, b []byte) ([]byte, error) {
 		s.json = appendNumber(s.json, `,"first":`, s.first)
 	}
 	s.json = append(s.json, `,"transactions":[`...)
-	read := s.forwards
+	read, lowest := s.forwards, s.from
 	if s.backwards {
-		read = s.newestFirst
+		read, lowest = s.newestFirst, s.to+1-s.stretch()
+	}
+	if s.from <= s.to {
+		if s.voids, err = g.voidsFrom(ctx, s.partition, lowest); err != nil {
+			return b, err
+		}
 	}
 	// What was read before an error is a page. The next call meets the error again.
 	if err := read(ctx); err != nil && s.seen == 0 {
@@ -162,7 +175,8 @@ func (s *scan) add(ctx context.Context, tx *waltz.Committed) {
 	if s.found++; s.found > 1 {
 		s.json = append(s.json, ',')
 	}
-	s.json = s.appendTransaction(ctx, append(s.json, '\n'), tx)
+	s.json = s.appendFields(ctx, append(s.json, "\n{"...), tx, s.voids)
+	s.json = append(appendData(s.json, tx.Data, s.form), '}')
 	if len(s.json) >= pieceBytes {
 		s.call.sendPiece(s.json)
 		s.json, s.sent = s.json[:0], s.sent+len(s.json)

@@ -26,7 +26,7 @@ type selection struct {
 	headers      []waltz.Header // nil: all
 	hideInternal bool
 	key          string
-	lock         *waltz.LockID
+	lock         func(*waltz.Committed) bool // whether a transaction has the wanted lock; nil: any
 	form         string
 
 	names *notation.Names
@@ -61,17 +61,25 @@ func (g *gateway) selection(c *call, internal string) (s *selection, err error) 
 		return nil, problem.Invalid("key is empty: give an idempotency key, or leave the parameter out")
 	}
 	if c.query.Has("lock") {
-		text := c.query.Get("lock")
-		lock, err := notation.Lock(text)
-		if err != nil {
-			return nil, problem.Invalid("lock %v", err)
-		}
-		if looksLikeLocks(text) {
-			return nil, problem.Invalid(`lock %.100q: want one lock: send a request for each, or write NAME:"TEXT" if this is one`, text)
-		}
-		s.lock = &lock
+		s.lock, err = lockFilter(c.query.Get("lock"))
 	}
-	return s, nil
+	return s, err
+}
+
+// lockFilter reads the parameter lock: a lock, or one of the lock_hashes of a transaction.
+func lockFilter(text string) (func(*waltz.Committed) bool, error) {
+	if hash, err := strconv.ParseUint(text, 16, 64); err == nil && len(text) == 16 {
+		return func(tx *waltz.Committed) bool { return slices.Contains(tx.LockHashes(), hash) }, nil
+	}
+
+	lock, err := notation.Lock(text)
+	if err != nil {
+		return nil, problem.Invalid("lock %v", err)
+	}
+	if looksLikeLocks(text) {
+		return nil, problem.Invalid(`lock %.100q: want one lock: send a request for each, or write NAME:"TEXT" if this is one`, text)
+	}
+	return func(tx *waltz.Committed) bool { return tx.Took(lock) }, nil
 }
 
 // addKinds adds the values of the parameter kind. Each may be a list with commas.
@@ -148,7 +156,7 @@ func (s *selection) wants(ctx context.Context, tx *waltz.Committed) bool {
 		return false
 	case s.key != "" && s.key != tx.Key:
 		return false
-	case s.lock != nil && !tx.Took(*s.lock):
+	case s.lock != nil && !s.lock(tx):
 		return false
 	}
 	return !s.hideInternal || !s.names.Internal(ctx, tx)

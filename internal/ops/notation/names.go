@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -126,6 +127,16 @@ func (n *Names) expects(h waltz.Header, young bool) bool {
 func (n *Names) Has(ctx context.Context, name string) bool {
 	found, _ := n.Of(ctx, &waltz.Committed{Header: txn.HeaderOf(name)}) // without an answer, it is not known
 	return found == name
+}
+
+// Lacks reports whether it is certain that nobody has declared a name before the call. A log that has no room for
+// names may have refused it.
+func (n *Names) Lacks(ctx context.Context, name string) bool {
+	if missing, paused := n.undeclared([]string{name}); len(missing) == 0 || paused != nil {
+		return false
+	}
+	all, err := n.Ask(ctx)
+	return err == nil && all[txn.HeaderOf(name)] == "" && len(all) < metadata.KindsMax
 }
 
 // internalHeaders are those of Waltz's own kinds that are known without the log's metadata.

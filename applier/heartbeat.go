@@ -18,12 +18,16 @@ func (a *engine) runWithHeartbeat(ctx context.Context) error {
 		State: a.heartbeatState,
 	})
 
-	if err := a.runPartitions(retry.WithBoard(ctx, board)); err != nil {
+	err := a.runPartitions(retry.WithBoard(ctx, board))
+	switch e, is := errors.AsType[*TransactionError](err); {
+	case is && e.Fault.Text != "":
+		stop(heartbeat.FailedAt(e.Partition, e.ID, e.Fault.Text))
+	case err != nil:
 		stop(errors.New("see its log output")) // the error itself may quote a row
-		return err
+	default:
+		stop(nil)
 	}
-	stop(nil)
-	return nil
+	return err
 }
 
 func (a *engine) heartbeatState(context.Context) heartbeat.State {

@@ -59,11 +59,19 @@ func (s *spec) withHeartbeat(ctx context.Context, o applier.Options, describe fu
 	})
 	err = run(retry.WithBoard(ctx, board), w)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrReplaced) {
-		w.Stop(errSeeOutput)
+		w.Stop(withoutValues(err))
 	} else {
 		w.Stop(nil)
 	}
 	return err
+}
+
+// withoutValues returns what a heartbeat may say of the error with which a sink has ended.
+func withoutValues(err error) error {
+	if e, is := errors.AsType[*applier.TransactionError](err); is && e.Fault.Text != "" {
+		return heartbeat.FailedAt(e.Partition, e.ID, e.Fault.Text)
+	}
+	return errSeeOutput
 }
 
 // whileFilling tells waltz status why a build applies no transactions during its fill.

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -134,6 +135,12 @@ func (s *Sink) DB() string { return s.spec.db.address }
 // Each may be "", or have a secret.
 func (s *Sink) Written() (log, db string) {
 	return s.spec.file.Source.Log.Value, s.spec.file.Target.DB.Value
+}
+
+// FromVariables reports which addresses the file takes from the environment, so that they may differ in another process.
+func (s *Sink) FromVariables() (log, db, postgres bool) {
+	refers := func(t yamlfile.Text) bool { return strings.Contains(t.Source, "${env:") }
+	return refers(s.spec.file.Source.Log), refers(s.spec.file.Target.DB), refers(s.spec.file.Source.Postgres)
 }
 
 // Includes returns the paths of the files with schemas that the file names. It also works on the sink

@@ -33,6 +33,12 @@ func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
 		if err != nil {
 			return err
 		}
+		for _, o := range others {
+			if o.Shown && Written(o.Version) == Written(version) { // a replacement does not start a sink that has ended
+				subject := heartbeat.Subject{Kind: heartbeat.Sink, Name: sink, Version: version}
+				_ = heartbeat.HandOver(ctx, sqltable.Standard(r.DB), r.Dialect, subject, o.Version) // as in forgetHeartbeats
+			}
+		}
 		r.forgetHeartbeats(ctx, sink, version)
 		hidden := "NOT " + hasVersion(sink, version, "shown <> 0") // a failover may lose the promotion of its successor
 		guards := []sqlviews.Guard{hidden}

@@ -121,7 +121,7 @@ func isSettled(v sinkstate.Version) bool {
 }
 
 func (s Source) sourceCommand(name string) string {
-	return "waltz source " + name + " " + shell.Quote(s.Sink)
+	return "waltz source " + name + " " + shell.Quote(s.Sink) + s.postgresFlags
 }
 
 // slot is the replication slot of a sink. It is zero if the sink's source is not captured.
@@ -130,6 +130,7 @@ type slot struct {
 	capture, source string
 	capturer        pgsource.Heartbeat // zero if none reports
 	start           string             // the command that creates and reads it, if that is known
+	postgresFlags   string             // see [Source]
 	err             error              // why it can't be read
 }
 
@@ -139,8 +140,10 @@ func (s Source) checkSlot(ctx context.Context, logFlags string) (slot, error) {
 		return slot{}, err
 	}
 	found, err := readSlot(ctx, sink)
+	s = s.withAddresses(sink, logFlags)
+	found.postgresFlags = s.postgresFlags
 	if sink.OwnsCapture() {
-		found.start = s.withAddresses(sink, logFlags).Command("run")
+		found.start = s.Command("run")
 	}
 	return found, err
 }
@@ -245,6 +248,7 @@ func capturePart(seen []sourceResult) Part {
 	slots := map[[2]string]bool{} // sinks may share one
 	for _, r := range seen {
 		s := r.slot.value
+		r.postgresFlags = s.postgresFlags
 		if r.inspection.err == nil {
 			findings = append(findings, slices.DeleteFunc(slices.Clone(r.inspection.value.captureFindings), s.explains)...)
 		}

@@ -7,14 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/shell"
-	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -34,35 +32,6 @@ func (in *inspector) viewCommand(v *View, verb string) string {
 func (in *inspector) discardCommand(v *View, r driver.Row) string {
 	return fmt.Sprintf(`waltz dead discard %s --partition %d --id %d %s --reason "${WHY:?}"`,
 		v.flags, r.Partition, r.HighWaterMark+1, cmp.Or(in.o.LogFlags, `--log "$LOG"`))
-}
-
-// stopFinding returns the finding for a partition that an error has stopped.
-func (in *inspector) stopFinding(v *View, r driver.Row, code string) Finding {
-	f := Finding{Level: Bad, About: fmt.Sprint("partition ", r.Partition), Command: v.repair}
-	if code == viewstate.CodeDiscarded {
-		f.Text = fmt.Sprintf("It has stopped before transaction %d, which was discarded since. Start it again.", r.HighWaterMark+1)
-		f.Command = v.start
-		return f
-	}
-
-	if code == viewstate.CodeSecondView {
-		f.Text, f.Command = in.explainSecondView(v)
-		return f
-	}
-
-	f.Text = fmt.Sprintf("It has stopped before transaction %d (%s). The log output of its process says more. Remove the cause, and start it again.", r.HighWaterMark+1, code)
-	f.afterSetback = v.fit.Verdict == viewfit.Ahead
-	switch {
-	case v.repair != "":
-		f.Text += " This tries again, and says what helps if it fails:"
-	case r.Code == applier.CodeEscape:
-		f.Text += " A handler has sent SQL that is not allowed there, so the transaction is not at fault."
-	case v.kind == "view" && r.Code != "" && v.fit.Verdict == viewfit.Fits:
-		f.Text += " If the transaction itself is wrong, and must count for no reader, declare it void first; each view that has applied it then needs a rebuild:"
-		f.Command = in.voidCommand(r.Partition, r.HighWaterMark+1)
-		f.Runbook = runbook.DeadLetters
-	}
-	return f
 }
 
 // explainSecondView returns the text and the command for a view that was refused beside another one.
@@ -180,6 +149,9 @@ func (in *inspector) addWait(ctx context.Context, v *View, r driver.Row, awaited
 	kind = cmp.Or(kind, fmt.Sprint(awaited.Header))
 
 	f := Finding{Level: Bad, About: fmt.Sprint("partition ", r.Partition), Runbook: runbook.DeadLetters}
+	if !v.Foreign {
+		f.Transaction = position(r.Partition, awaited.ID)
+	}
 	f.Text = fmt.Sprintf("It waits before transaction %d, %s.", awaited.ID, viewstate.ExplainWait(awaited.What, kind, handled))
 	switch {
 	case awaited.What != viewstate.AwaitsKind:

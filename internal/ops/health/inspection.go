@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/sinkstate"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/ops/voidindex"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/text/runbook"
@@ -35,6 +36,7 @@ type Inspection struct {
 	ReactionFindings []Finding `json:"reaction_advice"`
 	captureFindings  []Finding
 	setbacks         []*setback // that hold its services
+	ahead            *setback   // that has left one of its views ahead of the log, or nil
 	fleets           []fleet
 	beats            []heartbeat.Beat // of all processes
 }
@@ -45,6 +47,7 @@ type inspector struct {
 	o       *Options
 	source  Source
 	history *history
+	voids   *voidindex.Index // nil without a log
 	ends    []*waltz.ID
 	recopy  *sinkstate.Capture // of a captured sink that is replacing the version that readers see, or nil
 	fitTime time.Duration      // spent on comparing views with the log
@@ -52,7 +55,7 @@ type inspector struct {
 }
 
 func (m *Monitor) newInspector(ctx context.Context, s Source, h *history) *inspector {
-	in := &inspector{o: &m.o, source: s, history: h}
+	in := &inspector{o: &m.o, source: s.withOwnDatabase(&m.o), history: h, voids: m.voids}
 	if m.o.Client != nil {
 		// The log's ends come first. So the lag is too low by a moment rather than too high.
 		in.ends = Marks(ctx, m.o.Client)

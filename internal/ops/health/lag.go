@@ -135,8 +135,7 @@ func (in *inspector) judgeLag(ctx context.Context, v *View) {
 	case v.Behind == nil && v.captured && in.source.Sink != "":
 		v.notice("", "Its lag is not checked, because that needs its log or a heartbeat.")
 	case v.fit.Verdict == viewfit.Ahead:
-		v.addUnfit("It has transactions that this log lacks, as after a restore or a forced repair.", " --allow-incomplete")
-		setAfterSetback(v.Findings)
+		in.addAhead(ctx, v)
 	case v.Foreign:
 		v.addWith(runbook.ViewMisfit, Unknown, "It was made from another log than this one, so its lag is not known.", "")
 		v.Findings[len(v.Findings)-1].afterSetback = true

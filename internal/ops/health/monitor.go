@@ -12,7 +12,9 @@ import (
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/internal/ops/sinkstate"
+	"github.com/waltz-log/waltz/internal/ops/voidindex"
 	"github.com/waltz-log/waltz/internal/pglog/logdb"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -67,6 +69,7 @@ type Monitor struct {
 	dialed  bool // it closes the client
 	log     probe[*Log]
 	logDB   *logdb.DB // belongs to the check of the log that is under way; nil before the first
+	voids   *voidindex.Index
 	archive probe[archiveState]
 	backups probe[[]Finding]
 
@@ -97,6 +100,9 @@ func NewMonitor(o Options) *Monitor {
 	o.LogFlags = cmp.Or(o.LogFlags, unknownLog)
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	m := &Monitor{o: o, runner: newRunner(o.Timeout), watches: map[sourceKey]*watch{}}
+	if o.Client != nil {
+		m.voids = voidindex.New(o.Client, notation.NewNames(o.Client))
+	}
 	m.archive.rest = archiveRest
 	m.backups.rest = archiveRest
 	return m
@@ -133,10 +139,22 @@ func (m *Monitor) watch(s Source) *watch {
 	return m.watches[s.key()]
 }
 
+// logLate is how long a check of the log may take before its last good result is doubtful.
+const logLate = 3 * time.Second
+
 // Log returns the state of the log, which must have been given. It waits for a check until that has run
 // for patience. Then it returns a result of a few seconds ago, or [ErrPending].
 func (m *Monitor) Log(ctx context.Context, patience time.Duration) (*Log, error) {
-	return m.log.get(ctx, m.runner, patience, m.checkLog)
+	l, err := m.log.get(ctx, m.runner, patience, m.checkLog)
+	if err == nil && len(problems(l.findings)) == 0 && m.log.checksFor() > logLate {
+		return nil, ErrPending
+	}
+	return l, err
+}
+
+// Addressed returns a source whose commands act on the log and the database that the monitor reads.
+func (m *Monitor) Addressed(s Source, sink sinkstate.Sink) Source {
+	return s.withAddresses(sink, m.o.LogFlags)
 }
 
 // Inspect returns the state of a source. It waits as [Monitor.Log] does.
@@ -172,7 +190,7 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 		r.Source = s
 		r.inspection.err = errNotWanted
 		if !slices.Equal(m.o.Parts, []string{PartCapture}) {
-			asking.Go(func() { r.inspection.value, r.inspection.err = m.Inspect(ctx, s, patience) })
+			asking.Go(func() { m.inspectFor(ctx, r, patience) })
 		}
 		if s.Sink != "" {
 			check := func(ctx context.Context) (slot, error) { return s.checkSlot(ctx, m.o.LogFlags) }
@@ -188,8 +206,20 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 		m.o.tailor(&v.Parts[i], sources)
 	}
 	v = newVerdict(slices.DeleteFunc(v.Parts, func(p Part) bool { return !m.wants(p.Name) })...)
+	v.Log = log.value
 	v.Provisional = log.pending() || archived.pending() || backups.pending() || declared.pending() || slices.ContainsFunc(seen, sourceResult.provisional)
 	return v
+}
+
+// inspectFor sets the inspection of a result. If the source can't be read, its commands still need their addresses.
+func (m *Monitor) inspectFor(ctx context.Context, r *sourceResult, patience time.Duration) {
+	r.inspection.value, r.inspection.err = m.Inspect(ctx, r.Source, patience)
+	if r.inspection.err == nil || r.Sink == "" {
+		return
+	}
+	if sink, err := r.Load(); err == nil {
+		r.Source = m.Addressed(r.Source, sink)
+	}
 }
 
 // errNotWanted is the result of a check that no part of the verdict needs.

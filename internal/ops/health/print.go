@@ -47,7 +47,7 @@ func (p Printed) String() string {
 }
 
 // placeholder matches a variable in a finding's command that the reader may have to set.
-var placeholder = regexp.MustCompile(`"\$(DB|DB_V\d+|FIRST_DB|SECOND_DB|LOG|FILE)"`)
+var placeholder = regexp.MustCompile(`"\$\{?(DB|DB_V\d+|(DB|SOURCE)_OF_\w+|FIRST_DB|SECOND_DB|LOG|FILE)(:\?\})?"`)
 
 // Paragraphs returns a paragraph for each cause. Only the first finding of a runbook has its address.
 func Paragraphs(all []Finding) string {
@@ -55,10 +55,13 @@ func Paragraphs(all []Finding) string {
 	var shown []string
 	for _, f := range all {
 		if f.CausedBy != "" {
-			if f.Runbook != runbook.Retrying { // the rest is advice for other causes
+			if f.Runbook != runbook.Retrying && !f.Stands { // the rest is advice for other causes
 				f.Text = strings.SplitAfter(f.Text, ". ")[0]
 			}
 			fmt.Fprintf(&text, "so: %s\n", f)
+			if f.Stands && f.Command != "" {
+				fmt.Fprintf(&text, "  %s\n", f.Command)
+			}
 			continue
 		}
 
@@ -83,6 +86,12 @@ func explainVariables(commands string) string {
 	text := "\nSet the variables in these commands first. An address is a variable if it is unknown, or may have a password."
 	if strings.Contains(commands, `"$FILE"`) {
 		text += " FILE is the sink's file."
+	}
+	if strings.Contains(commands, "${DB_OF_") {
+		text += " DB_OF_NAME is the database of the sink with that name."
+	}
+	if strings.Contains(commands, "${SOURCE_OF_") {
+		text += " SOURCE_OF_NAME is the database that the sink with that name captures."
 	}
 	if strings.Contains(commands, "${WHY") {
 		text += " WHY is your reason."

@@ -88,6 +88,16 @@ func (p *probe[T]) get(ctx context.Context, r *runner, patience time.Duration, c
 	return p.value, p.err
 }
 
+// checksFor returns the age of the check that is under way, or 0.
+func (p *probe[T]) checksFor() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.done == nil {
+		return 0
+	}
+	return time.Since(p.began)
+}
+
 // refresh starts a check if one is due, and returns the one that is under way.
 func (p *probe[T]) refresh(r *runner, check func(context.Context) (T, error)) (done <-chan struct{}, began time.Time) {
 	p.mu.Lock()
@@ -109,10 +119,11 @@ func (p *probe[T]) run(ctx context.Context, check func(context.Context) (T, erro
 	p.value = value
 	p.err = err
 	rest := min(max(4*time.Since(p.began), restMin), restMax)
+	if ctx.Err() != nil { // the check has waited, and not worked
+		rest = restMin
+	}
 	if err == nil {
 		rest = max(rest, p.rest)
-	} else if ctx.Err() != nil { // the check has waited, and not worked
-		rest = restMin
 	}
 	p.expiry = time.Now().Add(rest)
 	close(p.done)

@@ -24,7 +24,7 @@ func (t *tally) addHeld(ctx context.Context, all []*Reaction) {
 	case held && t.copied: // the check of the log reports the cause
 		s = &setback{what: "is in a database that may be a copy", page: runbook.DatabaseCopy, guide: runbook.AfterCopy, command: t.o.resumeCommand(t.source)}
 	case held:
-		s = t.restoredLog(ctx)
+		s = t.o.restoreSetback(ctx, t.source)
 		t.setbacks = append(t.setbacks, s)
 	default:
 		return

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -10,8 +11,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// setback means that the log has gone back in time, or may have, and that reactions wait for the command resume.
-// It is the cause of much else, so the verdict shows it first, and as a problem of the log.
+// setback means that the log has gone back in time, or may have. Reactions then wait for the command resume, and
+// views may be ahead. It is the cause of much else, so the verdict shows it first, and as a problem of the log.
 type setback struct {
 	what    string // continues "It" or "the log"
 	page    runbook.Page
@@ -22,16 +23,35 @@ type setback struct {
 
 func (t *tally) lostTail(ctx context.Context, losses []string) *setback {
 	noticed, _ := t.versions[0].FirstNoticed(ctx, losses) // the finding is right without a time
+	return t.o.lostTailSetback(ctx, t.source, noticed)
+}
+
+func (o *Options) lostTailSetback(ctx context.Context, s Source, noticed time.Time) *setback {
 	return &setback{
 		what: "has lost committed transactions, as after a failover of its database", page: runbook.LostTail, guide: runbook.AfterLostTail,
-		since: t.o.keptBefore(ctx, noticed), command: t.o.resumeCommand(t.source),
+		since: o.keptBefore(ctx, noticed), command: o.resumeCommand(s),
 	}
 }
 
-func (t *tally) restoredLog(ctx context.Context) *setback {
+func (o *Options) restoreSetback(ctx context.Context, s Source) *setback {
 	return &setback{
 		what: "was restored", page: runbook.Reactions, guide: runbook.AfterRestore,
-		since: t.o.restoredUntil(ctx), command: t.o.resumeCommand(t.source),
+		since: o.restoredUntil(ctx), command: o.resumeCommand(s),
+	}
+}
+
+// addAhead says that a view has transactions that the log lacks, and notes the setback that this proves.
+func (in *inspector) addAhead(ctx context.Context, v *View) {
+	v.addUnfit("It has transactions that this log lacks, as after a restore or a forced repair.", " --allow-incomplete")
+	setAfterSetback(v.Findings)
+	v.Findings[len(v.Findings)-1].Stands = true
+
+	switch {
+	case in.ahead != nil || v.Role == Retired || v.replacing:
+	case v.rows[0].LogID == in.o.Client.LogID():
+		in.ahead = in.o.lostTailSetback(ctx, in.source, time.Time{})
+	default:
+		in.ahead = in.o.restoreSetback(ctx, in.source)
 	}
 }
 
@@ -45,11 +65,15 @@ func (o *Options) resumeCommand(s Source) string {
 
 // nextSteps tells what to do after a setback. The command follows it.
 func nextSteps(since time.Time) string {
+	return sendAgain(since) + ", and check the open tasks. Then resume each service:"
+}
+
+func sendAgain(since time.Time) string {
 	requests := "the lost requests"
 	if !since.IsZero() {
 		requests = "the requests that have succeeded since " + since.UTC().Format(time.RFC3339)
 	}
-	return "If this is production, follow the runbook: send again " + requests + ", and check the open tasks. Then resume each service:"
+	return "If this is production, follow the runbook: send again " + requests
 }
 
 // finding returns the setback as a problem, after a first sentence.
@@ -57,22 +81,37 @@ func (s *setback) finding(about, first string) Finding {
 	return Finding{Level: Bad, About: about, Text: first + " " + nextSteps(s.since), Command: s.command, Runbook: s.page, guide: s.guide}
 }
 
-// withSetback adds the earliest setback that the services have recorded to the part of the log.
+// withSetback adds a setback to the part of the log: the earliest one that services have recorded, or else one that
+// has left a view ahead.
 func withSetback(log Part, seen []sourceResult) Part {
-	var all []*setback
+	var holding []*setback
+	var ahead *setback
 	for _, r := range seen {
 		if r.inspection.err == nil {
-			all = append(all, r.inspection.value.setbacks...)
+			holding = append(holding, r.inspection.value.setbacks...)
+			ahead = cmp.Or(ahead, r.inspection.value.ahead)
 		}
 	}
-	if len(all) == 0 || log.Level == Absent {
+
+	var cause Finding
+	var state string
+	explained := slices.ContainsFunc(problems(log.Findings), func(f Finding) bool { return f.stage == wentBack })
+	switch {
+	case log.Level == Absent:
+		return log
+	case len(holding) > 0:
+		s := slices.MinFunc(holding, func(a, b *setback) int { return a.since.Compare(b.since) })
+		cause = s.finding("log", "It "+s.what+", so reactions are held.")
+		state = "waits for resume: "
+	case ahead != nil && !explained:
+		text := "It " + ahead.what + ", so views are ahead of it. Their tables may be the only trace of the lost events: dump them before you rebuild them. "
+		cause = Finding{Level: Bad, About: "log", Text: text + sendAgain(ahead.since) + ".", Runbook: runbook.ViewMisfit, guide: ahead.guide}
+		state = "has gone back: "
+	default:
 		return log
 	}
-
-	s := slices.MinFunc(all, func(a, b *setback) int { return a.since.Compare(b.since) })
-	cause := s.finding("log", "It "+s.what+", so reactions are held.")
 	cause.stage = wentBack
-	return newPart(PartLog, "waits for resume: "+log.Summary, slices.Concat([]Finding{cause}, log.Findings, log.risks))
+	return newPart(PartLog, state+log.Summary, slices.Concat([]Finding{cause}, log.Findings, log.risks))
 }
 
 // noticeMax is how long a process may need to notice a setback. Meanwhile, others may append to the log.

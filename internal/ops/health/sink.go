@@ -82,7 +82,7 @@ func (v *View) ofFile(source Source, sink sinkstate.Sink, versions []sinkstate.V
 	}
 	if v.Version != sink.Version() {
 		v.replacing = v.Role == Building && (stored.Same || source.Building)
-		v.promote = Source{}.Command("promote") // it needs the file of that version
+		v.promote = Source{dbFlags: " --db " + source.addressWord("DB_OF_", sink.Name(), sink.DB())}.Command("promote") // it needs the file of that version
 		if !v.replacing {
 			v.replace = ""
 		}

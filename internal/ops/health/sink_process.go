@@ -54,7 +54,10 @@ func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) 
 	case v.captured, v.process.Instance != "", v.Stopped, v.Paused:
 		return nil
 	}
-	writes, err := db.State().LastWrites(ctx, viewstate.View{Name: v.Name, Version: v.Version})
+	var writes []viewstate.Write
+	if v.kind == "view" { // a rebuild writes the tables of a sink, too, and then ends
+		writes, err = db.State().LastWrites(ctx, viewstate.View{Name: v.Name, Version: v.Version})
+	}
 	v.addEnded(beats, writes)
 	return err
 }
@@ -84,9 +87,9 @@ func (v *View) addEnded(beats []heartbeat.Beat, writes []viewstate.Write) {
 	last := xslices.Find(beats, func(b heartbeat.Beat) bool { return !b.Starting || !b.Stopped && !b.Filling })
 	writtenSince := func(w viewstate.Write) bool { return w.Age+2*heartbeat.Interval < last.Age }
 	switch {
-	case v.kind == "view" && slices.ContainsFunc(writes, writtenSince):
+	case slices.ContainsFunc(writes, writtenSince):
 		v.notice("", "No heartbeat shows that it runs. The program that has applied its last transactions writes none.")
-	case last.Instance == "" || slices.ContainsFunc(writes, writtenSince):
+	case last.Instance == "":
 		v.notice("", "No heartbeat shows that it runs. waltz sink run and Sink.Run write them, if they may use the table "+heartbeat.Table+".")
 	case last.Stopped && last.Error == "":
 		v.notice("", "Its process "+Obstacle(last, "")+". Unless an older release has taken over, it applies no new transactions.")
@@ -97,7 +100,11 @@ func (v *View) addEnded(beats []heartbeat.Beat, writes []viewstate.Write) {
 		return
 	default:
 		v.stale = notRunning
-		v.add(v.outage(), fmt.Sprintf("Its process %q %s. If it runs, check that this address leads to the primary. Otherwise start it:", last.Instance, Obstacle(last, "")), cmp.Or(v.start, "PROGRAM"))
+		text := "Its process %q %s. If it runs, check that this address leads to the primary. Otherwise start it:"
+		if last.Stopped {
+			text = "It is not running: its process %q %s. Start it:"
+		}
+		v.add(v.outage(), fmt.Sprintf(text, last.Instance, Obstacle(last, "")), cmp.Or(v.start, "PROGRAM"))
 		setStage(v.Findings, processDown)
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,8 +24,9 @@ type Source struct {
 	Problem  string         // why this process can't run the file as it is saved
 	Building bool           // this process is building the file as it is saved; Loaded may be older
 
-	environ           []string // see [Options.Environ]
-	logFlags, dbFlags string   // give commands the addresses that the file lacks; each begins with a space
+	environ []string // see [Options.Environ]
+	// These give commands the addresses that the file does not fix. Each begins with a space.
+	logFlags, dbFlags, postgresFlags string
 }
 
 type sourceKey struct{ db, sink string }
@@ -58,36 +60,76 @@ func (s Source) Load() (sinkstate.Sink, error) {
 
 // Command returns a command of waltz sink for the file.
 func (s Source) Command(name string) string {
-	if s.Sink == "" {
-		return "waltz sink " + name + ` "$FILE"`
-	}
 	command := "waltz sink " + name + " " + shell.Quote(s.Sink)
+	if s.Sink == "" {
+		command = "waltz sink " + name + ` "$FILE"`
+	}
 	switch name {
 	case "lint":
 		return command
-	case "run", "rebuild", "status", "verify":
+	case "status":
 		return command + s.logFlags + s.dbFlags
+	case "run", "rebuild", "verify":
+		return command + s.logFlags + s.dbFlags + s.postgresFlags
 	}
 	return command + s.dbFlags
 }
 
-// withAddresses returns a source whose commands name the log and the database if the sink's file does not.
-// A database with a secret is left to WALTZ_DB. If a variable has another address than the file, such as the
-// application's database, the commands name the sink's, because they would otherwise refuse to choose.
+// withAddresses returns a source whose commands name each address that the sink's file does not fix: the file may
+// lack it, or take it from a variable that the reader's shell lacks. If WALTZ_DB or WALTZ_LOG has another address than
+// the file, such as the application's database, the commands name the sink's, because they would otherwise refuse to choose.
 func (s Source) withAddresses(sink sinkstate.Sink, logFlags string) Source {
 	log, db := sink.Written()
 	otherLog, otherDB := s.File.Overrides()
-	if log == "" || otherLog {
+	variableLog, variableDB, variablePostgres := sink.FromVariables()
+
+	switch {
+	case log == "":
 		s.logFlags = " " + logFlags
-	} else if s.contradicts("WALTZ_LOG", log) {
-		s.logFlags = " --log " + shell.AddressWord("LOG", log, s.environ)
+	case otherLog, variableLog && logFlags != unknownLog:
+		s.logFlags = " " + required(logFlags)
+	case variableLog, s.contradicts("WALTZ_LOG", log):
+		s.logFlags = " --log " + required(shell.AddressWord("LOG", log, s.environ))
 	}
 
-	if db == "" && isPlain(sink.DB()) || otherDB || s.contradicts("WALTZ_DB", db) {
-		s.dbFlags = " " + dbFlag(viewdb.Place{Address: sink.DB()}, s.environ...)
+	// In the reader's own shell, WALTZ_DB keeps a password out of the list of processes.
+	lacksDB := db == "" && (isPlain(sink.DB()) || s.environ == nil)
+	if lacksDB || otherDB || variableDB || s.contradicts("WALTZ_DB", db) {
+		s.dbFlags = " --db " + s.addressWord("DB_OF_", sink.Name(), sink.DB())
+	}
+	if variablePostgres {
+		s.postgresFlags = " --postgres " + s.addressWord("SOURCE_OF_", sink.Name(), sink.Postgres())
 	}
 	return s
 }
+
+// withOwnDatabase returns a source whose commands name its database and the log, for the sinks whose files were not given.
+func (s Source) withOwnDatabase(o *Options) Source {
+	if s.Sink != "" {
+		return s
+	}
+	s.dbFlags = " " + required(s.dbFlag())
+	if o.Client != nil || o.LogError != nil {
+		s.logFlags = " " + required(o.LogFlags)
+	}
+	return s
+}
+
+// addressWord returns an address of a sink, or a variable for it. Each sink has its own variable, so that nobody
+// builds it in the database of another.
+func (s Source) addressWord(prefix, sink, address string) string {
+	if isPlain(address) {
+		return shell.Quote(address)
+	}
+	variable := prefix + strings.ToUpper(strings.ReplaceAll(sink, "-", "_"))
+	return required(shell.AddressWord(variable, address, s.environ))
+}
+
+var variableWord = regexp.MustCompile(`"\$(\w+)"`)
+
+// required makes the shell refuse a command if a variable in its flags is not set. With an empty flag, a command of
+// waltz sink would use the address of the file, which may be a default.
+func required(flags string) string { return variableWord.ReplaceAllString(flags, `"$${${1}:?}"`) }
 
 // contradicts reports whether a variable and the file both have an address, and the two differ.
 func (s Source) contradicts(variable, written string) bool {

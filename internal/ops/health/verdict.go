@@ -48,6 +48,10 @@ type Finding struct {
 	Runbook runbook.Page `json:"runbook,omitempty"`
 	// CausedBy is the Text of the problem from which this one follows, or "".
 	CausedBy string `json:"caused_by,omitempty"`
+	// Stands means that the remedy of its cause does not end it, so it keeps its advice and its command.
+	Stands bool `json:"stands,omitempty"`
+	// Transaction is the one in the log that it is about, as PARTITION:ID, or "".
+	Transaction string `json:"transaction,omitempty"`
 
 	stage        stage
 	afterSetback bool   // a setback of the log explains it, if there is one
@@ -134,6 +138,8 @@ type Verdict struct {
 	Risks []Finding `json:"risks"`
 	// Provisional means that a check is still under way, so asking again soon tells more.
 	Provisional bool `json:"-"`
+	// Log is the state that the part of the log was made from, or nil.
+	Log *Log `json:"-"`
 }
 
 // Problems returns the number of findings that keep the verdict from being well, without their consequences.

@@ -183,6 +183,10 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 		v.addWith(runbook.Database, Unknown, fmt.Sprintf("It can't be checked fully: %v.", err), "")
 	}
 	in.addDropAdvice(v)
+	if ahead := xslices.Find(v.Findings, func(f Finding) bool { return f.Stands }); ahead.Stands {
+		v.Findings = []Finding{ahead} // the others are about tables that must go, and their commands would fail
+		v.notices = nil
+	}
 	v.Findings = append(v.Findings, own...)
 	v.Lagging = v.Lagging[:min(len(v.Lagging), partitionsShown)]
 	for i := range v.Findings {
@@ -194,7 +198,7 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 			f.Level = Warn
 		}
 		if f.Command == "" && f.Level.Problem() {
-			f.Command = in.detailsOf(v, f.Runbook)
+			f.Command = in.detailsOf(v, *f)
 		}
 	}
 	in.judgeReplacedVoids(ctx, v)
@@ -322,7 +326,7 @@ func (in *inspector) judgeServer(ctx context.Context, v *View, db viewdb.DB) err
 func (in *inspector) judgeErrors(ctx context.Context, v *View) {
 	for _, r := range v.rows {
 		if code, is := v.codes[r.Partition]; is && !r.Damaged && len(v.fit.Holes) == 0 && len(v.Findings) < partitionsShown {
-			v.Findings = append(v.Findings, in.stopFinding(v, r, code))
+			v.Findings = append(v.Findings, in.stopFinding(ctx, v, r, code))
 		}
 	}
 	// The rows themselves show these two, whichever log was given.
@@ -343,8 +347,8 @@ func (in *inspector) judgeErrors(ctx context.Context, v *View) {
 }
 
 // detailsOf returns the command that tells more about a problem of a view.
-func (in *inspector) detailsOf(v *View, page runbook.Page) string {
-	if v.kind == "view" && page == runbook.ViewMisfit { // its list of dead letters would call it complete
+func (in *inspector) detailsOf(v *View, f Finding) string {
+	if v.kind == "view" && (f.Runbook == runbook.ViewMisfit || f.Level == Unknown) { // its list of dead letters would call it complete
 		return fmt.Sprintf("waltz view check %s %s", v.flags, cmp.Or(in.o.LogFlags, unknownLog))
 	}
 	return v.details

@@ -27,6 +27,7 @@ type Sink interface {
 	DB() string
 	Log() string
 	Written() (log, db string)
+	FromVariables() (log, db, postgres bool)
 	Tables() []string
 	Derived() []string
 	Materialized() []string

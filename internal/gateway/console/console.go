@@ -15,11 +15,15 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/gateway/caller"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/rpc/policy"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -77,8 +81,12 @@ type about struct {
 	LogID      string `json:"log_id"`
 	Partitions int    `json:"partitions"`
 	Release    string `json:"release"`
+
+	Readable []waltz.Partition `json:"readable"` // by the caller
 }
 
-func (c *console) about(context.Context, *http.Request) (any, error) {
-	return about{c.Client.Name(), c.Client.LogID(), c.Client.Partitions(), version.Own().Release}, nil
+func (c *console) about(ctx context.Context, _ *http.Request) (any, error) {
+	denied := func(p waltz.Partition) bool { return !caller.From(ctx).Allows(policy.Read.In(p)) }
+	readable := slices.DeleteFunc(partset.All(c.Client.Partitions()), denied)
+	return about{c.Client.Name(), c.Client.LogID(), c.Client.Partitions(), version.Own().Release, readable}, nil
 }

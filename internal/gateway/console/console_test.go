@@ -68,6 +68,15 @@ func get[T any](t require.TestingT, s served, path string) (answer T) {
 	return answer
 }
 
+// overview returns the first answer that has the state of the log.
+func (s served) overview(t *testing.T) (o overview) {
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		o = get[overview](t, s, "/console/overview")
+		require.NotEmpty(t, o.Partitions)
+	}, patience, often)
+	return o
+}
+
 func TestPagesAndTraffic(t *testing.T) {
 	s := serve(t)
 	for path, kind := range map[string]string{"/": "text/html", "/log?partition=1": "text/html", "/views": "text/html", "/assets/main.js": "text/javascript"} {
@@ -81,7 +90,7 @@ func TestPagesAndTraffic(t *testing.T) {
 	}
 	require.Equal(t, http.StatusMethodNotAllowed, s.call("POST", "/console/overview").Code)
 
-	require.Equal(t, health.OneProcess, get[overview](t, s, "/console/overview").Sight, "the client has made no call yet")
+	require.Equal(t, health.OneProcess, s.overview(t).Sight, "the client has made no call yet")
 
 	// The traffic is that of another client.
 	other, err := waltz.Dial(t.Context(), s.log, waltz.Options{})
@@ -100,7 +109,8 @@ func TestPagesAndTraffic(t *testing.T) {
 			require.Contains(t, counts.Latency, uint64(1))
 		}
 	}, patience, often)
-	o := get[overview](t, s, "/console/overview")
+	o := s.overview(t)
+	require.Equal(t, health.OK, o.Verdict.Parts[0].Level)
 	require.Equal(t, []any{health.OneProcess, admin.OK}, []any{o.Sight, o.Health})
 	require.Equal(t, []partition{{Health: admin.OK, Mark: new(waltz.None)}, {Health: admin.OK, Mark: new(waltz.ID(0))}}, o.Partitions)
 }
@@ -270,6 +280,23 @@ func TestBrokenMaterializedView(t *testing.T) {
 type onlyAdmin struct{ caller.Roles }
 
 func (onlyAdmin) Allows(n policy.Need) bool { return n.Roles&policy.Admin != 0 }
+
+// onlyPartition are the roles of a caller who may read one partition.
+type onlyPartition struct {
+	caller.Roles
+	partition waltz.Partition
+}
+
+func (o onlyPartition) Allows(n policy.Need) bool { return n == policy.Read.In(o.partition) }
+
+func TestThePagesLearnWhichPartitionsTheCallerMayRead(t *testing.T) {
+	s := serve(t)
+	require.Equal(t, []waltz.Partition{0, 1}, get[about](t, s, "/console/about").Readable)
+
+	answer, err := (&console{s.Options}).about(caller.NewContext(t.Context(), caller.Caller{Roles: onlyPartition{partition: 1}}), nil)
+	require.NoError(t, err)
+	require.Equal(t, []waltz.Partition{1}, answer.(about).Readable)
+}
 
 func TestEqualRequestsShareAnAnswer(t *testing.T) {
 	calls := 0

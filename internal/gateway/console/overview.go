@@ -17,7 +17,17 @@ import (
 // verdictPatience is how long the verdict waits for a check. After that, it says that one is under way.
 const verdictPatience = 700 * time.Millisecond
 
+type verdict struct {
+	health.Verdict
+	Findings []health.Finding `json:"findings"`
+}
+
 func (c *console) verdict(ctx context.Context, _ *http.Request) (any, error) {
+	return c.judge(ctx), nil
+}
+
+// judge returns as much of the verdict as the caller may see.
+func (c *console) judge(ctx context.Context) verdict {
 	v := c.Monitor.Verdict(ctx, verdictPatience)
 	if !caller.From(ctx).Allows(policy.Read.InAll()) { // errors of views and reactions may quote data
 		v.Parts = slices.Clone(v.Parts)
@@ -28,14 +38,13 @@ func (c *console) verdict(ctx context.Context, _ *http.Request) (any, error) {
 			}
 		}
 	}
-	return struct {
-		health.Verdict
-		Findings []health.Finding `json:"findings"`
-	}{v, v.Findings()}, nil
+	return verdict{v, v.Findings()}
 }
 
-// overview is the state of the log's processes and partitions.
+// overview is the verdict, with the state of the log's processes and partitions that it was made from. So the page
+// can't contradict itself. While that state is not known, there is only the verdict.
 type overview struct {
+	Verdict    verdict               `json:"verdict"`
 	Sight      health.Sight          `json:"sight"`
 	Health     string                `json:"health"` // as in [admin.Diagnosis], or "unknown"
 	Servers    []server              `json:"servers"`
@@ -59,11 +68,12 @@ type partition struct {
 }
 
 func (c *console) overview(ctx context.Context, r *http.Request) (any, error) {
-	l, err := c.Monitor.Log(ctx, checkPatience)
-	if err != nil {
-		return nil, err
+	v := c.judge(ctx)
+	l := v.Log
+	if l == nil {
+		return overview{Verdict: v}, nil
 	}
-	o := overview{Sight: l.Sight, Health: l.Health, Servers: servers(l), Storages: l.Storages}
+	o := overview{Verdict: v, Sight: l.Sight, Health: l.Health, Servers: servers(l), Storages: l.Storages}
 	chosen := r.URL.Query().Get("partition")
 	for _, state := range l.States {
 		o.Partitions = append(o.Partitions, partitionOf(state))

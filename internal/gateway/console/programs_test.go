@@ -39,9 +39,14 @@ type program struct {
 	URL     string
 }
 
-func start(t testing.TB, args ...string) *program {
+func start(t testing.TB, args ...string) *program { return startWith(t, nil, args...) }
+
+// startWith is like start, with further variables.
+func startWith(t testing.TB, variables []string, args ...string) *program {
+	cmd := exec.Command("waltz", append(args, "--output", "json")...)
+	cmd.Env = append(cmd.Environ(), variables...)
 	log, lines := filepath.Join(t.TempDir(), "log"), make(chan string, 1)
-	child, err := process.Start(exec.Command("waltz", append(args, "--output", "json")...), process.Options{Log: log, Orphan: syscall.SIGKILL, Line: func(line string) { lines <- line }})
+	child, err := process.Start(cmd, process.Options{Log: log, Orphan: syscall.SIGKILL, Line: func(line string) { lines <- line }})
 	require.NoError(t, err)
 	t.Cleanup(func() { child.Kill() })
 	p := &program{Child: child}

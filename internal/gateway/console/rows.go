@@ -41,7 +41,7 @@ func (c *console) rows(ctx context.Context, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := report{Columns: head.Columns, More: len(head.Rows) > rowsMax, Export: source.Command("export") + " --table " + shell.Quote(table)}
+	out := report{Columns: head.Columns, More: len(head.Rows) > rowsMax, Export: c.Monitor.Addressed(source, sink).Command("export") + " --table " + shell.Quote(table)}
 	for _, row := range head.Rows[:min(len(head.Rows), rowsMax)] {
 		cells := make([]*string, len(row))
 		for i, cell := range row {

@@ -3,7 +3,30 @@
 import { h } from "./dom.js";
 import { bytes, visible } from "./format.js";
 
-/** @typedef {{partition: number, transaction_id: number, stamp: string, time: string, header: number, kind?: string, key?: string, data_bytes: number, data_text?: string, data_base64?: string}} Transaction */
+/** @typedef {{record_id: number, time: string, reason: string, by: string}} Voiding */
+/**
+ * @typedef {object} Transaction
+ * @property {number} partition
+ * @property {number} transaction_id
+ * @property {string} stamp
+ * @property {string} time
+ * @property {number} header
+ * @property {string} [kind]
+ * @property {string} [key]
+ * @property {Voiding} [void]
+ * @property {string[]} [lock_hashes]
+ * @property {number} data_bytes
+ * @property {string} [data_text]
+ * @property {string} [data_base64]
+ */
+
+export const voidKind = "waltz.void";
+
+/** Returns the ID that a void record names, or null for other transactions. @param {Transaction} t @returns {number | null} */
+export function voidedBy(t) {
+  const id = t.kind === voidKind && isJSON(t.data_text ?? "") ? JSON.parse(t.data_text ?? "")?.transaction_id : null;
+  return Number.isInteger(id) ? id : null;
+}
 
 const shownMax = 100_000; // characters; more would make the page slow
 const hexMax = 4096;

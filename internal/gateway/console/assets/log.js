@@ -6,7 +6,7 @@ import { h, update } from "./dom.js";
 import { counted, number, time, visible } from "./format.js";
 import { logForm } from "./logform.js";
 import { Failure, get, pause } from "./net.js";
-import { button, command, empty, failed, loading, table } from "./parts.js";
+import { badge, button, command, empty, failed, loading, table } from "./parts.js";
 import { base, go, here, param, url, whole } from "./route.js";
 import { pageSize, path, Search } from "./search.js";
 
@@ -17,11 +17,12 @@ const followEveryMs = 500;
 /** Whether asking again may help, as after a restart of log, gateway or proxy. @param {Failure} failure */
 const passing = ({ status }) => status < 400 || status >= 500 || status === 408;
 
-/** @returns {import("./search.js").Query} */
-function queryOfURL() {
+/** @param {import("./main.js").About} about @returns {import("./search.js").Query} */
+function queryOfURL(about) {
+  const readable = about.readable.length ? about.readable : [0]; // its refusal names the role
   const partition = param("partition") === "all" ? "all" : (whole("partition") ?? 0);
   const bounded = partition !== "all" && !param("follow");
-  return { partition, filter: { kind: param("kind"), key: param("key"), lock: param("lock") }, own: !!param("own"), from: bounded ? whole("from") : null, to: bounded ? whole("to") : null };
+  return { partition, readable, filter: { kind: param("kind"), key: param("key"), lock: param("lock") }, own: !!param("own"), from: bounded ? whole("from") : null, to: bounded ? whole("to") : null };
 }
 
 /** @type {import("./main.js").Page} */
@@ -47,6 +48,8 @@ export function openLog(root, about, signal) {
         if (param("at")) return go(await resolveTime(mine), true);
         if (search.done) await search.catchUp(mine);
         else await search.run(mine, draw);
+        // Newer transactions may all be hidden or filtered out.
+        if (search.query.from && !search.found.length) return go(here({ from: null }), true);
         state.failure = null;
       } catch (error) {
         if (mine.aborted) return;
@@ -68,7 +71,8 @@ export function openLog(root, about, signal) {
 
   let last = "";
   return () => {
-    const query = queryOfURL();
+    if (!param("partition") && about.readable[0] > 0) return go(here({ partition: about.readable[0] }), true);
+    const query = queryOfURL(about);
     const follow = !!param("follow") && query.partition !== "all";
     const wanted = JSON.stringify([query, follow, param("at")]);
     // Opening a transaction keeps the list. Asking for the same again refreshes it.
@@ -108,7 +112,7 @@ function listOf(state, about) {
   const following = !follow ? ["", "Follow"] : !failure ? [".on", "Following"] : passing(failure) ? [".off", "Retrying"] : [".off", "Stopped"];
   return [
     h("header", null,
-      h("h2", null, all ? "All partitions" : `Partition ${partition}`),
+      h("h2", null, all ? `All partitions${about.readable.length < about.partitions ? " that you may read" : ""}` : `Partition ${partition}`),
       h("span.count", null, !all && search.end >= 0 && counted(search.end + 1 - search.first, "transaction")),
       filtered && h("a.clear", { href: url("log", { partition: param("partition") }) }, "Clear filters"),
       !filtered && h("a.clear.own", { href: here({ own: own ? null : 1 }), title: "Kinds that begin with waltz., such as the claims of reactions" }, `${own ? "Hide" : "Show"} Waltz's own kinds`),
@@ -146,7 +150,7 @@ function rows({ found, query }) {
       [h("span.day", null, time(t.time).slice(0, 11)), time(t.time).slice(11)],
       h("span.chip", null, visible(t.kind ?? `header ${t.header}`)),
       ...(keys ? [visible(t.key ?? "")] : []),
-      preview(t),
+      t.void ? [badge("bad", "void"), visible(t.void.reason), h("s", null, preview(t))] : preview(t),
     ],
   })));
 }
@@ -156,7 +160,8 @@ function nothing({ query, end }, filtered, about) {
   if (filtered) {
     return empty("No transaction matches",
       h("p", null, "Keys and locks must match exactly. The log remembers locks that were taken for write or append."),
-      query.partition !== "all" && about.partitions > 1 && button("Search all partitions", url("log", { partition: "all", ...query.filter })));
+      query.filter.lock && h("p", null, "The program chooses the names of its locks. If you don't know them, open a transaction, and click one of its locks."),
+      query.partition !== "all" && about.readable.length > 1 && button("Search all partitions", url("log", { partition: "all", ...query.filter })));
   }
   if (end >= 0) return empty("Nothing here yet", h("p", null, `The last transaction is ${end}.`, !query.own && " Waltz's own kinds are hidden."));
   if (location.protocol !== "http:") return empty("No transactions yet"); // the command would need credentials

@@ -2,7 +2,7 @@
 
 import { h, update } from "./dom.js";
 import { get } from "./net.js";
-import { go, here, param, url } from "./route.js";
+import { go, here, param, transactionURL, url } from "./route.js";
 
 /** Returns a time in RFC 3339, or a duration such as 15m as it is. A time without a zone is in UTC. @param {string} text */
 function moment(text) {
@@ -29,14 +29,17 @@ export function logForm(about, signal) {
     partition: input("partition", { list: "partitions", placeholder: "0", pattern: "\\d+|all", title: `0 to ${about.partitions - 1}, or all` }),
     kind: input("kind", { list: "kinds", placeholder: "any", "data-key": "/" }),
     key: input("key", { placeholder: "any" }),
-    lock: input("lock", { placeholder: "account:42" }),
+    lock: input("lock", { placeholder: "any", title: "NAME:ID as the program names the lock, or a hash from the details of a transaction" }),
   };
-  const jump = input("jump", { placeholder: "4711, 14:30 or 15m", "data-key": "g", title: "An ID, a time in UTC such as 2026-03-01 14:30, or how long ago" });
+  const jump = input("jump", { placeholder: "4711, 14:30 or 15m", "data-key": "g", title: "An ID, PARTITION:ID, a time in UTC such as 2026-03-01 14:30, or how long ago" });
   jump.oninput = () => jump.setCustomValidity("");
 
   /** @param {Event} event */
   function filter(event) {
     event.preventDefault();
+    for (const [name, field] of Object.entries(fields)) {
+      if (field.value !== param(name)) field.value = field.value.trim(); // a link may have a key that ends in a space
+    }
     fields.kind.value = fields.kind.value.replace(/^header (-?\d+)$/, "$1"); // as the list shows a kind without a name
     go(url("log", { ...Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, field.value])), own: param("own") }));
   }
@@ -45,10 +48,13 @@ export function logForm(about, signal) {
   function leap(event) {
     event.preventDefault();
     const text = jump.value.trim();
+    const [, partition, there] = /^(\d{1,9}) ?[:/] ?(\d{1,15})$/.exec(text) ?? [];
+    const isTime = /^([01]\d|2[0-3]):[0-5]\d$/.test(text);
+    if (partition && !isTime) return go(transactionURL(Number(partition), Number(there)));
     const id = /^#?\d[\d,]{0,18}$/.test(text) ? text.replace(/\D/g, "") : null;
     const at = id ? null : moment(text);
     if (param("partition") === "all") jump.setCustomValidity("Choose one partition first.");
-    else if (!id && !at) jump.setCustomValidity("Type an ID, a time in UTC such as 2026-03-01 14:30, or how long ago, such as 15m.");
+    else if (!id && !at) jump.setCustomValidity("Type an ID, a partition and an ID such as 0:3 or 12/34, a time in UTC such as 2026-03-01 14:30, or how long ago, such as 15m.");
     if (jump.reportValidity()) go(here({ to: id, id, at, from: null, follow: null }));
   }
 
@@ -57,7 +63,7 @@ export function logForm(about, signal) {
     (answer) => update(kinds, answer.kinds.map((/** @type {{kind: string}} */ k) => h("option", { value: k.kind }))),
     () => {}, // they are only suggestions
   );
-  const choices = ["all", ...Array(Math.min(about.partitions, 32)).keys()];
+  const choices = ["all", ...about.readable.slice(0, 32)];
   const element = h("div.card.forms", null,
     h("form.filters", { onsubmit: filter, role: "search" },
       label("Partition", fields.partition), label("Kind", fields.kind), label("Key", fields.key), label("Lock", fields.lock),

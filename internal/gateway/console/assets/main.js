@@ -8,10 +8,10 @@ import { poll } from "./net.js";
 import { openOverview } from "./overview.js";
 import { failed, loading } from "./parts.js";
 import { base, catchLinks } from "./route.js";
-import { alerts, watchVerdict } from "./verdict.js";
+import { watchAlerts } from "./verdict.js";
 import { openViews } from "./views.js";
 
-/** @typedef {{name: string, log_id: string, partitions: number, release: string}} About */
+/** @typedef {{name: string, log_id: string, partitions: number, release: string, readable: number[]}} About */
 /**
  * A page fills root until signal ends. It returns what is called at first, and whenever the URL's parameters change.
  * @typedef {(root: HTMLElement, about: About, signal: AbortSignal) => () => void} Page
@@ -46,7 +46,7 @@ function start(about) {
     shown.changed();
   };
   addEventListener("popstate", show);
-  watchVerdict(() => update(byID("alerts"), alerts()));
+  watchAlerts(byID("alerts"));
   show();
 }
 

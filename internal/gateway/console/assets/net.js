@@ -3,9 +3,14 @@
 import { base } from "./route.js";
 
 const answerMaxMs = 60e3; // a proxy or a dead machine may never answer
+const lateMs = 5000; // from then on, a page does not rely on the answer before
+const oldMs = 30e3; // nor on an answer of this age, as in a tab that was hidden
 
 /** An answer that is not a success, or none at all. Then the status is 0. */
 export class Failure extends Error {
+  /** @type {number | null} in a poll, the milliseconds since its last answer */ ageMs = null;
+  /** The question is still under way. */ late = false;
+
   /** @param {number} status @param {string} message */
   constructor(status, message) {
     super(message);
@@ -42,19 +47,30 @@ export async function pause(ms, signal) {
 }
 
 /**
- * Asks for a path again and again, until signal ends or the caller turns out to lack a role.
+ * Asks for a path again and again, until signal ends or the caller turns out to lack a role. While an answer is late,
+ * take gets a failure each second.
  * @param {string} path
  * @param {number} every milliseconds between two questions; a slow answer makes it longer
  * @param {AbortSignal} signal
  * @param {(answer: any, failure: Failure | null) => void} take
  */
 export async function poll(path, every, signal, take) {
+  /** @type {number | null} */
+  let answered = null;
+  const aged = (/** @type {Failure} */ failure) => Object.assign(failure, { ageMs: answered && Date.now() - answered });
   for (;;) {
     const began = performance.now();
+    const took = () => performance.now() - began;
+    const watch = setInterval(() => {
+      const late = took() >= lateMs || (answered != null && Date.now() - answered > oldMs);
+      if (late && !signal.aborted) take(null, Object.assign(aged(new Failure(0, "the gateway has not answered yet")), { late }));
+    }, 1000);
     const [answer, failure] = await get(path, signal).then((a) => [a, null], (f) => [null, f]);
+    clearInterval(watch);
     if (signal.aborted) return;
-    take(answer, failure);
+    if (answer) answered = Date.now();
+    take(answer, failure && aged(failure));
     if (failure?.status === 401 || failure?.status === 403) return;
-    await pause(Math.max(every, 2 * (performance.now() - began)), signal).catch(() => {});
+    await pause(Math.max(every, Math.min(2 * took(), lateMs)), signal).catch(() => {});
   }
 }

@@ -7,17 +7,18 @@ import { partitions } from "./partitions.js";
 import { badge, card, table } from "./parts.js";
 import { url, whole } from "./route.js";
 import { Traffic } from "./traffic.js";
-import { onVerdict, verdict } from "./verdict.js";
+import { verdict } from "./verdict.js";
 
 /** @typedef {{name: string, address: string, release?: string, partitions: number, problem?: string, unable?: string, policy_broken?: boolean, leaving?: boolean, stopped?: boolean}} Server */
 /** @typedef {{name: string, address: string, group: string, state: string, replicas: number, problem?: string, policy_broken?: boolean, disk?: {size_bytes: number, free_bytes: number, reserve_bytes: number, low: boolean}}} Storage */
 /**
  * @typedef {object} Overview
- * @property {"cluster" | "embedded" | "postgres" | "marks"} sight
+ * @property {import("./verdict.js").Verdict} verdict
+ * @property {"cluster" | "embedded" | "postgres" | "marks" | ""} sight
  * @property {string} health
  * @property {Server[] | null} servers
  * @property {Storage[] | null} storages
- * @property {import("./partitions.js").Partition[]} partitions
+ * @property {import("./partitions.js").Partition[] | null} partitions null while the state of the log is not known
  * @property {import("./partitions.js").Replica[] | null} replicas
  */
 
@@ -33,14 +34,15 @@ export function openOverview(root, _about, signal) {
     update(charts, traffic.show(failure ? (failure.status === 403 ? "Needs the role admin" : "No answer") : undefined));
   });
 
-  /** @type {Overview | null} */ let state = null;
+  /** @type {Overview | null} */ let latest = null;
+  /** @type {Overview | null} the last answer that had the state of the log */ let state = null;
   /** @type {import("./net.js").Failure | null} */ let failure = null;
   let asking = new AbortController();
   const draw = () => {
-    update(top, verdict(state, failure));
-    update(rest, state && [processes(state), partitions(state.partitions, state.replicas, state.sight)]);
+    update(top, verdict(latest, failure));
+    update(rest, state?.partitions && [processes(state), partitions(state.partitions, state.replicas, state.sight)]);
+    rest.classList.toggle("stale", !!failure || state !== latest);
   };
-  onVerdict(draw, signal);
   return () => {
     asking.abort();
     asking = new AbortController();
@@ -48,7 +50,8 @@ export function openOverview(root, _about, signal) {
     draw();
     rest.querySelector(".replicas")?.scrollIntoView({ block: "nearest" });
     poll(url("console/overview", { partition: whole("partition") }), 2000, AbortSignal.any([signal, asking.signal]), (answer, f) => {
-      [state, failure] = [answer ?? state, f];
+      [latest, failure] = [answer ?? latest, f];
+      if (latest?.partitions) state = latest;
       draw();
     });
   };

@@ -1,12 +1,12 @@
 // Pieces that several pages use.
 
 import { h } from "./dom.js";
-import { sentence, visible } from "./format.js";
-import { here, param } from "./route.js";
+import { duration, sentence, visible } from "./format.js";
+import { here, param, transactionURL } from "./route.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 /** @typedef {"ok" | "warn" | "bad" | "note" | "plain" | "unknown" | "absent"} Level */
-/** @typedef {{level: Level, about?: string, text: string, command?: string, runbook?: string, runbook_url?: string, caused_by?: string}} Advice */
+/** @typedef {{level: Level, about?: string, text: string, command?: string, runbook?: string, runbook_url?: string, caused_by?: string, stands?: boolean, transaction?: string}} Advice */
 
 /** @param {Level} level @param {string} text */
 export const badge = (level, text) => h(`span.badge.${level}`, null, text);
@@ -40,7 +40,8 @@ export const loading = () => h("div.loading", { role: "status", "aria-label": "L
 /** @param {import("./net.js").Failure} failure @param {boolean} [stale] an older answer is still shown */
 export function failed(failure, stale = false) {
   const denied = failure.status === 401 || failure.status === 403;
-  const text = sentence(failure.message).replace(/[^.?]$/, "$&.") + (stale ? " What you see is the last answer." : "");
+  const age = failure.ageMs ? `, from ${duration(1000 * Math.round(failure.ageMs / 1000))} ago` : "";
+  const text = sentence(failure.message).replace(/[^.?]$/, "$&.") + (stale ? ` What you see is the last answer${age}.` : "");
   return h("div.failure", { role: "alert" }, advice({ level: denied ? "note" : "bad", about: denied ? "not allowed" : "", text }));
 }
 
@@ -53,11 +54,17 @@ export function explained(a, consequences) {
   const runbook = a.runbook_url && h("p.hint", null, h("a", { href: a.runbook_url, target: "_blank", rel: "noreferrer" }, `Runbook: ${page}`));
 
   // As in waltz status, the rest of a consequence is advice for other causes, unless it is the error of a job.
-  const brief = (/** @type {Advice} */ c) => (c.runbook === "retrying" ? c : { ...c, text: c.text.split(/(?<=\.) /)[0] });
+  const brief = (/** @type {Advice} */ c) => (c.stands || c.runbook === "retrying" ? c : { ...c, text: c.text.split(/(?<=\.) /)[0] });
   const beneath = consequences.length > 0 && h("div.consequences", null,
     h("p.hint", null, "As a result:"),
-    h("ul", null, consequences.map((c) => h("li", null, statement(brief(c))))));
-  return h(`div.advice.${a.level}`, null, h("p", null, statement(a)), a.command && command(a.command), runbook, beneath);
+    h("ul", null, consequences.map((c) => h("li", null, statement(brief(c)), c.stands && c.command && command(c.command)))));
+  return h(`div.advice.${a.level}`, null, h("p", null, statement(a)), a.command && command(a.command), a.transaction && linkTo(a.transaction), runbook, beneath);
+}
+
+/** @param {string} position PARTITION:ID */
+function linkTo(position) {
+  const [partition, id] = position.split(":").map(Number);
+  return h("p.hint", null, h("a", { href: transactionURL(partition, id) }, `Show transaction ${position} in the log`));
 }
 
 /** @param {Advice} a */
@@ -70,12 +77,15 @@ function statement(a) {
 /** Shows a command, with a button that copies it. @param {string} text */
 export function command(text) {
   const version = /"\$DB_V(\d+)"/.exec(text)?.[1];
+  const uses = (/** @type {string} */ name) => text.includes(`"$${name}"`) || text.includes(`"\${${name}:?}"`);
   return [
     h("div.command", null, h("code", null, visible(text).split(/( )/).map((word) => (word === " " ? word : h("span", null, word)))), copy(text)),
-    text.includes('"$DB"') && h("p.hint", null, "Set DB to the address of the service's or view's database, with its user and password."),
+    [...text.matchAll(/"\$\{((DB|SOURCE)_OF_\w+):\?\}"/g)].map(([, name, what]) =>
+      h("p.hint", null, `Set ${name} to the address of the database that this sink ${what === "DB" ? "writes" : "captures"}, with its user and password.`)),
+    uses("DB") && h("p.hint", null, "Set DB to the address of the service's or view's database, with its user and password."),
     version && h("p.hint", null, `Set DB_V${version} to the address of the database or schema that ends in _v${version}, with its user and password. On PostgreSQL, name the schema in the parameter search_path.`),
-    text.includes('"$FILE"') && h("p.hint", null, "Set FILE to the path of this sink's file."),
-    text.includes('"$LOG"') && h("p.hint", null, "Set LOG to the address of the log."),
+    uses("FILE") && h("p.hint", null, "Set FILE to the path of this sink's file."),
+    uses("LOG") && h("p.hint", null, "Set LOG to the address of the log."),
   ];
 }
 

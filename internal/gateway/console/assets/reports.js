@@ -37,6 +37,7 @@ export function openReports(root, source, title, signal) {
     const began = performance.now();
     let first = true;
     poll(url(`console/views/${source}/rows`, { table: name }), 5000, AbortSignal.any([signal, mine.signal]), (report, failure) => {
+      if (first && failure?.late) return;
       // Then the database is not asked again. A report that is empty or fails may only be waiting for its sink, unless it has timed out.
       const costly = first && performance.now() - began > (!failure && report.rows ? 1000 : 9000);
       first = false;

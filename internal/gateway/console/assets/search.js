@@ -1,5 +1,6 @@
 // Finds one page of transactions. The gateway looks at a bounded stretch in each call, so a search is many calls.
 
+import { voidedBy, voidKind } from "./data.js";
 import { get } from "./net.js";
 import { url } from "./route.js";
 
@@ -7,6 +8,7 @@ import { url } from "./route.js";
 /**
  * @typedef {object} Query
  * @property {number | "all"} partition
+ * @property {number[]} readable the partitions that "all" stands for
  * @property {{kind: string, key: string, lock: string}} filter
  * @property {boolean} own also Waltz's own kinds, such as the claims of reactions
  * @property {number | null} from with it, the search goes upwards from there
@@ -70,6 +72,7 @@ export class Search {
     /** @type {Transaction[]} */
     const fresh = [];
     let end = null;
+    /** @type {string | null} */
     let next = path(Number(this.query.partition), { ...this.#selection, order: "desc", from: this.end + 1, limit: pageSize });
     while (next && fresh.length < pageSize) {
       const page = await get(next, signal);
@@ -77,18 +80,32 @@ export class Search {
       fresh.push(...placed(page));
       next = nextOf(page);
     }
+    if (end > this.end && this.found.length > 0 && fresh.length < pageSize) await this.#markVoids(end, signal);
     this.end = this.high = Math.max(this.end, end);
     this.low = Math.min(this.low, this.end + 1);
     this.found = [...fresh, ...this.found].slice(0, pageSize);
     if (this.found.length === pageSize) this.low = this.found[pageSize - 1].transaction_id;
   }
 
+  /** Reads those of found again that have become void since the search. @param {number} end @param {AbortSignal} signal */
+  async #markVoids(end, signal) {
+    const partition = Number(this.query.partition);
+    for (let next = /** @type {string | null} */ (path(partition, { kind: voidKind, from: this.end + 1, to: end })); next; ) {
+      const page = await get(next, signal);
+      const ids = placed(page).map(voidedBy);
+      for (const t of this.found.filter((t) => ids.includes(t.transaction_id))) {
+        t.void = (await get(`v1/partitions/${partition}/transactions/${t.transaction_id}?data=none`, signal)).void;
+      }
+      next = nextOf(page);
+    }
+  }
+
   /** @param {AbortSignal} signal @returns {Promise<number[]>} */
   async #listPartitions(signal) {
     /** @type {(number | null)[]} */
     const marks = (await get("v1/partitions", signal)).high_water_marks;
-    this.total = marks.reduce((/** @type {number} */ sum, mark) => sum + (mark ?? -1) + 1, 0);
-    return marks.map((_, p) => p);
+    this.total = this.query.readable.reduce((sum, p) => sum + (marks[p] ?? -1) + 1, 0);
+    return [...this.query.readable];
   }
 
   /** @param {any} page */

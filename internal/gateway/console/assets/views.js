@@ -61,6 +61,7 @@ function openSource(root, source, index, signal) {
       h("header", null, h("span.sort", null, source.kind), h("h2", null, visible(source.title)), source.kind === "sink" && state && h("span.count", null, visible(state.database))),
       failure && failed(failure, !!state),
       state ? content(state, index) : !failure && h("div.card", null, loading()));
+    main.classList.toggle("stale", !!failure);
     showReports(state?.reports ?? []);
   };
   draw();

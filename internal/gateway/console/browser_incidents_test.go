@@ -171,18 +171,16 @@ func TestBrowserReaderOfOnePartition(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	policy, token := filepath.Join(dir, "policy.yaml"), filepath.Join(dir, "token")
-	sh(t, fmt.Sprintf("waltz certs --dir %s && waltz token --name clerk --read 2 --add-to %s --file %s", dir, policy, token))
+	sh(t, fmt.Sprintf("waltz certs --gateway --dir %s && waltz token --name clerk --read 2 --add-to %s --file %s", dir, policy, token))
 	secret, err := os.ReadFile(token)
 	require.NoError(t, err)
 	dev := startDev(t, 3)
 	fillLog(t, dial(t, dev.Address), 2, 5)
-	gateway := startGateway(t, dev.Address, "--policy", policy)
-	b := webdriver.Start(t, strings.Replace(gateway.URL, "://", "://clerk:"+strings.TrimSpace(string(secret))+"@", 1))
-	b.Expect = []string{"/console/verdict"}
+	gateway := startGateway(t, dev.Address, "--policy", policy, "--http-tls-cert", filepath.Join(dir, "gateway.pem"), "--http-tls-key", filepath.Join(dir, "gateway.key"))
+	b := webdriver.Start(t, strings.Replace(gateway.URL, "://", "://clerk:"+strings.TrimSpace(string(secret))+"@", 1), "--ignore-certificate-errors")
+	b.Expect = []string{"/console/verdict", "favicon.ico"}
 	b.Open("/v1/log") // the browser keeps the credentials
 	b.Base = gateway.URL
-	b.Expect = append(b.Expect, "favicon.ico")
-
 	b.Open("/log")
 
 	b.See(".transactions h2", "Partition 2")

@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/statustest"
-	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 // sinkFile adds amounts, so an event that is applied twice shows.
@@ -72,8 +71,7 @@ func (d *drill) stopSink() {
 }
 
 // replaceSink waits until the status is bad for a reason, and runs the command that it prints for new tables.
-func (d *drill) replaceSink(page runbook.Page, cause string) {
-	f := d.sink.status.Turns(page, cause)
+func (d *drill) replaceSink(f health.Finding) {
 	require.Equal(d.t, health.Bad, f.Level)
 
 	d.mustRun(nil, "sh", "-uc", f.Command)

@@ -52,7 +52,7 @@ func (d *drill) repairVoids() {
 	}
 	d.callers.voiding.Store(false)
 	if slices.ContainsFunc(voids, d.sink.model.has) {
-		d.replaceSink(runbook.DeadLetters, appliedVoid)
+		d.replaceSink(d.sink.status.Turns(runbook.DeadLetters, appliedVoid))
 	}
 }
 
@@ -188,8 +188,8 @@ func (d *drill) loseTail(own, other *site) {
 	delete(d.voids, at)
 
 	d.start(other)
-	own.status.Turns(runbook.ViewMisfit, "this log lacks")
+	own.status.TurnsAfterRestore()
 	d.rebuild(own, own.release)
-	d.replaceSink(runbook.ViewMisfit, "this log lacks")
+	d.replaceSink(d.sink.status.TurnsAfterRestore())
 	d.startSink()
 }

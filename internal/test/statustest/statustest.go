@@ -90,6 +90,15 @@ func (s *Status) Turns(page runbook.Page, cause string) health.Finding {
 	}).Findings()[0]
 }
 
+// TurnsAfterRestore waits until the first problem is a restore that has left a view ahead. It returns the view's problem.
+func (s *Status) TurnsAfterRestore() health.Finding {
+	s.t.Helper()
+	return s.await("a restore first, and a view beneath it", func(v health.Verdict) bool {
+		all := v.Findings()
+		return len(all) > 1 && strings.HasPrefix(all[0].String(), "log: It was restored") && all[1].Stands
+	}).Findings()[1]
+}
+
 // Repairs runs the command of a problem in a shell, and waits until all is well. variables are such as "DB=...".
 func (s *Status) Repairs(f health.Finding, variables ...string) {
 	s.t.Helper()

@@ -51,7 +51,7 @@ function body(t) {
       ["Key", t.key ? filter("key", t.key, t.key) : h("span.faint", null, "none")],
       ...(t.lock_hashes ? [/** @type {[string, HTMLElement]} */ (["Locks", h("span.locks", null, t.lock_hashes.slice(0, locksMax).map(lock))])] : []),
     ]),
-    t.lock_hashes && h("p.hint", null, "The log keeps only the hashes of locks.", t.lock_hashes.length > locksMax && ` These are the first ${locksMax}.`),
+    t.lock_hashes && h("p.hint", null, "The log keeps only the hashes of locks. Waltz adds some, such as one for the key.", t.lock_hashes.length > locksMax && ` These are the first ${locksMax}.`),
     voided != null && h("p.hint", null, h("a", { href: transactionURL(t.partition, voided) }, `Show transaction ${voided}, which it declares void`)),
     h("div.caption", null, h("h3", null, "Data"), h("span.count", null, bytes(t.data_bytes)), t.data_bytes > 0 && copy(t.data_text ?? t.data_base64 ?? "")),
     data(t));

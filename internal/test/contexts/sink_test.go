@@ -70,7 +70,7 @@ func (d *drill) stopSink() {
 	require.NoError(d.t, d.sink.Stop(d.patient(), syscall.SIGTERM))
 }
 
-// replaceSink waits until the status is bad for a reason, and runs the command that it prints for new tables.
+// replaceSink runs the command that the status has printed for new tables.
 func (d *drill) replaceSink(f health.Finding) {
 	require.Equal(d.t, health.Bad, f.Level)
 

@@ -186,6 +186,8 @@ func (c *compiler) comparable(x ast.Expr, a, b *node) (_, _ *node, ok bool) {
 
 func equal(a, b ref.Val) bool { return types.Equal(a, b) == types.True }
 
+const neverEqual = "a value of type %s is never equal to the element of type %s: give both one type"
+
 // in compiles value in list, and key in map. Like ==, it is never null.
 func (c *compiler) in(x ast.Expr, value, of *node) *node {
 	if of.items != nil && of.element().kind() != types.DynKind || len(of.items) > 0 && value.is(DecimalType) {
@@ -193,6 +195,11 @@ func (c *compiler) in(x ast.Expr, value, of *node) *node {
 	}
 	if of.kind() == types.MapKind {
 		return c.standard(x, operators.In, false, []*node{value, of})
+	}
+	for _, item := range of.items { // numbers of different types can be equal
+		if _, ok := joinAll([]*node{value, item}); !ok && (value.is(types.StringType) || item.is(types.StringType)) {
+			c.warn(x, NeverEqual, neverEqual, value.static, item.static)
+		}
 	}
 	elem := &node{static: of.element(), eval: func(v *Values) ref.Val { return v.locals[len(v.locals)-1] }}
 	value, converted, ok := c.comparable(x, value, elem)
@@ -229,7 +236,7 @@ func (c *compiler) inItems(x ast.Expr, value *node, items []*node) *node {
 		case test != nil:
 			tests = append(tests, test)
 		case slices.ContainsFunc(items, func(other *node) bool { return !other.is(item.cel) }): // CEL allows that
-			c.warn(x, TypeWarning, "a value of type %s is never equal to the element of type %s", value.static, item.static)
+			c.warn(x, NeverEqual, neverEqual, value.static, item.static)
 		default:
 			return nil
 		}

@@ -77,6 +77,7 @@ const (
 	NullWarning // null does not behave as in SQL here
 	TypeWarning // types are mixed
 	TextWarning // a decimal is used as a text
+	NeverEqual  // a value is looked for among elements of another type
 )
 
 var mismatched = regexp.MustCompile(`(?:mismatched|extraneous|no viable alternative at) input ('.*?')(?: expecting|$)`)

@@ -84,7 +84,7 @@ func TestWhatCompilesRuns(t *testing.T) {
 	for range testrun.Size(3000, 10_000, 1_000_000) {
 		text := anyExpression(random, record, 1+random.IntN(2))
 		p, warnings := env.Scope("").Compile(text)
-		if p == nil || slices.ContainsFunc(warnings, func(w Problem) bool { return w.Class == TypeWarning }) {
+		if p == nil || slices.ContainsFunc(warnings, func(w Problem) bool { return w.Class == TypeWarning || w.Class == NeverEqual }) {
 			continue
 		}
 		for _, data := range data {
@@ -130,7 +130,7 @@ func TestJoinWarnsOnlyOfAListThatCanFail(t *testing.T) {
 		p, warnings := env.Scope("").Compile(text)
 
 		require.NotNil(t, p, "%s: %v", text, warnings)
-		warned := slices.ContainsFunc(warnings, func(w Problem) bool { return w.Class == TypeWarning })
+		warned := slices.ContainsFunc(warnings, func(w Problem) bool { return w.Class == TypeWarning || w.Class == NeverEqual })
 		assert.Equal(t, want, warned, text)
 	}
 }

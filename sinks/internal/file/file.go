@@ -45,6 +45,7 @@ type Source struct {
 	Record     Record                 `key:"record" doc:"schema of the data, if it is JSON: its fields, or a file with them"`
 	Kinds      yamlfile.Pairs[Record] `key:"kinds" doc:"instead of record: the name or the header of each kind of event, with its own fields"`
 	Ignore     []text                 `key:"ignore" doc:"kinds without a rule whose locks protect none of the rows, or prefixes of their declared names, such as support.*; any other such kind with locks makes a gateway refuse reads for a decision"`
+	Rare       []text                 `key:"rare" doc:"kinds and optional fields that no event may have had yet; any other name that the log contradicts is refused as misspelled"`
 	Protobuf   *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
 	Changes    *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy, and in which format"`
 	Partitions []text                 `key:"partitions" default:"all" doc:"the set of partitions that this database has, such as 0-3,8; another set needs a new version; --partition-set overrides it"`
@@ -94,6 +95,7 @@ type View struct {
 	Key        Key                    `key:"key" need:"yes" doc:"primary key: a list of columns, or columns with their expressions"`
 	Columns    yamlfile.Pairs[Column] `key:"columns" default:"from the rules" doc:"types of columns, where they can't be found out or must be others"`
 	Indexes    []Index                `key:"indexes" doc:"further indexes"`
+	Accept     []text                 `key:"accept" doc:"codes of lint, such as SINK025, whose results are meant in this table"`
 	Rules      []Rule                 `key:"rules" doc:"how events change the rows; the first one that matches applies"`
 	Rule
 }
@@ -152,10 +154,13 @@ type Rule struct {
 
 // Derived is an SQL view.
 type Derived struct {
+	At mistake.Place
+
 	View         text    `key:"view" need:"yes" doc:"name of the SQL view"`
 	SQL          text    `key:"sql" need:"yes" doc:"its SELECT"`
 	Materialized flag    `key:"materialized" doc:"its rows are stored, and change together with the tables"`
 	Indexes      []Index `key:"indexes" doc:"indexes for the readers of a materialized view"`
+	Accept       []text  `key:"accept" doc:"codes of lint, such as SINK090, whose results are meant in this SELECT"`
 }
 
 // Verify is something that must always be true.

@@ -78,7 +78,7 @@ func (b *builder) infer(column int, p *expr.Program, at mistake.Place) {
 		existed = false
 	}
 	if p.IsUUID() && value.Kind == schema.Text && c.Role == RoleKey {
-		b.list.Warn(at, codeType, "column %s is a text, so a UUID in capitals is another key: give it the type uuid under columns", c.Name)
+		b.list.WarnOfResult(at, codeType, "column %s is a text, so a UUID in capitals is another key: give it the type uuid under columns", c.Name)
 	}
 	if !existed {
 		stated = value
@@ -147,7 +147,7 @@ func (b *builder) checkRole(c *Column, p *expr.Program, at mistake.Place) {
 	case c.Role == RoleAdd && !c.Type.Number():
 		b.list.Add(at, codeType, "add needs a number, but the value is %s", p.Describe())
 	case c.Role == RoleAdd && c.Type.Kind == schema.Float64:
-		b.list.Warn(at, codeFloat, "the sum of floating-point numbers depends on their order: use an integer or a decimal")
+		b.list.WarnOfResult(at, codeFloat, "the sum of floating-point numbers depends on their order: use an integer or a decimal")
 	}
 }
 
@@ -172,7 +172,7 @@ func (b *builder) warnOfLoss(c *Column, value schema.Type, declared bool, at mis
 		b.list.Warn(at, codeDecimal, "the value has up to %d digits after the point, and column %s takes %d: more are an error, so use round(…, %[3]d)", value.Scale, c.Name, c.Type.Scale)
 	}
 	if value.Kind == schema.Decimal && c.Type.Kind == schema.Text && (c.Role == RoleMin || c.Role == RoleMax) {
-		b.list.Warn(at, codeDecimal, "column %s is a text, so 9 is more than 10 there: give it a decimal type", c.Name)
+		b.list.WarnOfResult(at, codeDecimal, "column %s is a text, so 9 is more than 10 there: give it a decimal type", c.Name)
 	}
 	switch {
 	case !value.Null:

@@ -188,8 +188,10 @@ func (c *compiler) compile(r *Rule, s *expr.Scope, e yamlfile.Expr) *expr.Progra
 			c.list.Warn(at, codeNull, "%s", p.Text)
 		case p.Class == expr.TypeWarning:
 			c.list.Warn(at, codeType, "%s", p.Text)
+		case p.Class == expr.NeverEqual:
+			c.list.WarnOfResult(at, codeType, "%s", p.Text)
 		case p.Class == expr.TextWarning:
-			c.list.Warn(at, codeDecimal, "%s", p.Text)
+			c.list.WarnOfResult(at, codeDecimal, "%s", p.Text)
 		case p.Class == expr.Syntax:
 			c.list.Add(at, codeSyntax, "%s", p.Text)
 		case p.Field != "":

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -37,4 +38,25 @@ func (in *input) reads(t schema.Type, prefix string) (all []contract.SinkField) 
 		}
 	}
 	return all
+}
+
+// HasField reports whether the file declares a field for the data of some kinds. nil stands for all kinds.
+func (s *Sink) HasField(headers []int32, path string) bool {
+	in := s.inputs[0]
+	if len(headers) > 0 {
+		in = s.inputOf(headers[0])
+	}
+
+	t := in.record
+	for name := range strings.SplitSeq(path, ".") {
+		for t.Kind == schema.List {
+			t = *t.Elem
+		}
+		i := slices.IndexFunc(t.Fields, func(f schema.Field) bool { return f.Name == name })
+		if i < 0 {
+			return false
+		}
+		t = t.Fields[i].Type
+	}
+	return true
 }

@@ -199,15 +199,6 @@ func (v *View) Names() []string {
 	return xslices.Map(v.Columns, func(c Column) string { return c.Name })
 }
 
-// HasOneCase reports whether a rule fills a column with lower or upper.
-func (v *View) HasOneCase(column int) bool {
-	folds := func(c cell) bool {
-		written := c.value.String()
-		return c.column == column && (strings.HasPrefix(written, "lower(") || strings.HasPrefix(written, "upper("))
-	}
-	return slices.ContainsFunc(v.Rules, func(r *Rule) bool { return slices.ContainsFunc(r.cells, folds) })
-}
-
 // KeyNames returns the names of the columns in the key.
 func (v *View) KeyNames() []string { return v.Names()[:v.Keys] }
 

@@ -103,7 +103,7 @@ func (l Layout) Catalog() *ivm.Catalog {
 	for _, v := range l.Sink.Views {
 		t := ivm.Table{Name: l.Table(v), Label: v.Table, Key: l.primaryKey(v), Named: v.Keys, Indexes: v.Indexes}
 		for i := range v.Columns {
-			column := ivm.Column{Name: v.Columns[i].Name, Type: l.described(v).Limited(i), Total: v.Columns[i].Role == rules.RoleAdd, OneCase: v.HasOneCase(i)}
+			column := ivm.Column{Name: v.Columns[i].Name, Type: l.described(v).Limited(i), Total: v.Columns[i].Role == rules.RoleAdd}
 			t.Columns = append(t.Columns, column)
 		}
 		if l.Spread(v) == rules.Split {

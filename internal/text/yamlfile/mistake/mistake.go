@@ -18,6 +18,11 @@ type Place struct {
 	Width        int // number of characters to underline; at least one is underlined
 }
 
+// Before reports whether a place begins before another one.
+func (p Place) Before(other Place) bool {
+	return p.Line < other.Line || p.Line == other.Line && p.Column < other.Column
+}
+
 // Mistake is one thing that is wrong in a file.
 type Mistake struct {
 	Code    string `json:"code"` // such as SINK002; docs/sinks/reference.md lists them. Configuration files have none
@@ -26,6 +31,8 @@ type Mistake struct {
 	Column  int    `json:"column"`
 	Text    string `json:"text"`
 	Warning bool   `json:"warning,omitempty"` // the file can be used all the same
+
+	WrongResult bool `json:"-"` // the file can give a wrong result here, without an error
 
 	width  int
 	source string // the line of the file
@@ -107,6 +114,11 @@ func (l *List) Add(at Place, code, format string, args ...any) {
 // Warn adds a warning.
 func (l *List) Warn(at Place, code, format string, args ...any) {
 	l.add(at, Mistake{Code: code, Text: fmt.Sprintf(format, args...), Warning: true})
+}
+
+// WarnOfResult adds a warning that a result can be wrong. The caller decides whether that refuses the file.
+func (l *List) WarnOfResult(at Place, code, format string, args ...any) {
+	l.add(at, Mistake{Code: code, Text: fmt.Sprintf(format, args...), Warning: true, WrongResult: true})
 }
 
 func (l *List) add(at Place, m Mistake) {

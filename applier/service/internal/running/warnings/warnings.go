@@ -19,6 +19,8 @@ type Log struct {
 
 	mu    sync.Mutex
 	risks []string
+
+	wrongResult atomic.Pointer[string]
 }
 
 // Topic identifies a warning.
@@ -80,6 +82,17 @@ func (l *Log) Risk(text string) {
 	if len(l.risks) < risksMax && !slices.Contains(l.risks, text) {
 		l.risks = append(l.risks, text)
 	}
+}
+
+// NoteWrongResult remembers the first place whose result can be wrong, for waltz status. It logs nothing.
+func (l *Log) NoteWrongResult(text string) { l.wrongResult.CompareAndSwap(nil, &text) }
+
+// WrongResult returns that place, or "".
+func (l *Log) WrongResult() string {
+	if text := l.wrongResult.Load(); text != nil {
+		return *text
+	}
+	return ""
 }
 
 // Risks returns the first risks.

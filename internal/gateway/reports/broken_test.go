@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/gateway/reports"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -33,4 +34,26 @@ errors: { views: mark_broken }`
 		a.refused(reports.Path+"/sales/"+path, "409 broken", "its SELECT fails")
 	}
 	a.refused(reports.Path+"/sales/kept?for=decision", "409 not-for-decisions", "broken")
+}
+
+func TestRowsThatAreKnownToBeWrongServeNoDecision(t *testing.T) {
+	t.Parallel()
+	client := waltztest.New(t, 1).Client()
+	s := newShop(t, client, sqliteFile(t))
+	stop := s.run()
+	a := s.serve(reports.Options{})
+	a.get(totals + "?after=" + s.sell("tea", 1))
+	stop()
+	verify := func(change string) {
+		require.NoError(t, sqldb.Exec(t.Context(), s.sink.DB(), "UPDATE totals__v1 SET pieces = pieces "+change))
+		_, err := s.sink.Verify(t.Context(), client, 0)
+		require.NoError(t, err)
+	}
+
+	verify("+ 1")
+	a.refused(totals+"?for=decision", "503 unavailable", "a verification has found wrong rows")
+	a.get(totals)
+
+	verify("- 1")
+	a.get(totals + "?for=decision")
 }

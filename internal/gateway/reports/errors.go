@@ -52,6 +52,8 @@ func (s *source) explain(err error, view string) *problem.Problem {
 		return problem.New(http.StatusConflict, "broken", "%v", err)
 	case errors.Is(err, viewread.ErrUnfit):
 		return notForDecisions(err)
+	case errors.Is(err, viewread.ErrWrongRows):
+		return problem.Unavailable("%v", err)
 	case errors.Is(err, viewread.ErrOtherLog):
 		return problem.New(http.StatusConflict, "diverged", "%v", err)
 	case errors.Is(err, viewread.ErrStopped):

@@ -27,6 +27,8 @@ var (
 	ErrBroken = errors.New("the view is broken")
 	// ErrUnfit means that a decision can't depend on the read.
 	ErrUnfit = errors.New("not fit for a decision")
+	// ErrWrongRows means that no decision can depend on the read until rows that differ from the log are repaired.
+	ErrWrongRows = errors.New("the rows are wrong")
 	// ErrOtherLog means that a position can't be compared with the marks, which belong to another log.
 	ErrOtherLog = errors.New("the view follows another log")
 	// ErrStopped means that an error has stopped the view before a position.

@@ -104,6 +104,9 @@ func (r *Reader) forDecision(ctx context.Context, res *result) (*Page, error) {
 	if err := r.voids.check(ctx, res.head); err != nil {
 		return nil, err
 	}
+	if err := r.verified.check(ctx, res.head, res.entry); err != nil {
+		return nil, err
+	}
 	if err := r.skips.check(ctx, res.head); err != nil {
 		return nil, err
 	}

@@ -26,6 +26,8 @@ type Reader struct {
 	skips   *skips
 	voids   *voids
 
+	verified *verified
+
 	ctx      context.Context // ends with Close
 	stop     context.CancelCauseFunc
 	watching sync.WaitGroup
@@ -57,6 +59,7 @@ func Open(s Source, o Options) (*Reader, error) {
 	r.fit = &fit{log: o.Log, verified: map[txn.Partition]verdict{}}
 	r.skips = &skips{source: s, log: o.Log, db: r.db, life: r.ctx, turn: make(chan struct{}, 1)}
 	r.voids = &voids{db: r.db}
+	r.verified = &verified{db: r.db}
 	r.watching.Go(func() { r.watcher.run(r.ctx) })
 	return r, nil
 }

@@ -80,7 +80,7 @@ views:
   - { table: hold, key: { seat: d.seat }, max: { until: d.until } }
 derived:
   - { view: pure, sql: "WITH h AS (SELECT * FROM hold) SELECT upper(seat) AS seat, count(*) AS n FROM h GROUP BY seat" }
-  - { view: ticking, materialized: true, sql: "SELECT seat FROM hold WHERE until > ` + now + `" }
+  - { view: ticking, materialized: true, sql: "SELECT seat FROM hold WHERE until > ` + now + `", accept: [SINK063] }
   - { view: over_ticking, sql: SELECT * FROM ticking }
   - { view: timed, sql: SELECT seat FROM hold WHERE until > current_timestamp }
   - { view: joined, sql: "SELECT seat FROM hold WHERE EXISTS (SELECT 1 FROM outside)" }

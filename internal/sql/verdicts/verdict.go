@@ -1,5 +1,5 @@
 // Package verdicts stores what verifications have found in a view, a service or a sink, for the status. It stores
-// the names of checks, tables and columns, and no values of rows. No decision depends on a verdict.
+// the names of checks, tables and columns, and no values of rows.
 //
 // # Format
 //
@@ -43,8 +43,11 @@ const (
 	ofView = " FROM " + heartbeat.Table + " WHERE kind = '" + kind + "' AND name = ? AND version = ?"
 )
 
-// TablePrefix begins the name of the check that compares a table.
-const TablePrefix = "table "
+// The names of the checks that compare a table, and a sink's materialized view, begin with these.
+const (
+	TablePrefix = "table "
+	ViewPrefix  = "view "
+)
 
 // Entry is either a check that has found a difference, or the migrations that a verification has seen. Fields may
 // be added, but not changed.
@@ -108,6 +111,19 @@ func Read(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, v viewstat
 
 	mark, err := firstMark(ctx, c, d, v)
 	return slices.DeleteFunc(all, func(e Entry) bool { return e.Mark != mark }), err
+}
+
+// Hidden reports whether there may be verdicts that the user can't read. MySQL does not show such a table at all.
+func Hidden(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect) (bool, error) {
+	catalog := sqlcatalog.On(c, d)
+	readable, err := catalog.Readable(ctx, heartbeat.Table)
+	if err != nil || readable {
+		return false, err
+	}
+	if d == sqldialect.MySQL {
+		return true, nil
+	}
+	return catalog.Exists(ctx, heartbeat.Table)
 }
 
 // firstMark returns 0 if the view has no marks.

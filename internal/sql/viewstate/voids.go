@@ -90,13 +90,9 @@ func (s Store) EndAppliedVoids(ctx context.Context, v View, all []UnsettledVoid)
 	return nil
 }
 
-// FirstAppliedVoid returns the first transaction with [CodeVoidApplied], or nil. It also returns nil if the user may
-// not read the letters, because readers of reports have never needed that privilege.
+// FirstAppliedVoid returns the first transaction with [CodeVoidApplied], or nil.
 func (s Store) FirstAppliedVoid(ctx context.Context, v View) (*UnsettledVoid, error) {
-	all, err := ifReadable(ctx, sqlcatalog.On(s.conn, s.dialect), LettersTable, func(ctx context.Context) ([]UnsettledVoid, error) {
-		return s.UnsettledVoids(ctx, v)
-	})
-
+	all, err := s.UnsettledVoids(ctx, v)
 	i := slices.IndexFunc(all, func(u UnsettledVoid) bool { return u.Applied })
 	if i < 0 {
 		return nil, err

@@ -69,7 +69,6 @@ func (s *Sink) Build(ctx context.Context, client *waltz.Client, o BuildOptions) 
 	if err != nil {
 		return Built{}, err
 	}
-	plan.next.warnOfUnknownKinds(ctx, client, o.Applier.Logger)
 
 	v, err := opener{plan.next, applier.FromClient(client), o.Applier}.openPublished(ctx, true)
 	if err != nil {

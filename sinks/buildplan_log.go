@@ -75,6 +75,9 @@ func (p *buildPlanner) run(ctx context.Context) (err error) {
 		return err
 	}
 	p.plan.Version = p.next.rules.Version
+	if _, err := p.next.checkResults(ctx, p.stored, p.log.Partitions()); err != nil {
+		return err
+	}
 	l := p.next.layout(p.registry.Dialect, p.log.Partitions())
 	if err := viewhost.New(p.registry, l).Installer().Check(ctx); err != nil {
 		return err
@@ -146,6 +149,9 @@ func (p *buildPlanner) nextRange(ctx context.Context) (logRange, error) {
 	if state == nil {
 		next.start, err = p.next.start.marks(ctx, applier.FromClient(p.log), set)
 		if err != nil {
+			return next, err
+		}
+		if err := p.next.checkSpelling(ctx, applier.FromClient(p.log), set); err != nil {
 			return next, err
 		}
 		return next, p.countEvents(ctx, next, new(Version))

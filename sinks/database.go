@@ -167,3 +167,12 @@ func withRemedy(err error) error {
 	}
 	return fmt.Errorf("%w\nTo build the sink's tables again from what the log has, and drop the old ones: waltz sink rebuild --replace --allow-incomplete", err)
 }
+
+// versions returns all versions of all sinks.
+func (db database) versions(ctx context.Context) (all []registry.Version, err error) {
+	err = db.withRegistry(func(r *registry.Registry) error {
+		all, err = r.Versions(ctx)
+		return err
+	})
+	return all, err
+}

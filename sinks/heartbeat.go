@@ -53,6 +53,7 @@ func (s *spec) withHeartbeat(ctx context.Context, o applier.Options, describe fu
 		Subject: subject, Instance: o.Instance, DB: pool, OwnsDB: true, Dialect: d, Board: board, Logger: s.db.waiter(o.Logger).log,
 		State: func(ctx context.Context) heartbeat.State {
 			state := heartbeat.State{Release: version.Own().Release, Filling: s.live.filling.Load()}
+			state.WrongResult, _ = s.live.wrongResult.Load().(string)
 			describe(ctx, &state)
 			return state
 		},

@@ -35,7 +35,7 @@ func TestTablesAreWhatPostgreSQLComputes(t *testing.T) {
 				file += views[i].yaml
 			}
 			onDatabases(t, func(t *testing.T, db string) {
-				sink, err := Parse("drawn.yaml", []byte(file), Options{DB: db})
+				sink, err := parseUnjudged("drawn.yaml", file, db)
 				require.NoError(t, err)
 				applyAll(t, sink, log, rand.New(rand.NewPCG(seed, 1)))
 				compared := 0

@@ -105,6 +105,9 @@ func (l linter) checkLimits(d sqldialect.Dialect) {
 	}
 }
 
+// codeSharedID is the code of a key that is wrong only if the sink has several partitions.
+const codeSharedID = "SINK024"
+
 // checkKeys warns about rows that two partitions would both make.
 func (l linter) checkKeys() {
 	check := func(key yamlfile.Pairs[yamlfile.Expr]) {
@@ -118,7 +121,7 @@ func (l linter) checkKeys() {
 			}
 		}
 		if id != nil {
-			l.list.Warn(id.At, "SINK024", "transactions of different partitions can have the same ID: add a column with tx.partition to the key")
+			l.list.WarnOfResult(id.At, codeSharedID, "transactions of different partitions can have the same ID: add a column with tx.partition to the key")
 		}
 	}
 	for _, v := range l.file.Views {
@@ -190,6 +193,8 @@ func (l linter) checkMaterialized() {
 	}
 	for _, p := range problems {
 		switch at := l.placeInView(p.View, p.At); {
+		case p.Differs && len(dialects) == 1 && l.compiled == nil:
+			l.list.WarnOfResult(at, "SINK063", "%s", p.Text)
 		case p.Differs:
 			l.list.Warn(at, "SINK063", "%s", p.Text)
 		case p.Warning:

@@ -128,7 +128,7 @@ func TestMaterializedViewsReadFewRows(t *testing.T) {
 			if p.only != "" && p.only != system {
 				continue
 			}
-			sink, err := Parse("stock.yaml", []byte(stockWith(p.view)), Options{DB: r.db})
+			sink, err := parseUnjudged("stock.yaml", stockWith(p.view), r.db)
 			if !assert.NoError(r, err, p.view) {
 				continue
 			}
@@ -170,7 +170,7 @@ func requireFlat(r report, views ...string) {
 	if strings.HasPrefix(views[len(views)-1], "indexed:") {
 		file += "    indexes: [g]\n"
 	}
-	sink, err := Parse("stock.yaml", []byte(file), Options{DB: r.db})
+	sink, err := parseUnjudged("stock.yaml", file, r.db)
 	require.NoError(r, err)
 	r.Cleanup(func() { require.NoError(r, sink.DropAll(context.WithoutCancel(r.Context()))) })
 	s := startJudged(r.T, r.db, file, 1)

@@ -33,7 +33,7 @@ derived: [{ view: counts, materialized: true, sql: "SELECT ` + c.value + ` AS v,
 		var s *Sink
 		firstPoll := func() string {
 			var err error
-			s, err = Parse("sales.yaml", []byte(text), Options{DB: c.db})
+			s, err = parseUnjudged("sales.yaml", text, c.db)
 			require.NoError(t, err)
 			var output strings.Builder
 			v, err := s.Open(t.Context(), client, applier.Options{Logger: slog.New(slog.NewTextHandler(&output, nil))})

@@ -314,7 +314,7 @@ var judgedStart = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 func startJudged(t *testing.T, db, file string, partitions int) *judgedSink {
 	t.Helper()
 	s := &judgedSink{viewJudge: newViewJudge(t, db, file), log: memlog.New("judged", partitions)}
-	sink, err := Parse("judged.yaml", []byte(file), Options{DB: db})
+	sink, err := parseUnjudged("judged.yaml", file, db)
 	s.must(err)
 	sink.spec.frozen = judgedStart
 	s.follow(sink)
@@ -354,7 +354,7 @@ func (s *judgedSink) edit(file string, meanwhile func()) {
 	s.Helper()
 	judge := newViewJudge(s.T, s.db, file)
 	judge.about = "at the fill"
-	sink, err := Parse("judged.yaml", []byte(file), Options{DB: s.db})
+	sink, err := parseUnjudged("judged.yaml", file, s.db)
 	judge.must(err)
 	sink.spec.frozen = judgedStart
 	sink.spec.reached = func(string) { meanwhile() }
@@ -431,3 +431,10 @@ func (s *judgedSink) allVerified() {
 }
 
 var emptyList = regexp.MustCompile(`"\w+":\[\],?`)
+
+// parseUnjudged loads a file whose SELECTs need not be exact, because the test judges their results itself.
+func parseUnjudged(path, text, db string) (*Sink, error) {
+	s, err := Parse(path, []byte(text), Options{DB: db})
+	s.spec.unjudged = true
+	return s, err
+}

@@ -55,7 +55,7 @@ func (s stockLog) file(head string, views ...string) *Sink {
 	if head != "" {
 		text = strings.Replace(text, "target: sqlite:///nowhere.db", head, 1)
 	}
-	sink, err := Parse("stock.yaml", []byte(text), Options{DB: s.db})
+	sink, err := parseUnjudged("stock.yaml", text, s.db)
 	require.NoError(s, err)
 	return sink
 }

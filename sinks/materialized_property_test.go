@@ -58,7 +58,7 @@ var drawnTimes = []time.Time{
 // tried on a sample first. The database is empty again afterwards.
 func drawnViewsFile(t *testing.T, db string, seed uint64, n int) string {
 	trial := &viewJudge{report: newReport(t, db), about: "while the queries are drawn"}
-	sink, err := Parse("trial.yaml", []byte(strings.TrimSuffix(stockFile, "derived:\n")), Options{DB: db})
+	sink, err := parseUnjudged("trial.yaml", strings.TrimSuffix(stockFile, "derived:\n"), db)
 	require.NoError(t, err)
 	var sample []string
 	for _, tx := range newStockDrawer(seeded(seed, 2), 1).batch(60)[0] {

@@ -109,7 +109,7 @@ func (t *tpch) open(b *testing.B, query string, hooks applier.Hooks) (*Sink, Vie
 	if query != "" {
 		file += fmt.Sprintf("derived: [{ view: answer, materialized: true, sql: %q }]\n", query)
 	}
-	sink, err := Parse("tpch.yaml", []byte(file), Options{DB: t.address})
+	sink, err := parseUnjudged("tpch.yaml", file, t.address)
 	require.NoError(b, err)
 	view, err := sink.OpenLog(b.Context(), t.log, applier.Options{Hooks: hooks})
 	require.NoError(b, err)

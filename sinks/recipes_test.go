@@ -33,7 +33,7 @@ func (r report) passes(text string) {
 	s, err := Parse("recipe.yaml", []byte("sink: recipe\n"+text), Options{DB: r.db})
 	require.NoError(r, err)
 	for _, m := range s.Warnings() {
-		require.NotContains(r, wrongResults, m.Code, m.Text)
+		require.False(r, m.WrongResult, m.Text)
 	}
 
 	results, err := s.Test(r.Context(), TestOptions{DB: r.db, Seed: 1})

@@ -114,7 +114,7 @@ func Parse(path string, text []byte, o Options) (*Sink, error) {
 			list.Warn(s.file.At, "SINK051", "the file has no tests: waltz sink test shows that the tables are right")
 		}
 	}
-	s.warnings = list.All()
+	s.warnings = s.unaccepted(slices.Clone(list.All()))
 	return sink, list.Err()
 }
 
@@ -158,7 +158,7 @@ func (s *Sink) Includes() (paths []string) {
 	return paths
 }
 
-// Warnings returns what is not wrong but should be looked at.
+// Warnings returns what should be looked at, although the file can be loaded. See also [Sink.Lint].
 func (s *Sink) Warnings() []Mistake { return s.spec.warnings }
 
 // Folds returns how many changes the rules have made in this process, and how many rows were written for
@@ -186,8 +186,8 @@ func (s *Sink) ColumnTypes() map[string]map[string]string {
 func (s *Sink) Derived() (names []string) { return s.spec.rules.DerivedNames() }
 
 // Check returns an error if Run would refuse the database: a name that somebody else uses, changed
-// rules without a new version, or tables of your own that are not as the sink needs them. partitions
-// is the number of partitions of the log. Nothing is changed.
+// rules without a new version, a new table or view whose result can be wrong, or tables of your own
+// that are not as the sink needs them. partitions is the number of partitions of the log. Nothing is changed.
 //
 // For a captured sink, call it on the result of [Sink.Preview]. Then the error is [Mistakes] if a SELECT
 // would have another result in the database than on the source.

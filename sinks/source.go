@@ -81,14 +81,22 @@ func (src logSource) check(ctx context.Context, partitions int) error {
 	if missing != "" && src.external() {
 		return fmt.Errorf("SINK040 there is no database %s", missing)
 	}
-	if err != nil || missing != "" { // Run creates the file
+	if err != nil {
+		return err
+	}
+	if missing != "" { // Run creates the file
+		_, err := src.checkResults(ctx, nil, partitions)
 		return err
 	}
 	s, err := src.current(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := s.differences(ctx); err != nil {
+	versions, err := s.db.versions(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := s.checkResults(ctx, versions, partitions); err != nil {
 		return err
 	}
 	return s.db.withRegistry(func(r *registry.Registry) error {
@@ -109,10 +117,6 @@ func (src logSource) run(ctx context.Context, log applier.Log, o applier.Options
 	if catalog, has := unshared(log).(contract.Log); has {
 		entry := contract.Sink{Name: s.rules.Name, Fields: s.rules.Reads()}
 		stop := parallel.Start(ctx, func(ctx context.Context) { publish.Run(ctx, catalog, entry, s.db.logger(o.Logger)) })
-		defer stop()
-	}
-	if named, has := unshared(log).(namedLog); has {
-		stop := parallel.Start(ctx, func(ctx context.Context) { s.warnOfUnknownKinds(ctx, named, o.Logger) })
 		defer stop()
 	}
 

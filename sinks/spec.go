@@ -41,6 +41,7 @@ type spec struct {
 
 	pinned     bool // the version needs no lookup in the database: see [Sink.Current]
 	foreignSQL bool // the SQL views may be for another kind of database than db
+	unjudged   bool // results that can be wrong are not refused, as in the database of the file's tests
 
 	// These are for tests.
 	frozen  time.Time          // the clock of the materialized views stands at this time, unless it is zero
@@ -58,8 +59,8 @@ type live struct {
 	monitor  captured.Monitor
 	capturer atomic.Pointer[capturer.Capturer] // nil until it is made
 
-	resultsChecked atomic.Bool
-	filling        atomic.Bool // see [maintain.Maintainer.Filling]
+	wrongResult atomic.Value // a string: the first result of [spec.checkResults]
+	filling     atomic.Bool  // see [maintain.Maintainer.Filling]
 }
 
 // capturerStatus implements [Sink.CapturerStatus].

@@ -223,6 +223,7 @@ func (t *tester) on(db string) *Sink {
 	plain.MarkBroken = false
 	other.plans = t.plans
 	other.pinned = true
+	other.unjudged = true
 	other.options.Partitions = nil
 	other.frozen = cmp.Or(t.last, firstTime)
 	other.rules, other.foreignSQL = &plain, !strings.Contains(db, "://")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/matview/verify"
@@ -52,16 +53,9 @@ type Verified struct {
 	// that has several right results, or a check reads a broken view. Wrong is empty then.
 	NotChecked string `json:"not_checked,omitempty"`
 
-	// Unseen has the kinds and fields of the file that the events lack. They may be rare, or misspelled.
-	// Only the first check has it.
-	Unseen []UnseenName `json:"unseen,omitempty"`
-
 	// SkippedKinds has the kinds with locks that have no rule, and are not in source.ignore. Only the first check has it.
 	SkippedKinds []SkippedKind `json:"skipped_kinds,omitempty"`
 }
-
-// UnseenName is a kind or a field that no event has had, or a field that seems to have been renamed.
-type UnseenName = unseen.Name
 
 // SkippedKind is the first transaction with locks of a kind that a sink skips.
 type SkippedKind = viewstate.SkippedKind
@@ -111,7 +105,7 @@ func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyO
 	if err != nil {
 		return nil, err
 	}
-	v := &verifier{sink: s, client: client, options: o, bytesMax: bytesMax, tally: unseen.New(s.rules)}
+	v := &verifier{sink: s, client: client, options: o, bytesMax: bytesMax}
 	err = s.db.withRegistry(func(r *registry.Registry) error {
 		version, err := r.Find(ctx, s.rules.Name, s.rules.Version)
 		v.layout, v.start, v.shown = s.layout(r.Dialect, client.Partitions()), version.Start, version.Shown
@@ -138,6 +132,7 @@ func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyO
 	if err := v.readMarks(ctx); err != nil {
 		return nil, err
 	}
+	v.tally = s.newTally(ctx, applier.FromClient(client), v.set, v.start)
 	all, err := v.all(ctx)
 	if err != nil {
 		return all, err
@@ -147,11 +142,20 @@ func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyO
 	}
 	_ = v.tx.Rollback() // SQLite has only this connection
 
-	if !v.unfit {
-		o.Progress("searching the log for skipped kinds")
-		state := viewstate.On(sqltable.Standard(db), v.layout.Dialect)
-		view := viewstate.View{Name: s.rules.Name, Version: s.rules.Version}
-		all[0].SkippedKinds, err = skipped.Kinds(ctx, applier.FromClient(client), state, view, *s.coverage())
+	if v.unfit {
+		return all, nil
+	}
+
+	o.Progress("searching the log for skipped kinds")
+	state := viewstate.On(sqltable.Standard(db), v.layout.Dialect)
+	view := viewstate.View{Name: s.rules.Name, Version: s.rules.Version}
+	if all[0].SkippedKinds, err = skipped.Kinds(ctx, applier.FromClient(client), state, view, *s.coverage()); err != nil {
+		return all, err
+	}
+
+	misspelled, err := s.misspelled(ctx, v.tally)
+	if len(misspelled) > 0 {
+		all = append(all, Verified{Check: "names of kinds and fields", Wrong: xslices.Map(misspelled, Mistake.String)})
 	}
 	return all, err
 }
@@ -294,7 +298,6 @@ func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 	for i := range compared {
 		compared[i].Differs = len(compared[i].Wrong) > 0
 	}
-	first.Unseen = v.tally.Names()
 	out, err := v.appendChecks(ctx, append([]Verified{first}, compared...))
 	if err != nil {
 		return nil, err
@@ -367,7 +370,7 @@ func (v *verifier) compareViews(ctx context.Context, plan *ivm.Plan, filled []*i
 		case v.shown:
 			out.Wrong = append(out.Wrong, "the database does not keep it as the file has it: waltz sink rebuild fills it")
 		default:
-			out.Note = notFilled
+			out.NotChecked = "it is not filled until the version has caught up"
 		}
 		if err != nil {
 			return nil, fmt.Errorf("materialized view %s: %w", view.Name, err)
@@ -376,8 +379,6 @@ func (v *verifier) compareViews(ctx context.Context, plan *ivm.Plan, filled []*i
 	}
 	return all, nil
 }
-
-const notFilled = "not filled until the version has caught up"
 
 const forgiven = "it breaks ties or rounds in another way than the SELECT did, which is as right"
 

@@ -13,7 +13,7 @@ import (
 )
 
 // viewPrefix begins the name of the check of a view.
-const viewPrefix = "view "
+const viewPrefix = verdicts.ViewPrefix
 
 // verdictSubject returns the view under which the verdict on this version is stored. The versions of a captured
 // sink share one verdict, because they inherit rows from each other.
@@ -65,7 +65,7 @@ func (s *Sink) addResults(recording *verdicts.Recording, all []Verified) {
 		names = append(names, name)
 
 		differs := len(result.Wrong) > 0
-		complete := result.SampleOf == 0 && result.NotChecked == "" && result.Note != notFilled
+		complete := result.SampleOf == 0 && result.NotChecked == ""
 		if differs || complete {
 			recording.Add(name, differs)
 		}

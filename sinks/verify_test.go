@@ -101,7 +101,7 @@ func TestVerifyComparesByValue(t *testing.T) {
 		s := w.sink(`
 sink: docs
 source: { record: { doc: json, x: float64 } }
-views: [{ table: docs, key: { id: 1 }, set: { doc: d.doc }, add: { x: d.x } }]
+views: [{ table: docs, key: { id: 1 }, set: { doc: d.doc }, add: { x: d.x }, accept: [SINK025] }]
 `)
 		const doc = `{"long name":1.50,"b":[1e2,null,"\u00e4"],"n":9007199254740993}`
 		for _, xs := range [][]string{{"0.1"}, {"0.2", "0.3"}} {

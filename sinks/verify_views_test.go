@@ -203,7 +203,7 @@ func TestVerifyUsesTheClock(t *testing.T) {
 		s.add(stockChange{"items": {{"id": 1, "born": "2001-01-01"}, {"id": 2, "born": "2002-01-01"}}})
 		file := stockFile + derivedView{View: "future", SQL: "SELECT id FROM items WHERE born > current_date"}.entry() +
 			derivedView{View: "unborn", SQL: "SELECT id FROM future", Materialized: true}.entry()
-		sink, err := Parse("stock.yaml", []byte(file), Options{DB: s.db})
+		sink, err := parseUnjudged("stock.yaml", file, s.db)
 		require.NoError(s, err)
 		sink.spec.frozen = time.Date(2001, 6, 1, 0, 0, 0, 0, time.UTC)
 		require.Empty(s, s.wrong(s.caughtUp(sink)))

@@ -107,7 +107,7 @@ func (op opener) open(ctx context.Context, l tables.Layout, publish func() error
 	if err != nil {
 		return nil, fmt.Errorf("sink %s: %w", op.rules.Name, err)
 	}
-	if err := op.checkResults(ctx, o.Logger); err != nil {
+	if err := op.admit(ctx, set); err != nil {
 		return nil, err
 	}
 	start, err := op.install(ctx, l, set)
@@ -122,6 +122,26 @@ func (op opener) open(ctx context.Context, l tables.Layout, publish func() error
 		return nil, errors.Join(err, v.Close())
 	}
 	return v, nil
+}
+
+// admit refuses what is new in the file, and would give wrong results. The heartbeats report what has served.
+func (op opener) admit(ctx context.Context, set partset.Set) error {
+	if op.unjudged {
+		return nil
+	}
+	versions, err := op.db.versions(ctx)
+	if err != nil {
+		return err
+	}
+
+	served, err := op.checkResults(ctx, versions, op.log.Partitions())
+	if len(served) > 0 {
+		op.live.wrongResult.Store(served[0].String())
+	}
+	if err != nil || op.isAmong(versions) {
+		return err
+	}
+	return op.checkSpelling(ctx, op.log, set)
 }
 
 // applierFor opens the applier of the tables. A new one begins at the marks in start.

@@ -23,11 +23,12 @@ func newSinkLint() *command {
 		Use:   "lint FILE...",
 		Short: "Check sink files, by themselves or with their database",
 		Long: `Check sink files. Everything that is wrong is printed, with its position in the file.
-The exit code is 1 if a file can't be used, and with --strict also if there are warnings.
+The exit code is 1 if a file can't be used, or can give a wrong result that it does not
+list under accept. With --strict, it is also 1 if there are warnings.
 
 The command connects to nothing, unless --db is given. Then it also checks whether that
 database would accept the sink: its names, its version, the SQL of its derived views, and
-tables that you have created, with the user's privileges on them. It warns where the
+tables that you have created, with the user's privileges on them. It finds where the
 database's time zone or collation makes a report differ from its SELECT. It changes
 nothing.
 
@@ -40,7 +41,7 @@ whether the source is set up for capture.`,
 	})
 	cmd.Flags().BoolVar(&flags.strict, "strict", false, "treat warnings as errors")
 	cmd.Flags().StringVar(&cmd.db, "db", "", "also check this database: sqlite://file, postgres://... or mysql://...")
-	cmd.Flags().IntVar(&flags.partitions, "partitions", 1, "number of partitions of the log, for --db")
+	cmd.Flags().IntVar(&flags.partitions, "partitions", 1, "number of partitions of the log")
 	cmd.Flags().BoolVar(&flags.offline, "offline", false, "connect to nothing, even if the source is captured")
 	postgresFlag(cmd)
 	cmd.Flags().StringVar(&cmd.log, "log", "", "address of the log, for source.capture (default: the one in the file)")
@@ -81,7 +82,7 @@ func (l *linter) lint(ctx context.Context, file string) (bool, error) {
 	}
 	found, is := errors.AsType[sinks.Mistakes](err)
 	if !is {
-		found = slices.Concat(s.Warnings(), differences)
+		found = slices.Concat(s.Lint(l.partitions), differences)
 	}
 	l.out.Mistakes = append(l.out.Mistakes, found...)
 	if err != nil && !is {
@@ -91,7 +92,8 @@ func (l *linter) lint(ctx context.Context, file string) (bool, error) {
 	for _, text := range warnings {
 		l.out.Database = append(l.out.Database, file+": warning: "+text)
 	}
-	return err == nil && (!l.strict || len(found)+len(warnings) == 0), nil
+	refused := slices.ContainsFunc(found, func(m sinks.Mistake) bool { return !m.Warning })
+	return err == nil && !refused && (!l.strict || len(found)+len(warnings) == 0), nil
 }
 
 // connect checks a sink with its databases, as far as the flags allow. It returns the sink with all that is

@@ -143,7 +143,7 @@ func (c *compiler) isTable(view string) bool {
 func (c *compiler) table(at place, from *Table) *table {
 	t := &table{place: at, form: base, name: from.Name, label: from.Label, named: from.Named}
 	for _, col := range from.Columns {
-		t.columns = append(t.columns, &column{name: col.Name, typ: c.columnType(col.Type), declared: col.Type.Kind, native: col.Type.Native, total: col.Total, oneCase: col.OneCase})
+		t.columns = append(t.columns, &column{name: col.Name, typ: c.columnType(col.Type), declared: col.Type.Kind, native: col.Type.Native, total: col.Total})
 	}
 	byName := func(name string) *column { return find(t.columns, func(c *column) bool { return c.name == name }) }
 	t.key = mapped(from.Key, byName)

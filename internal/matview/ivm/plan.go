@@ -80,8 +80,6 @@ type Column struct {
 	Name  string
 	Type  schema.Type
 	Total bool // a rule keeps a sum or a count in it; this changes only the problems
-	// OneCase says that the rules write it in lower or in upper case. This changes only the reliances.
-	OneCase bool
 }
 
 // Definition is a name for a SELECT.

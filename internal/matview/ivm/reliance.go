@@ -19,6 +19,7 @@ type Reliance struct {
 
 	Unless string // an SQL condition that is true in a reader's session if the results are the same
 	Null   bool   // otherwise the view has nulls, which become wrong rows when the condition becomes true
+	Order  bool   // only an ordinary table would sort otherwise; the view equals its SELECT on the sink's tables
 }
 
 // ZoneMark stands for the name of the readers' time zone.
@@ -38,7 +39,6 @@ func (c *compiler) checkReliances(e *expr) {
 		c.checkLetters(e)
 	case sqldialect.MySQL:
 		c.checkZoneOfMySQL(e)
-		c.checkLettersOfMySQL(e)
 	default:
 		c.checkTimeFormat(e)
 	}
@@ -64,7 +64,7 @@ func (c *compiler) traitsOf(e *expr) traits {
 
 	t = c.traitsIn(e.item.table.sources(e.column))
 	t.time = max(t.time, map[schema.Kind]timeType{schema.Date: day, schema.Timestamp: zoned}[e.column.declared])
-	t.isString = t.isString || c.isStoredString(e.column)
+	t.isString = t.isString || e.column.declared == schema.Text
 	c.setTraits(t, e.column)
 	return t
 }

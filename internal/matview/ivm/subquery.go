@@ -44,7 +44,6 @@ func (c *compiler) bindSubquery(e *expr, tree *sqltree.Select, s *scope) {
 		e.sub.json = c.Dialect == sqldialect.SQLite && !c.Uncorrected && len(outs) == 1 && outs[0].has(givesJSON)
 	} else if len(e.args) == len(outs) { // IN, ANY or ALL
 		c.checkZonesOfColumns(&query{outs: e.args}, &query{outs: outs})
-		c.checkEquality(e.args...)
 	}
 	e.args = append(e.args, o.args...)
 	if e.name != "scalar" && e.name != "array" {

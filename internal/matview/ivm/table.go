@@ -62,7 +62,6 @@ type column struct {
 	declared schema.Kind        // in a table of the sink
 	native   *schema.NativeType // likewise; nil for other kinds
 	rounded  *expr              // as in its expression
-	oneCase  bool               // see [Column.OneCase]
 	total    bool               // see [Column.Total]; also in the steps that pass it on
 
 	sum, distinct bool    // counter: it sums or counts the values of its expression

@@ -18,9 +18,6 @@ func (c *compiler) setOperation(at place, tree *sqltree.Select, env *environment
 		}
 	}
 	c.checkZonesOfColumns(branches...)
-	if tree.Distinct || tree.Op != sqltree.Union {
-		c.checkEquality(branches[0].outs...)
-	}
 	return c.combined(branches, func(branches []*query) *query {
 		q := c.union(at, branches)
 		if tree.Op == sqltree.Union {

@@ -10,7 +10,11 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
+
+// untranslatable is PostgreSQL's code for a character that the database's encoding lacks.
+const untranslatable = "22P05"
 
 // Failing returns the reliances of a plan that don't hold in a database, with their final texts. The plan may be nil.
 // On PostgreSQL, readers are taken to have the time zone of db's own sessions.
@@ -33,11 +37,11 @@ func Failing(ctx context.Context, db *sql.DB, d sqldialect.Dialect, plan *ivm.Pl
 		answer, asked := holds[r.Unless]
 		if !asked {
 			err := db.QueryRowContext(ctx, "SELECT coalesce("+r.Unless+", false)").Scan(&answer)
-			if err != nil && r.Null {
-				return nil, fmt.Errorf("look up the time zone of the report %s: %w", r.Report, err)
+			if sqltable.SQLState(err) == untranslatable { // the encoding has no such letter, so neither have the rows
+				answer = true
+			} else if err != nil {
+				return nil, fmt.Errorf("compare the report %s with the database's time zone and collation: %w", r.Report, err)
 			}
-			// A question that fails, as with an encoding that lacks a letter, only costs a warning.
-			answer = answer || err != nil
 			holds[r.Unless] = answer
 		}
 		if !answer {

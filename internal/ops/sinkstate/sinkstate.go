@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -37,6 +38,7 @@ type Sink interface {
 	Coverage() *viewstate.Coverage
 	HasOtherViews(context.Context) (bool, error)
 	OtherStart(context.Context, *waltz.Client) (flags string, err error)
+	WrongResults(ctx context.Context, partitions int) ([]mistake.Mistake, error)
 
 	Current(context.Context) (Sink, error)
 	Versions(context.Context) ([]Version, error)

@@ -33,7 +33,7 @@ func (c *Catalog) conflictsOf(builds ...*Build) (all []Conflict) {
 	for _, b := range builds {
 		for _, p := range c.pairs(b) {
 			writes := c.Entry(p.writer.Service).Writes
-			all = slices.Concat(all, p.ofDeclarations(), p.ofUses(writes), p.ofRemovedFields(writes))
+			all = slices.Concat(all, p.ofDeclarations(), p.ofUses(writes), p.ofRemovedFields(writes), c.ofUnwrittenFields(p))
 			if p.writer.ListsCommits {
 				all = slices.Concat(all, p.ofFormerKinds(writes), p.ofRemovedFields(c.filledFields()))
 			}
@@ -115,6 +115,8 @@ func (c *Catalog) Admit(b Candidate) (v Verdict) {
 			return true
 		case conflict.Sort == RemovedField && !b.New:
 			return true
+		case conflict.Sort == UnwrittenField:
+			return !b.New
 		case s == nil:
 			return b.Veteran || !conflict.Certain && conflict.excusable()
 		}

@@ -43,6 +43,8 @@ const (
 	SkippedField Sort = "skipped_field"
 	Earlier      Sort = "earlier_function"
 	OtherResult  Sort = "other_result"
+
+	UnwrittenField Sort = "unwritten_field"
 )
 
 const intended = "if the difference is intended, name the column in OwnColumns of its table"
@@ -61,6 +63,9 @@ func (s Sort) templates() (text, remedy string) {
 		return "{reader} can't decode the field {part} that {writer} writes in {kind}", "give the field the same type in both, or add another field"
 	case RemovedField:
 		return "{reader} reads zero for the field {part} of {kind}, which {writer} has removed or never had", readersFirst
+	case UnwrittenField:
+		return "{reader} follows {kind}, and reads zero for the field {part}, which {writer} does not declare",
+			"correct the name in {reader}, with a higher Version if it has served; if the field is yet to come, add OptionalFields(\"{part}\") to the kind"
 	case NullField:
 		return "{reader} reads zero for the field {part} of {kind}, which {writer} can now leave nil", readersFirst
 	case MissingTable:

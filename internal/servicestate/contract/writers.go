@@ -1,6 +1,12 @@
 package contract
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/base/shape"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+)
 
 // commits reports whether a build is known to commit a kind: it says so, or its service has done so.
 func (c *Catalog) commits(b *Build, k *Kind) bool {
@@ -64,4 +70,44 @@ func (c *Catalog) addPossible(v *Verdict, p pair, newcomer bool) {
 			v.Waits = append(v.Waits, conflict)
 		}
 	}
+}
+
+// WrittenFields returns the paths of the fields that any service may write in a kind.
+func (c *Catalog) WrittenFields(h txn.Header) (paths []string) {
+	for _, k := range c.writtenKinds(h) {
+		paths = xslices.AppendNew(paths, xslices.Map(k.Fields, func(f Field) string { return f.Path })...)
+	}
+	return paths
+}
+
+func (c *Catalog) writtenKinds(h txn.Header) (all []*Kind) {
+	for _, b := range c.Others("") {
+		if k := b.Kind(h); k != nil && !k.ReadOnly {
+			all = append(all, k)
+		}
+	}
+	return all
+}
+
+// ofUnwrittenFields returns the fields of the reader's followed kinds that no writer has. Those that the writer once
+// had are a [RemovedField].
+func (c *Catalog) ofUnwrittenFields(p pair) (all []Conflict) {
+	for _, followed := range p.reader.Kinds {
+		written := p.writer.Kind(followed.Header)
+		if !followed.OnlyFollowed() || !p.reader.Detailed || written == nil || written.ReadOnly {
+			continue
+		}
+
+		writers := append(c.writtenKinds(followed.Header), written)
+		for _, f := range followed.Fields {
+			has := func(k *Kind) bool { return !k.lacks(f.Path) || shape.Covers(k.Ignoring, f.Path) }
+			had := slices.Contains(c.Entry(p.writer.Service).Writes, Use{Kind: followed.Header, Field: f.Path})
+			if !had && !shape.Covers(followed.Optional, f.Path) && !slices.ContainsFunc(writers, has) {
+				conflict := p.conflict(UnwrittenField, written, f.Path, true)
+				conflict.follower = true
+				all = append(all, conflict)
+			}
+		}
+	}
+	return all
 }

@@ -1,52 +1,68 @@
-// Package unseen finds the kinds and fields that a sink file names, and that the events don't have. A misspelled kind
-// only gives empty tables, and a misspelled optional field gives nulls, so nothing else notices them.
+// Package unseen finds the kinds and fields of a sink file that the log contradicts. A misspelled kind only gives
+// empty tables, and a misspelled optional field gives nulls, so nothing else notices them.
 package unseen
 
 import (
 	"bytes"
+	"context"
 	"encoding/json/jsontext"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Name is a kind or a field that no event has had, or a field that seems to have been renamed.
-type Name struct {
-	Kind    string `json:"kind,omitempty"`    // "" for a field of the record that all kinds share
-	Field   string `json:"field,omitempty"`   // with dots between nested names; "" if no event has had the kind
-	Similar string `json:"similar,omitempty"` // a field that events do have, and that no rule reads
+// Options describe a version of a sink, and its log.
+type Options struct {
+	Sink     *rules.Sink
+	Coverage viewstate.Coverage
+	Rare     []string // the kinds and fields that are not judged
 
-	// Last is the time of the last event with the field, if Similar has appeared only after it. Otherwise it is zero.
-	Last time.Time `json:"last,omitzero"`
+	Log      applier.Log
+	Set      partset.Set // the partitions of the version
+	Start    []int64     // the marks from which it begins, by partition
+	Kinds    map[waltz.Header]string
+	Services *contract.Catalog
 }
 
-// Limits of the fields that are remembered for a record, beside those that the rules read.
+// Contradiction is a name of the file that the log lacks, while it has another one that the file lacks.
+type Contradiction struct {
+	Kind  string // "" for a field of the record that all kinds share
+	Field string // with dots between nested names; "" if the kind itself is missing
+	Text  string // ends with a remedy
+}
+
+// Limits of the fields that are remembered for a record.
 const (
-	othersMax    = 1000
+	fieldsMax    = 2000
 	nameBytesMax = 200
 )
 
 // Tally observes the events of a sink. It is not for concurrent use.
 type Tally struct {
-	sink    *rules.Sink
-	kinds   map[int32]bool // whether each kind of the file has had an event
-	records []*record
-	json    *jsontext.Decoder
-	data    bytes.Buffer
+	Options
+	named        []waltz.Header   // the kinds that the file reads or ignores
+	missingKinds map[int32]string // the file's kinds that nothing has confirmed yet
+	records      []*record
+	json         *jsontext.Decoder
+	data         bytes.Buffer
 }
 
-// record is a type of data, with the fields that its events have had.
+// record is a type of data, with the fields that its events have had, or that its writers declare.
 type record struct {
-	headers []int32 // nil stands for all kinds
-	read    []contract.SinkField
-	fields  map[string]*field // by path
-	events  int
+	headers  []int32           // nil stands for all kinds
+	doubtful []string          // the optional fields that are read, unless they are rare or declared
+	fields   map[string]*field // by path
 }
 
 // field says when events have had a path.
@@ -57,28 +73,51 @@ type field struct {
 }
 
 // New returns a tally that has observed nothing.
-func New(sink *rules.Sink) *Tally {
-	t := &Tally{sink: sink, kinds: map[int32]bool{}}
+func New(o Options) *Tally {
+	t := &Tally{Options: o, missingKinds: map[int32]string{}}
 	t.json = jsontext.NewDecoder(&t.data)
 
-	declared := sink.Headers
-	if declared == nil {
-		declared = slices.Collect(maps.Keys(sink.KindNames()))
-	}
-	for _, header := range declared {
-		t.kinds[header] = false
+	headers := slices.AppendSeq(slices.Clone(o.Sink.Headers), maps.Keys(o.Sink.KindNames()))
+	t.named = slices.Concat(xslices.Integers[waltz.Header](headers), o.Coverage.Kinds)
+	for _, header := range headers {
+		if name := o.Sink.KindName(header); o.Kinds[waltz.Header(header)] == "" && !slices.Contains(o.Rare, name) {
+			t.missingKinds[header] = name
+		}
 	}
 
-	for _, f := range sink.Reads() {
+	for _, f := range o.Sink.Reads() {
 		r := t.recordOf(f.Headers)
-		r.read = append(r.read, f)
 		r.fields[f.Path] = &field{read: true}
+		if f.Optional && !slices.Contains(o.Rare, f.Path) { // an event without a required field fails
+			r.doubtful = append(r.doubtful, f.Path)
+		}
 	}
-	// An event without a required field fails, so only optional fields need to be observed.
-	t.records = slices.DeleteFunc(t.records, func(r *record) bool {
-		return !slices.ContainsFunc(r.read, func(f contract.SinkField) bool { return f.Optional })
-	})
+	for _, r := range t.records {
+		for _, header := range r.headers {
+			r.declare(o.Services.WrittenFields(waltz.Header(header)))
+		}
+	}
+	t.records = slices.DeleteFunc(t.records, func(r *record) bool { return len(r.doubtful) == 0 })
 	return t
+}
+
+// declare adds the fields that the writers of a kind have published.
+func (r *record) declare(paths []string) {
+	r.doubtful = slices.DeleteFunc(r.doubtful, func(path string) bool { return slices.Contains(paths, path) })
+	for _, path := range paths {
+		if r.fields[path] == nil {
+			r.fields[path] = new(field)
+		}
+	}
+}
+
+func (t *Tally) hasSeenAll() bool {
+	for _, r := range t.records {
+		if slices.ContainsFunc(r.doubtful, func(path string) bool { return !r.fields[path].seen }) {
+			return false
+		}
+	}
+	return len(t.missingKinds) == 0
 }
 
 func (t *Tally) recordOf(headers []int32) *record {
@@ -95,15 +134,12 @@ func (t *Tally) recordOf(headers []int32) *record {
 // Observe notes the kind and the fields of an event.
 func (t *Tally) Observe(c *waltz.Committed) {
 	header := int32(c.Header)
-	if _, declared := t.kinds[header]; declared {
-		t.kinds[header] = true
-	}
+	delete(t.missingKinds, header)
 
 	for _, r := range t.records {
 		if r.headers == nil || slices.Contains(r.headers, header) {
 			t.data = *bytes.NewBuffer(bytes.TrimPrefix(c.Data, []byte("\ufeff")))
 			t.json.Reset(&t.data)
-			r.events++
 			_ = r.observe(t.json, "", c.Time) // the rules report data that is no JSON
 		}
 	}
@@ -143,7 +179,7 @@ func (r *record) observeMember(d *jsontext.Decoder, prefix string, at time.Time)
 
 	f := r.fields[path]
 	if f == nil {
-		if len(r.fields) >= len(r.read)+othersMax || len(path) > nameBytesMax {
+		if len(r.fields) >= fieldsMax || len(path) > nameBytesMax {
 			return d.SkipValue()
 		}
 		f = new(field)
@@ -165,51 +201,51 @@ func (r *record) observeMember(d *jsontext.Decoder, prefix string, at time.Time)
 	return r.observe(d, path+".", at)
 }
 
-// Names returns the kinds, and then the fields.
-func (t *Tally) Names() (all []Name) {
-	for header, seen := range t.kinds {
-		if !seen {
-			all = append(all, Name{Kind: t.sink.KindName(header)})
-		}
-	}
-	slices.SortFunc(all, func(a, b Name) int { return strings.Compare(a.Kind, b.Kind) })
-
+// Contradictions judges the kinds, and then the fields.
+func (t *Tally) Contradictions(ctx context.Context) ([]Contradiction, error) {
+	all, err := t.judgeKinds(ctx)
 	for _, r := range t.records {
-		for _, f := range r.read {
-			name, doubtful := r.judge(f)
-			if !doubtful {
-				continue
+		kind := ""
+		if len(r.headers) == 1 {
+			kind = t.Sink.KindName(r.headers[0])
+		}
+		for _, path := range r.doubtful {
+			if text := t.judgeField(r, path); text != "" {
+				all = append(all, Contradiction{Kind: kind, Field: path, Text: text})
 			}
-			if len(r.headers) == 1 {
-				name.Kind = t.sink.KindName(r.headers[0])
-			}
-			all = append(all, name)
 		}
 	}
-	return all
+	return all, err
 }
 
-// judge reports whether a field is missing in all events, or in all since a similar one has appeared.
-func (r *record) judge(read contract.SinkField) (_ Name, doubtful bool) {
-	prefix, own := split(read.Path)
-	parent := r.fields[strings.TrimSuffix(prefix, ".")]
-	if r.events == 0 || !read.Optional || prefix != "" && parent != nil && !parent.seen {
-		return Name{}, false // what contains the field is named instead
-	}
+// othersShown limits the fields that a contradiction names.
+const othersShown = 10
 
-	f := r.fields[read.Path]
-	var candidates []string
-	for path, other := range r.fields {
-		if at, name := split(path); at == prefix && !other.read && other.first.After(f.last) {
-			candidates = append(candidates, name)
+// judgeField contradicts a field that is missing in all events while they have one that the file lacks, or in all
+// events since a similar one has appeared. Otherwise it returns "".
+func (t *Tally) judgeField(r *record, path string) string {
+	prefix, own := split(path)
+	f := r.fields[path]
+	var others []string
+	for otherPath, other := range r.fields {
+		at, name := split(otherPath)
+		if at == prefix && (!f.seen || other.first.After(f.last)) && !t.Sink.HasField(r.headers, otherPath) {
+			others = append(others, name)
 		}
 	}
+	slices.Sort(others)
 
-	name := Name{Field: read.Path, Last: f.last}
-	if similar := similarName(own, candidates); similar != "" {
-		name.Similar = prefix + similar
+	switch similar := similarName(own, others); {
+	case f.seen && similar != "":
+		const text = "no event since %s has the field %q, and later ones have %q: declare both fields, and read them with coalesce"
+		return fmt.Sprintf(text, f.last.Format(time.RFC3339), path, prefix+similar)
+	case f.seen, len(others) == 0:
+		return ""
+	case similar != "":
+		others = []string{similar}
 	}
-	return name, !f.seen || name.Similar != ""
+	const text = "no event has the field %q, so it is always null, but the writers have %q, which the file does not name: correct the name"
+	return fmt.Sprintf(text, path, others[:min(len(others), othersShown)])
 }
 
 // split returns the prefix of a path, and its last name.
@@ -220,7 +256,6 @@ func split(path string) (prefix, name string) {
 
 // similarName returns the candidate that is spelled almost like a name, or that has a word more or less, or "".
 func similarName(name string, candidates []string) string {
-	slices.Sort(candidates)
 	if near := mistake.Nearest(name, candidates); near != "" {
 		return near
 	}

@@ -1,8 +1,8 @@
 package sinks
 
 import (
+	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net/url"
 	"os"
@@ -14,9 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -27,7 +30,6 @@ type analyst struct {
 	*testing.T
 	db     string
 	client *waltz.Client
-	output strings.Builder
 }
 
 const salesFile = `
@@ -57,10 +59,13 @@ func newAnalyst(t *testing.T, db string) *analyst {
 }
 
 // file returns a sink with the reports r0, r1 and so on.
-func (a *analyst) file(selects ...string) *Sink {
+func (a *analyst) file(selects ...string) *Sink { return a.accepting("", selects...) }
+
+// accepting is like file, with some codes in each report's accept.
+func (a *analyst) accepting(codes string, selects ...string) *Sink {
 	text := salesFile
 	for i, query := range selects {
-		text += fmt.Sprintf("  - { view: r%d, materialized: true, sql: %q }\n", i, query)
+		text += fmt.Sprintf("  - { view: r%d, materialized: true, sql: %q, accept: [%s] }\n", i, query, codes)
 	}
 	s, err := Parse("s.yaml", []byte(text), Options{DB: a.db})
 	require.NoError(a, err)
@@ -68,9 +73,14 @@ func (a *analyst) file(selects ...string) *Sink {
 }
 
 func (a *analyst) build(s *Sink) error {
-	logger := slog.New(slog.NewTextHandler(&a.output, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	_, err := s.Build(a.Context(), a.client, BuildOptions{Applier: applier.Options{Logger: logger}})
+	_, err := s.Build(a.Context(), a.client, BuildOptions{})
 	return err
+}
+
+// buildUnjudged builds a sink as a release that has only warned.
+func (a *analyst) buildUnjudged(s *Sink) {
+	s.spec.unjudged = true
+	require.NoError(a, a.build(s))
 }
 
 // rows returns the sorted values of a query's column x, in a session that begins with some statements.
@@ -86,16 +96,15 @@ func (a *analyst) rows(query string, setup ...string) (all []string) {
 	return slices.Sorted(slices.Values(slices.Concat(found...)))
 }
 
-// compare demands that the reports in same equal their SELECTs in a session, and get no warning. Each of the reports
-// in other must get a warning. If its value is true, these sales must show the difference.
+// compare demands that the reports in same equal their SELECTs in a session, and that lint passes them. It must name
+// each of the reports in other. If its value is true, these sales must show the difference.
 func (a *analyst) compare(same []string, other map[string]bool, session func() []string) {
 	selects := slices.Concat(same, slices.Sorted(maps.Keys(other)))
 	s := a.file(selects...)
 	warnings, err := s.Differences(a.Context())
 	require.NoError(a, err)
-	require.NoError(a, a.build(s))
-	require.NoError(a, a.build(s))
-	require.Equal(a, len(warnings), strings.Count(a.output.String(), "code=SINK090"), "each warning is logged once")
+	require.ErrorContains(a, a.build(s), "add accept: [SINK090]")
+	require.NoError(a, a.build(a.accepting("SINK090", selects...)))
 
 	setup := session()
 	for i, query := range selects {
@@ -121,7 +130,7 @@ func reportRecipe(t *testing.T, text string) string { return recipe(t, "material
 func ofEachSale(value string) string     { return "SELECT id, " + value + " AS x FROM sale" }
 func salesWhere(condition string) string { return "SELECT id AS x FROM sale WHERE " + condition }
 
-func TestAReportEqualsItsSelectOnAnOrdinaryTableOrIsWarnedOf(t *testing.T) {
+func TestAReportEqualsItsSelectOnAnOrdinaryTableOrIsNamed(t *testing.T) {
 	a := newAnalyst(t, linguisticDatabase(t))
 	address, err := url.Parse(a.db)
 	require.NoError(t, err)
@@ -233,7 +242,7 @@ func loadZone(t *testing.T, db, name string, id int) {
 }
 
 // The test changes the server's time zone, so it has a server of its own.
-func TestReportsAndTheTimeZonesAndCollationOfMySQL(t *testing.T) {
+func TestReportsAndTheTimeZonesOfMySQL(t *testing.T) {
 	testrun.Long(t)
 	testrun.Also(testrun.OnMySQL)
 	t.Parallel()
@@ -244,11 +253,8 @@ func TestReportsAndTheTimeZonesAndCollationOfMySQL(t *testing.T) {
 	require.ErrorContains(t, a.build(a.file(localDays)), "SINK091 the server does not know the time zone 'Europe/Prague'")
 	require.ErrorContains(t, a.file(localDays).Check(t.Context(), 1), "SINK091")
 
-	earlierRelease := a.file(localDays)
-	earlierRelease.spec.live.resultsChecked.Store(true)
-	require.NoError(t, a.build(earlierRelease))
+	a.buildUnjudged(a.file(localDays))
 	require.NoError(t, a.build(a.file(localDays)), "a report that has served keeps starting")
-	require.Contains(t, a.output.String(), "does not know the time zone")
 	require.ErrorContains(t, a.build(a.file(localDays+" WHERE id > 0")), "SINK091", "an edited report is a new one")
 
 	loadZone(t, a.db, "Europe/Prague", 1)
@@ -263,15 +269,9 @@ func TestReportsAndTheTimeZonesAndCollationOfMySQL(t *testing.T) {
 		"SELECT count(*) AS x FROM sale GROUP BY lower(city)",
 	}
 	other := map[string]bool{
-		"SELECT count(*) AS x FROM sale GROUP BY city":          true,
-		"SELECT count(DISTINCT city) AS x FROM sale":            true,
-		"SELECT id AS x FROM sale ORDER BY city LIMIT 1":        true,
-		"SELECT a.id AS x FROM sale a JOIN sale b USING (city)": true,
-		salesWhere("city = 'brno'"):                             true,
-		salesWhere("city LIKE 'mü%'"):                           true,
-		salesWhere("at > now() - INTERVAL 2 HOUR"):              true,
-		ofEachSale("unix_timestamp(at)"):                        true,
-		ofEachSale("from_unixtime(id)"):                         true,
+		salesWhere("at > now() - INTERVAL 2 HOUR"): true,
+		ofEachSale("unix_timestamp(at)"):           true,
+		ofEachSale("from_unixtime(id)"):            true,
 	}
 	a = newAnalyst(t, server.NewDatabase(t))
 	a.compare(same, other, func() []string {
@@ -281,22 +281,83 @@ func TestReportsAndTheTimeZonesAndCollationOfMySQL(t *testing.T) {
 	})
 }
 
-func TestLintWarnsOfSQLitesOtherFormatOfTimes(t *testing.T) {
+func TestSQLitesOtherFormatOfTimesIsRefused(t *testing.T) {
 	t.Parallel()
 	a := newAnalyst(t, "sqlite://"+t.TempDir()+"/s.db")
-	isWarning := func(m Mistake) bool { return m.Code == "SINK063" }
 	for _, condition := range []string{"at > datetime('now', '-1 hour')", "current_timestamp >= at", "at < '2026-03-15 13:00'", "at > strftime('%Y-%m-%d %H:%M', due)", "at BETWEEN datetime(due) AND '2027'"} {
-		require.True(t, slices.ContainsFunc(a.file(salesWhere(condition)).Warnings(), isWarning), condition)
+		require.ErrorContains(t, a.build(a.file(salesWhere(condition))), "SINK063 SQLite compares", condition)
 	}
 
 	s := a.file(salesWhere(reportRecipe(t, "unixepoch(at) > unixepoch('now', '-30 days')")), salesWhere("datetime(at) > datetime('now', '-2 hours') AND at > '2026-03-15'"))
-	require.False(t, slices.ContainsFunc(s.Warnings(), isWarning))
 	require.NoError(t, a.build(s))
 	require.Equal(t, []string{"5"}, a.rows("SELECT * FROM r0"))
 	require.Equal(t, []string{"5"}, a.rows("SELECT * FROM r1"))
+}
 
-	require.NoError(t, a.build(a.file(salesWhere("at > datetime('now')"))))
-	require.Equal(t, 1, strings.Count(a.output.String(), "code=SINK063"))
+func TestAReportInAnotherTimeZoneIsRefusedUnlessItHasServed(t *testing.T) {
+	a := newAnalyst(t, newReport(t, onPostgreSQLOnly(t)).db)
+	address, err := url.Parse(a.db)
+	require.NoError(t, err)
+	require.NoError(t, sqldb.Exec(t.Context(), a.db, "ALTER DATABASE "+address.Path[1:]+" SET timezone = 'Europe/Prague'"))
+	a.db += "&application_name=prague" // the sessions that exist keep their zone
+	const inUTC = "SELECT to_char(at, 'YYYY-MM') AS x FROM sale WHERE id = 1"
+	isWrong := func(s *Sink) bool {
+		all, err := s.WrongResults(t.Context(), 1)
+		require.NoError(t, err)
+		return len(all) > 0
+	}
+
+	require.ErrorContains(t, a.build(a.file(inUTC)), "SINK090 the report uses the time zone UTC")
+
+	a.buildUnjudged(a.file(inUTC))
+	served := a.file(inUTC)
+	stop := parallel.Start(t.Context(), func(ctx context.Context) {
+		_ = served.Run(ctx, applier.FromClient(a.client), applier.Options{}, nil) // the status shows a failure
+	})
+	poll.Eventually(t, func() bool { return strings.Contains(statustest.Inspect(t, a.db), "bad: Its results can be wrong") }, time.Minute, 10*time.Millisecond)
+	stop()
+	require.True(t, isWrong(served))
+	require.Equal(t, []string{"2026-03"}, a.rows("SELECT * FROM r0"))
+	require.ErrorContains(t, a.build(a.file(inUTC+" AND id > 0")), "SINK090", "an edited report is a new one")
+
+	require.False(t, isWrong(a.accepting("SINK090", inUTC)))
+	require.True(t, isWrong(a.accepting("SINK063", inUTC)))
+	local := a.file(strings.Replace(inUTC, "(at,", "(at AT TIME ZONE 'Europe/Prague',", 1))
+	require.NoError(t, a.build(local))
+	require.Equal(t, []string{"2026-04"}, a.rows("SELECT * FROM r0"))
+}
+
+func TestARuleWhoseResultCanBeWrongIsRefusedInANewVersion(t *testing.T) {
+	t.Parallel()
+	const form = `
+sink: s
+version: %d
+source: { record: { id: int64, weight: float64, price: "decimal(6,2)" } }
+views:
+  - { table: first, key: { id: d.id }, count: n, accept: [%s] }
+  - { table: second, %s, accept: [%s] }`
+	client := waltztest.New(t, 2).Client()
+
+	for _, c := range []struct{ code, wrong, right string }{
+		{"SINK024", "key: { id: tx.id }, count: n", "key: { id: tx.id, part: tx.partition }, count: n"},
+		{"SINK025", "key: { id: d.id }, add: { n: d.weight }", "key: { id: d.id }, add: { n: 'decimal(d.weight, 3)' }"},
+		{"SINK027", "key: { id: d.id }, columns: { n: text }, max: { n: d.price }", "key: { id: d.id }, max: { n: d.price }"},
+		{"SINK012", `key: { id: d.id }, count: n, when: 'd.id in [1, "2"]'`, "key: { id: d.id }, count: n, when: 'd.id in [1, 2]'"},
+	} {
+		db := "sqlite://" + t.TempDir() + "/s.db"
+		build := func(version int, inFirst, rule, inSecond string) error {
+			s, err := Parse("s.yaml", fmt.Appendf(nil, form, version, inFirst, rule, inSecond), Options{DB: db})
+			require.NoError(t, err)
+			_, err = s.Build(t.Context(), client, BuildOptions{})
+			return err
+		}
+
+		require.ErrorContains(t, build(1, c.code, c.wrong, ""), "add accept: ["+c.code+"]", "another table accepts it")
+		require.NoError(t, build(1, "", c.wrong, c.code))
+		require.NoError(t, build(1, "", c.wrong, ""), "the version has served")
+		require.ErrorContains(t, build(2, "", c.wrong, ""), c.code)
+		require.NoError(t, build(2, "", c.right, ""))
+	}
 }
 
 func TestRulesFoldLettersAndFindLocalDaysOnEveryDatabase(t *testing.T) {

@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -43,36 +42,8 @@ func (s *instance) declare(ctx context.Context) (settled bool) {
 	if err != nil {
 		s.logger.Warn("the log has refused the name of a kind, so tools show its header", "error", err)
 	}
-	s.checkFollowedNames(ctx)
 	return true
 }
-
-// checkFollowedNames warns of followed kinds that no writer has declared, since they may be misspelled.
-func (e *environment) checkFollowedNames(ctx context.Context) {
-	if len(e.program.Followed) == 0 {
-		return
-	}
-	names, err := e.log.Kinds(ctx)
-	if err != nil {
-		return // it is only a hint
-	}
-	var others []string
-	for h, name := range names {
-		if e.program.ByHeader[h] == nil && !e.program.Ignored[h] {
-			others = append(others, name)
-		}
-	}
-	slices.Sort(others)
-	for _, k := range e.program.Kinds {
-		if len(others) > 0 && k.Follows && k.Header == txn.HeaderOf(k.Name) && names[k.Header] == "" {
-			e.logger.Once("followed name", k.Name, "the log does not know the name of a followed kind: correct it, unless its writer has not started yet or declares no names",
-				"kind", k.Name, "other_kinds_in_the_log", others[:min(len(others), namesShown)])
-		}
-	}
-}
-
-// namesShown limits the names of kinds in a warning.
-const namesShown = 50
 
 // kindName returns the name of a header if the log tells it soon, and otherwise "".
 func (e *environment) kindName(h waltz.Header) string {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -400,23 +401,51 @@ func TestDeploysOfAFollower(t *testing.T) {
 	s.start(wider.FromNowOn())
 }
 
-func TestMisspellingsInAFollowerAreReported(t *testing.T) {
+// hasServed runs a release until the tables remember it.
+func (s site) hasServed(events ...service.Event) {
+	r := s.start(events...)
+	s.eventually(func() bool { return strings.Contains(s.sql("SELECT * FROM waltz_service_records")[0], `"releases"`) })
+	require.NoError(s.t, r.stop())
+}
+
+func TestAFollowerIsRefusedIfTheDeclarationsContradictAName(t *testing.T) {
 	t.Parallel()
-	s := onSQLite(t, 1)
-	shop := s.emptied().named("shop").start(onShopOrder)
-	shop.put(shopOrder{Tenant: "t", Plans: []string{"a"}})
-	type wrong struct{ Plan string }
 	type partly struct{ Tenant, Notes string }
-	warnings := func(e service.Event) string {
-		r := s.emptied().start(e)
-		r.put()
-		return r.logged()
-	}
-	require.Regexp(t, `fields=\[Plan\].*Plans`, warnings(service.Follow("ordered", func(*service.Writes, wrong) {}, planTotals)))
-	require.Contains(t, warnings(service.Follow("Ordered", func(*service.Writes, seenOrder) {}, planTotals)), "does not know the name of a followed kind")
-	for range 9 {
-		shop.put(shopOrder{Tenant: "t"})
-	}
-	require.Contains(t, warnings(service.Follow("ordered", func(*service.Writes, partly) {}, planTotals)), "fields=[Notes]")
-	require.Empty(t, warnings(followOrders))
+	misspelled := service.Follow("ordered", func(*service.Writes, partly) {}, planTotals)
+	s := onSQLite(t, 1)
+	early := s.emptied().named("early")
+	early.hasServed(misspelled)
+	s.emptied().named("shop").start(onShopOrder).put(shopOrder{Tenant: "t", Plans: []string{"a"}})
+
+	s.planAndStartRefuse(`reads zero for the field Notes, which "shop" does not declare`, misspelled)
+	s.start(misspelled.OptionalFields("Notes"))
+
+	// A release that has served keeps starting.
+	early.start(misspelled)
+	s.eventually(func() bool { return strings.Contains(s.statusText(), `"early" follows the kind "ordered"`) })
+	require.Contains(t, early.verified(misspelled).String(), "followed-kinds: WRONG")
+
+	otherKind := service.Follow("Ordered", func(*service.Writes, seenOrder) {}, planTotals)
+	late := s.emptied().named("late")
+	late.planAndStartRefuse(`add service.Ignore("ordered")`, otherKind)
+	late.start(otherKind, service.Ignore("ordered"))
+}
+
+func TestAFollowerIsRefusedIfTheEventsContradictAField(t *testing.T) {
+	t.Parallel()
+	misspelled := service.Follow("ordered", func(*service.Writes, struct{ Plan []string }) {}, planTotals)
+	early := onSQLite(t, 2)
+	early.hasServed(misspelled)
+	early.raw(1, "ordered", `{"Plans":["a"]}`)
+
+	late := early.emptied().named("late")
+	late.planAndStartRefuse(`has the field Plan, so it is zero, but they have ["Plans"]`, misspelled)
+	late.start(misspelled.OptionalFields("Plan"))
+	early.emptied().named("right").start(followOrders)
+
+	early.start(misspelled)
+	early.eventually(func() bool {
+		return strings.Contains(statustest.Inspect(t, early.address), "bad: Its results can be wrong")
+	})
+	require.False(t, early.verified(misspelled).OK())
 }

@@ -65,7 +65,7 @@ func verifyTables(ctx context.Context, c candidate) (*Verification, error) {
 		case was != nil && was.Written:
 			return nil, fmt.Errorf("the table %s has other columns than this build: verify with the build that serves", table.Name)
 		default:
-			v.Unchecked = append(v.Unchecked, fmt.Sprintf("the table %s: this build has not created it yet", table.Name))
+			v.leaveOut("table "+table.Name, fmt.Sprintf("the table %s: this build has not created it yet", table.Name))
 		}
 	}
 	for _, k := range c.program.Kinds {
@@ -73,6 +73,9 @@ func verifyTables(ctx context.Context, c candidate) (*Verification, error) {
 	}
 	v.Equal = v.rowsEqual()
 
+	if err := v.addFollowed(ctx, c, record); err != nil {
+		return nil, err
+	}
 	v.addReports(ctx, c)
 	if err := context.Cause(ctx); err != nil {
 		return nil, err
@@ -92,6 +95,8 @@ type Verification struct {
 	Checks      []VerifiedCheck `json:"checks"`
 	Unchecked   []string        `json:"unchecked"`             // what Verify can't judge, with the reason
 	KnownDamage time.Time       `json:"known_damage,omitzero"` // when rows were last recorded as differing
+	// Incomplete names the checks that Unchecked is about. The command verify fails for each that --skip does not name.
+	Incomplete []string `json:"incomplete,omitempty"`
 	// Unresolved names the earlier differences that waltz status keeps, because their checks have not run. It is set
 	// only if the verdict is recorded.
 	Unresolved []string `json:"unresolved,omitempty"`
@@ -144,14 +149,14 @@ func (v *Verification) addTable(t *replay.Table) {
 		Examples: xslices.Map(t.Examples, func(e replay.Example) RowDifference { return RowDifference{e.Key, string(e.Mismatch), e.Columns} }),
 	})
 	for _, excuse := range slices.Sorted(maps.Keys(t.Excused)) {
-		v.Unchecked = append(v.Unchecked, preflight.ExcusedRows(t, excuse))
+		v.leaveOut("table "+t.Name, preflight.ExcusedRows(t, excuse))
 		v.excused += t.Excused[excuse]
 	}
 	for _, ix := range t.Lookups {
 		if e := xslices.Find(t.Entries, func(e *replay.Entries) bool { return e.Index == ix }); e != nil {
 			v.Indexes = append(v.Indexes, VerifiedIndex{ix.String(), e.Missing, e.Surplus})
 		} else {
-			v.Unchecked = append(v.Unchecked, fmt.Sprintf("the index %s: it is not filled yet", ix))
+			v.leaveOut("index "+ix.String(), fmt.Sprintf("the index %s: it is not filled yet", ix))
 		}
 	}
 }
@@ -166,12 +171,18 @@ func (v *Verification) addKind(k *model.Kind, calls replay.Calls) {
 	}
 	v.Kinds = append(v.Kinds, kind)
 	if k.Apply != nil {
-		v.Unchecked = append(v.Unchecked, preflight.OwnSQLUnchecked(k))
+		v.leaveOut(checkOwnSQL, preflight.OwnSQLUnchecked(k))
 		v.ownSQL = append(v.ownSQL, preflight.OwnSQLUnchecked(k))
 	}
 }
 
-// OK reports whether everything that was checked is right.
+// leaveOut notes what a check can't judge.
+func (v *Verification) leaveOut(check, text string) {
+	v.Unchecked = append(v.Unchecked, text)
+	v.Incomplete = xslices.AppendNew(v.Incomplete, check)
+}
+
+// OK reports whether everything that was checked is right. See also [Verification.Incomplete].
 func (v *Verification) OK() bool { return v.Equal }
 
 func (v *Verification) rowsEqual() bool { return len(v.differences()) == 0 }

@@ -9,7 +9,11 @@ import (
 
 	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/verify"
+	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/sql/verdicts"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
@@ -25,6 +29,11 @@ type VerifiedCheck struct {
 // reportPrefix begins the name of the check of a report.
 const reportPrefix = "report "
 
+const (
+	checkOwnSQL   = "own-sql"
+	checkFollowed = "followed-kinds"
+)
+
 // problemsShown limits the lines of a check in the text of a verification.
 const problemsShown = 50
 
@@ -33,18 +42,19 @@ func (v *Verification) Add(check VerifiedCheck) {
 	v.Checks = append(v.Checks, check)
 	v.Equal = v.Equal && len(check.Problems) == 0
 	for _, reason := range check.Unchecked {
-		v.Unchecked = append(v.Unchecked, check.Name+": "+reason)
+		v.leaveOut(check.Name, check.Name+": "+reason)
 	}
 }
 
 // AddSQL makes the result of [VerifySQL] part of the verdict.
 func (v *Verification) AddSQL(result *verify.Result) {
 	v.Unchecked = slices.DeleteFunc(v.Unchecked, func(text string) bool { return slices.Contains(v.ownSQL, text) })
+	v.Incomplete = slices.DeleteFunc(v.Incomplete, func(name string) bool { return name == checkOwnSQL })
 
 	v.Unresolved = slices.DeleteFunc(v.Unresolved, func(name string) bool { return strings.HasPrefix(name, verdicts.TablePrefix) })
 	v.Unresolved = append(v.Unresolved, result.Unresolved...)
 
-	check := VerifiedCheck{Name: "own-sql"}
+	check := VerifiedCheck{Name: checkOwnSQL}
 	for _, t := range result.Tables {
 		for _, difference := range t.Differences {
 			check.Problems = append(check.Problems, fmt.Sprintf("table %s: %s", t.Name, difference))
@@ -59,7 +69,29 @@ func (v *Verification) AddSQL(result *verify.Result) {
 	v.Add(check)
 }
 
-// addReports compares each report with its SELECT. A report that can't be read is only listed.
+// addFollowed adds a check if the log contradicts a followed name. A replay makes the same mistake as the tables.
+func (v *Verification) addFollowed(ctx context.Context, c candidate, record *registry.Record) error {
+	if !slices.ContainsFunc(c.program.Kinds, func(k *model.Kind) bool { return k.Follows }) {
+		return nil
+	}
+	catalog, err := contract.Load(ctx, c.log)
+	if err != nil {
+		return err
+	}
+
+	problems, err := preflight.Misspelled(ctx, c.forChecks(), record, catalog)
+	for _, conflict := range catalog.Conflicts() {
+		if conflict.Sort == contract.UnwrittenField && conflict.Reader == c.name {
+			problems = append(problems, conflict.String())
+		}
+	}
+	if len(problems) > 0 {
+		v.Add(VerifiedCheck{Name: checkFollowed, Problems: problems})
+	}
+	return err
+}
+
+// addReports compares each report with its SELECT.
 func (v *Verification) addReports(ctx context.Context, c candidate) {
 	site := &report.Site{
 		Service: c.name, Program: c.program, Partitions: c.partitioner.Count, Dialect: anydb.Of(c.options.Database).Dialect,

@@ -63,7 +63,7 @@ func (v *Verification) addChecksTo(recording *verdicts.Recording, hasOwnSQL bool
 			return !hasOwnSQL
 		}
 		declared := slices.ContainsFunc(v.Checks, func(c VerifiedCheck) bool { return c.Name == name })
-		return strings.HasPrefix(name, reportPrefix) && !declared
+		return (name == checkFollowed || strings.HasPrefix(name, reportPrefix)) && !declared
 	})
 	v.Unresolved = recording.Open()
 }

@@ -62,6 +62,8 @@ type compiled struct {
 	tables   []ivm.Table
 	selects  map[string]string // by report: the query that computes it from the tables
 	warnings []string
+
+	differences []report.Difference // that don't depend on the database's settings
 }
 
 // compile plans the reports of a program. schema is that of its tables.
@@ -92,9 +94,12 @@ func compileAs(s *report.Site, schema string, uncorrected bool) (*compiled, erro
 	c := &compiled{plan: plan, tables: catalog.Tables, selects: plain.Selects(d, schema, views)}
 	var refusals error
 	for _, problem := range problems {
-		if text := explain(p, problem); problem.Warning {
+		switch text := explain(p, problem); {
+		case problem.Differs:
+			c.differences = append(c.differences, report.Difference{Report: problem.View, Text: text})
+		case problem.Warning:
 			c.warnings = append(c.warnings, text)
-		} else {
+		default:
 			refusals = errors.Join(refusals, errors.New(text))
 		}
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
-	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/reliance"
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
@@ -43,9 +42,14 @@ func (Query) Differences(ctx context.Context, s *report.Site, schema string, db 
 		return nil, err
 	}
 
+	if db == nil {
+		return c.differences, nil
+	}
+
 	failing, err := reliance.Failing(ctx, db, s.Dialect, c.plan)
-	return xslices.Map(failing, func(r ivm.Reliance) report.Difference {
+	for _, r := range failing {
 		problem := ivm.Problem{View: r.View, At: r.At, Text: r.Text, Warning: true}
-		return report.Difference{Report: r.Report, Text: explain(s.Program, problem), Null: r.Null}
-	}), err
+		c.differences = append(c.differences, report.Difference{Report: r.Report, Text: explain(s.Program, problem), Null: r.Null})
+	}
+	return c.differences, err
 }

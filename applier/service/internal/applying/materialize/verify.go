@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/report"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
@@ -16,7 +15,6 @@ import (
 
 // Verify implements [report.Keeper].
 func (k *keeper) Verify(ctx context.Context, r *model.Report) error {
-	began := time.Now()
 	found, err := k.compare(ctx, r)
 	switch {
 	case err != nil:
@@ -24,7 +22,7 @@ func (k *keeper) Verify(ctx context.Context, r *model.Report) error {
 	case len(found.Wrong) > 0:
 		return errors.New("it differs from its SELECT:\n\t" + strings.Join(found.Wrong, "\n\t"))
 	case found.NotChecked != "":
-		k.Logger.Warn("a report could not be checked against its SELECT", "report", r.Name, "reason", found.NotChecked, "took", time.Since(began))
+		return errors.New("it could not be checked: " + found.NotChecked)
 	}
 	return nil
 }

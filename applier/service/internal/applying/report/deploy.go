@@ -11,11 +11,11 @@ import (
 type Compiler interface {
 	// Views compiles all reports of a site, and returns the SQL views that they would have in a schema. It does no I/O.
 	Views(s *Site, schema string) ([]sqlviews.View, error)
-	// Differences says where the reports differ from what their SELECTs give the readers of a database.
+	// Differences says where the reports differ from what their SELECTs give the readers of a database, which may be nil.
 	Differences(ctx context.Context, s *Site, schema string, db *sql.DB) ([]Difference, error)
 }
 
-// Difference is a place where the time zone or the collation of a database makes a report differ from its SELECT.
+// Difference is a place where a report can differ from its SELECT, such as by the time zone of a database.
 type Difference struct {
 	Report string
 	Text   string // with the place and a remedy

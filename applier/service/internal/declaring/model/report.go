@@ -18,6 +18,8 @@ type Report struct {
 	Query   Query
 	Indexes [][]string
 
+	AcceptsDifferences bool // from what its SELECT gives a reader
+
 	RowType reflect.Type
 	Rows    *rowtype.Type // is set by Resolve; its key is no column of the report
 

@@ -68,6 +68,7 @@ func checksFor(now occasion) []check {
 		{name: "changes by hand", when: inPlan, stored: checkChangesByHand},
 		{name: "indexes and grants by hand", when: inPlan, stored: checkAdditions},
 		{name: "other services", when: inPlan | atOpen, stored: checkOtherServices},
+		{name: "followed kinds", when: inPlan | atOpen, stored: checkFollowed},
 		{name: "committed kinds", when: inPlan, stored: checkCommits},
 		{name: "other databases", when: inPlan | atOpen, stored: checkOtherDatabases},
 		{name: "FromNowOn elsewhere", when: inPlan, stored: checkFromNowOn},

@@ -13,6 +13,8 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -52,26 +54,36 @@ func checkReports(ctx context.Context, f *inspection) (err error) {
 	return c.checkReaders(ctx)
 }
 
-// checkDifferences compares the reports with the database's time zone and collation. It refuses only a report
-// that would have nulls instead of its times, and has not served.
+// checkDifferences refuses a new or edited report that can differ from its SELECT.
 func (c *reportCheck) checkDifferences(ctx context.Context, schema string) error {
-	if c.preview == nil || len(c.Program.Reports) == 0 {
+	if len(c.Program.Reports) == 0 {
 		return nil
 	}
 
 	compiler, _ := c.Program.Reports[0].Query.(report.Compiler) // compile has checked that
 	all, err := compiler.Differences(ctx, c.site, schema, cmp.Or(c.own.DB, c.pools[1]))
-	rollsBack := c.own.Record.Releases.Contains(c.Metadata.Release(c.Terms))
 	for _, d := range all {
-		was, exists := c.was[d.Report]
-		served := rollsBack || exists && (was == c.wanted[d.Report] || !c.inPlace())
-		if d.Null && !served {
-			c.found.Refuse(findings.Report, d.Report, errors.New(d.Text))
-		} else {
-			c.found.Add(findings.Warning, findings.Report, d.Report, d.Text)
+		r := xslices.Find(c.Program.Reports, func(r *model.Report) bool { return r.Name == d.Report })
+		switch {
+		case d.Null:
+			c.wrongResult(findings.Report, r.Name, d.Text, c.hasServed(r))
+		case !r.AcceptsDifferences:
+			c.wrongResult(findings.Report, r.Name, d.Text+"; if this result is meant, call AcceptDifferences on the report", c.hasServed(r))
 		}
 	}
 	return err
+}
+
+// hasServed reports whether the release is a rollback, or the serving version has the report's SELECT.
+func (c *reportCheck) hasServed(r *model.Report) bool {
+	if c.own.Record.Releases.Contains(c.Metadata.Release(c.Terms)) {
+		return true
+	}
+	if last := cmp.Or(c.serving, c.own).Record.Reports; len(last) > 0 {
+		return slices.Contains(last, plain.View{Name: r.Name, SQL: r.Query.SQL()})
+	}
+	was, exists := c.was[r.Name] // an early release of Waltz has stored no SELECTs
+	return exists && (was == c.wanted[r.Name] || !c.inPlace())
 }
 
 func (c *reportCheck) inPlace() bool { return c.serving == nil || c.serving == c.own }

@@ -191,6 +191,8 @@ func JudgeSlot(s pgsource.Slot) (state, problem string) {
 	return "active", ""
 }
 
+const lagNotChecked = "Its lag in time is not checked. That needs a running capturer, four spare connections to the source, and the capturer's role or pg_read_all_stats."
+
 // problem returns what is wrong with a slot. The level is OK if nothing is.
 func (s slot) problem() (Level, string) {
 	held := bytesize.Show(s.HeldBytes)
@@ -214,7 +216,7 @@ func (s slot) problem() (Level, string) {
 	case s.capturer.Behind:
 		return Note, fmt.Sprintf("It is catching up, and is %s of WAL behind its source.", bytesize.Show(s.LagBytes))
 	case s.capturer.Release == "":
-		return Note, "Its lag in time is not checked. That needs a running capturer, four spare connections to the source, and the capturer's role or pg_read_all_stats."
+		return Unknown, lagNotChecked
 	}
 	return OK, ""
 }
@@ -279,7 +281,9 @@ func capturePart(seen []sourceResult) Part {
 		if !level.Problem() {
 			command = ""
 		}
-		if level != OK && !r.repeatsCapturer(text) {
+		if text == lagNotChecked {
+			findings = append(findings, within("capture "+s.capture, []Finding{notChecked(checkCaptureLag, text)})...)
+		} else if level != OK && !r.repeatsCapturer(text) {
 			findings = append(findings, Finding{Level: level, About: "capture " + s.capture, Text: text, Command: command})
 		}
 	}

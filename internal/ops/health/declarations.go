@@ -76,9 +76,12 @@ func Describe(c *contract.Catalog) Declarations {
 		add(Warn, wait, "Some of its transactions are refused, and it waits for")
 	}
 	for _, conflict := range c.Conflicts() {
-		if conflict.Proven() {
+		switch {
+		case conflict.Sort == contract.UnwrittenField:
+			add(Bad, conflict, "It disagrees with")
+		case conflict.Proven():
 			add(Warn, conflict, "It disagrees with")
-		} else {
+		default:
 			add(Note, conflict, "It may disagree with")
 		}
 	}

@@ -74,7 +74,7 @@ func TestAnIdleSinkNeedsEvidence(t *testing.T) {
 func checkEvidence(t *testing.T, db string) {
 	file := filepath.Join(t.TempDir(), "sales.yaml")
 	const text = "sink: sales\ntarget: %q\nsource: { record: { n: int64, seen: timestamp } }\nviews: [ { table: sale, key: { seen: d.seen }, count: times } ]\n" +
-		"derived: [ { view: total, materialized: true, sql: SELECT count(*) AS n FROM sale WHERE seen < CURRENT_TIMESTAMP } ]\n"
+		"derived: [ { view: total, materialized: true, sql: SELECT count(*) AS n FROM sale WHERE seen < CURRENT_TIMESTAMP, accept: [SINK063] } ]\n"
 	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, text, db), 0o600))
 	w := newWorld(t, embedded.Options{}, Source{Sink: file})
 	sink, err := sinks.Load(file, sinks.Options{})

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/ops/sinkstate"
+	"github.com/waltz-log/waltz/internal/ops/unchecked"
 	"github.com/waltz-log/waltz/internal/pglog/logdb"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -39,6 +40,8 @@ type Options struct {
 	OpenBackup func(address string) (backup.Store, error)
 	// Parts names the parts that a verdict has. Default: all.
 	Parts []string
+	// Skip names the checks that need not have a result. Default: none.
+	Skip unchecked.Skips
 	// Timeout limits one check of the log, a database or a capture. Default: 10 s.
 	Timeout time.Duration
 
@@ -187,7 +190,7 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 	for i := range v.Parts {
 		m.o.tailor(&v.Parts[i], sources)
 	}
-	v = newVerdict(slices.DeleteFunc(v.Parts, func(p Part) bool { return !m.wants(p.Name) })...)
+	v = newVerdict(slices.DeleteFunc(v.Parts, func(p Part) bool { return !m.wants(p.Name) })...).withoutSkipped(&m.o)
 	v.Provisional = log.pending() || archived.pending() || backups.pending() || declared.pending() || slices.ContainsFunc(seen, sourceResult.provisional)
 	return v
 }

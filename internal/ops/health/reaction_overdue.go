@@ -131,7 +131,7 @@ func (c *overdueCheck) judgeTasks(r *Reaction, l *backlog.State) {
 func (c *overdueCheck) judgeMissed(ctx context.Context, r *Reaction, l *backlog.State) error {
 	due, err := backlog.Missed(ctx, c.o.Client, c.versions[0], l.Lane, l.Claim.Source, c.now.Add(-unattendedMin))
 	if errors.Is(err, backlog.ErrUnchecked) {
-		r.add(Note, fmt.Sprintf("It may be overdue, because %v.", err), "")
+		r.Findings = append(r.Findings, notChecked(checkTimers, fmt.Sprintf("It may be overdue, because %v.", err)))
 		return nil
 	}
 	if due != nil && c.watch(r, reaction.Lane{Reaction: r.Name, Partition: -1}, l.TimerKey(due), c.now.Sub(due.At)) {

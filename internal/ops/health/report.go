@@ -90,6 +90,10 @@ func (in *inspector) tryViews(ctx context.Context, v *View, db viewdb.DB, list f
 		if failure == nil {
 			continue
 		}
+		if errors.Is(failure, errDenied) {
+			v.Findings = xslices.AppendNew(v.Findings, notChecked(checkSQLViews, "Whether its SQL views work is not checked. Grant this user SELECT on them."))
+			continue
+		}
 		if views, err = list(ctx, db); slices.Contains(views, view) { // otherwise a deploy has just removed it
 			text := fmt.Sprintf("Readers can't read %s: %v. If the SQL view or its definer is missing, restart the %s.", view.Name, failure, v.kind)
 			v.addWith(runbook.ReportBroken, Bad, text, v.start)
@@ -102,9 +106,12 @@ func (in *inspector) tryViews(ctx context.Context, v *View, db viewdb.DB, list f
 	return err
 }
 
-var errLocked = errors.New("it does not answer, so look for a transaction that has locked its tables")
+var (
+	errLocked = errors.New("it does not answer, so look for a transaction that has locked its tables")
+	errDenied = errors.New("this user may not read it")
+)
 
-// tryView returns why an SQL view fails. It returns nil if this user may not read it.
+// tryView returns why an SQL view fails.
 func (in *inspector) tryView(ctx context.Context, db viewdb.DB, view plain.View) error {
 	limited, cancel := context.WithTimeout(ctx, in.o.Timeout/4)
 	defer cancel()
@@ -118,8 +125,10 @@ func (in *inspector) tryView(ctx context.Context, db viewdb.DB, view plain.View)
 	}
 
 	switch {
-	case err == nil, sqlviews.Denied(err), sqltable.SQLState(err) == "42501":
+	case err == nil:
 		return nil
+	case sqlviews.Denied(err), sqltable.SQLState(err) == "42501":
+		return errDenied
 	case limited.Err() != nil:
 		return errLocked
 	}

@@ -63,8 +63,12 @@ func (in *inspector) sink(ctx context.Context) error {
 		if v.replacing && successor == nil {
 			successor = v
 		}
-		if v.Version == sink.Version() {
-			in.noteOtherStart(ctx, v, sink)
+		if v.Version != sink.Version() {
+			continue
+		}
+		in.noteOtherStart(ctx, v, sink)
+		if err := v.judgeFileResults(ctx, sink); err != nil {
+			return err
 		}
 	}
 	return nil

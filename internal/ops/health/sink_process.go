@@ -25,6 +25,7 @@ func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) 
 	if v.kind == "service" { // the part for services has the findings
 		f := xslices.Find(in.fleets, func(f fleet) bool { return f.name == v.Name })
 		v.process = xslices.Find(f.alive(), func(b heartbeat.Beat) bool { return b.Version == v.Version })
+		v.addWrongResult(v.process.WrongResult)
 		return nil
 	}
 	subject := heartbeat.Subject{Kind: heartbeat.View, Name: v.Name}
@@ -42,6 +43,9 @@ func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) 
 		return err
 	}
 	v.addRunning(beats)
+	if in.source.Sink == "" { // otherwise the file tells
+		v.addWrongResult(v.process.WrongResult)
+	}
 	in.beats = append(in.beats, beats...)
 	for _, b := range beats {
 		if err := b.TooOld(); err != nil {

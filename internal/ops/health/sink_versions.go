@@ -16,7 +16,7 @@ func (in *inspector) noteOtherStart(ctx context.Context, v *View, sink sinkstate
 	flags, err := sink.OtherStart(ctx, in.o.Client)
 	switch {
 	case err != nil:
-		v.notice("", fmt.Sprintf("Its start is not checked: %v.", err))
+		v.Findings = append(v.Findings, notChecked(checkStart, fmt.Sprintf("Its start is not checked: %v.", err)))
 	case flags != "":
 		v.notice("", "Its tables began elsewhere in the log than the file's start. To apply that, run "+in.source.Command("rebuild")+" "+flags)
 	}

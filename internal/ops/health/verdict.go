@@ -53,6 +53,8 @@ type Finding struct {
 	afterSetback bool   // a setback of the log explains it, if there is one
 	guide        string // the address of a page that comes before the runbook, or ""
 
+	check string // the name for [Options.Skip], if the finding is that this check could not check
+
 	inventory bool // it is a note that only describes copies, so the verdict folds all such notes into one
 }
 

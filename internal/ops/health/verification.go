@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/verdicts"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -18,6 +19,16 @@ import (
 // judgeVerdict adds what verifications have recorded.
 func (in *inspector) judgeVerdict(ctx context.Context, v *View, db viewdb.DB) error {
 	conn := sqltable.Standard(db.Pool)
+	hidden, err := verdicts.Hidden(ctx, conn, db.Dialect)
+	if err != nil {
+		return err
+	}
+	if hidden {
+		const text = "Its processes and the results of its verifications are not checked. Grant this user SELECT on " + heartbeat.Table + "."
+		v.Findings = append(v.Findings, notChecked(checkHeartbeats, text))
+		return nil
+	}
+
 	entries, err := verdicts.Read(ctx, conn, db.Dialect, v.stored())
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/resume"
 	"github.com/waltz-log/waltz/internal/ops/taskcmd"
+	"github.com/waltz-log/waltz/internal/ops/unchecked"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
@@ -97,7 +98,7 @@ type commandLine struct {
 	scratch       string
 	strict        bool
 	yes           bool
-	skip          []string
+	skip          unchecked.Skips
 	since, at     moment
 
 	keepTimersPaused bool
@@ -242,8 +243,8 @@ func (c *commandLine) bindCommand() {
 		c.bindHistory()
 	case commandResume:
 		c.bindResume()
-	case commandVerify:
-		c.bindVerify()
+	case commandVerify, commandStatus:
+		c.bindSkip()
 	}
 }
 

@@ -164,7 +164,7 @@ func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
 
 	// A user without a grant does not see the table either.
 	execIn(t, keys, `ALTER TABLE waltz_personal_keys RENAME TO hidden`)
-	require.Contains(t, verify(0), "not checked: personal-keys: the user sees no table")
+	require.Contains(t, verify(1), "not checked: personal-keys: the user sees no table")
 	execIn(t, keys, `CREATE TABLE waltz_personal_keys (name TEXT PRIMARY KEY, content TEXT)`)
 	require.Regexp(t, `personal-keys: WRONG\s+keys of personal data are missing`, verify(1))
 	execIn(t, keys, `INSERT INTO waltz_personal_keys SELECT * FROM hidden`)
@@ -174,7 +174,7 @@ func TestVerifyHasOneVerdictForAllChecks(t *testing.T) {
 	require.Contains(t, verify(1, "--output", "json"), `"ok":false`)
 	require.Contains(t, verify(0, "--skip", "personal-keys"), "not checked: personal-keys: --skip")
 	delete(env, "WALTZ_KEYS_SECRET")
-	require.Contains(t, verify(0), "not checked: personal-keys: set WALTZ_KEYS_SECRET")
+	require.Contains(t, verify(1), "not checked: personal-keys: set WALTZ_KEYS_SECRET")
 
 	execIn(t, tables, `DELETE FROM `+reportTable(t, tables))
 	require.Regexp(t, `report total: WRONG\s+the report differs from its SELECT in at least 1 row`, verify(1, "--record"))

@@ -30,6 +30,7 @@ var errOwnDatabase = errors.New("this needs the address of the database, which O
 
 func (p *program) statusOptions() health.Options {
 	o := health.Options{Observer: new(adminrpc.Observer), Service: p.options.Name, Program: shell.Quote(p.name)}
+	o.Skip = p.line.skip
 	o.OwnAddresses = p.advice.Log != ""
 	o.OwnReaction = p.advice.Program == ""
 	if p.dbAddress != "" {

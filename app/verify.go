@@ -4,40 +4,30 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"slices"
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/personal"
 	"github.com/waltz-log/waltz/applier/verify"
 	"github.com/waltz-log/waltz/internal/base/usage"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/servicecheck"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/unchecked"
 	"github.com/waltz-log/waltz/internal/servicestate/keytable"
 )
 
-// The checks that --skip can name. What they find stays in the log, also after its correction.
+// The checks that --skip leaves out altogether. What they find stays in the log, also after its correction.
 const (
 	checkRequests = "idempotency-keys"
 	checkPeople   = "personal-keys"
 )
 
-// bindVerify adds the flag --skip, unless the program has one.
-func (c *commandLine) bindVerify() {
-	if c.set.Lookup("skip") != nil {
-		return
+// bindSkip adds the flag --skip, unless the program has one.
+func (c *commandLine) bindSkip() {
+	if c.set.Lookup("skip") == nil {
+		c.set.Var(&c.skip, "skip", "for verify and status: "+unchecked.Usage)
 	}
-
-	var own flag.FlagSet
-	own.Func("skip", "for verify: leave out the `check` "+checkRequests+" or "+checkPeople+"; repeat the flag for both", func(name string) error {
-		if name != checkRequests && name != checkPeople {
-			return fmt.Errorf("want %s or %s", checkRequests, checkPeople)
-		}
-		c.skip = append(c.skip, name)
-		return nil
-	})
-	c.override(&own)
 }
 
 func (p *program) verify(ctx context.Context) error {
@@ -66,7 +56,7 @@ func (p *program) verify(ctx context.Context) error {
 		v.AddSQL(result)
 	}
 
-	p.addCheck(v, checkRequests, func() (service.VerifiedCheck, error) { return p.verifyRequests(ctx) })
+	p.addCheck(v, checkRequests, func() (service.VerifiedCheck, error) { return p.verifyRequests(ctx, v) })
 	if p.hasKeys() {
 		p.addCheck(v, checkPeople, func() (service.VerifiedCheck, error) { return p.verifyPeople(ctx, o) })
 	}
@@ -74,10 +64,13 @@ func (p *program) verify(ctx context.Context) error {
 		return err
 	}
 
-	if err := p.print(v); err != nil || v.OK() {
+	if err := p.print(v); err != nil {
 		return err
 	}
-	return errors.New("the verification has found something wrong")
+	if !v.OK() {
+		return errors.New("the verification has found something wrong")
+	}
+	return p.line.skip.Err(v.Incomplete...)
 }
 
 // scratchDatabase returns nil without --scratch.
@@ -95,10 +88,10 @@ func (p *program) scratchDatabase() (service.Database, error) {
 	return scratch, nil
 }
 
-// addCheck only lists a check that can't run, because it may need rights or secrets that the caller never had.
+// addCheck lists a check that can't run as unchecked, so that the others are still shown.
 func (p *program) addCheck(v *service.Verification, name string, run func() (service.VerifiedCheck, error)) {
 	check := service.VerifiedCheck{Unchecked: []string{"--skip has left it out"}}
-	if !slices.Contains(p.line.skip, name) {
+	if !p.line.skip.Has(name) {
 		var err error
 		if check, err = run(); err != nil {
 			check.Unchecked = append(check.Unchecked, p.advice.Complete(err.Error()))
@@ -109,8 +102,8 @@ func (p *program) addCheck(v *service.Verification, name string, run func() (ser
 	v.Add(check)
 }
 
-// verifyRequests is the check of waltz service verify.
-func (p *program) verifyRequests(ctx context.Context) (check service.VerifiedCheck, _ error) {
+// verifyRequests is the check of waltz service verify. It adds what it can't judge to v, under the same names as there.
+func (p *program) verifyRequests(ctx context.Context, v *service.Verification) (check service.VerifiedCheck, _ error) {
 	if p.dbAddress == "" {
 		return check, errOwnDatabase
 	}
@@ -139,8 +132,9 @@ func (p *program) verifyRequests(ctx context.Context) (check service.VerifiedChe
 			text := fmt.Sprintf("partition %d: %s", partition.Partition, f.Text)
 			if f.Level == servicecheck.Wrong {
 				check.Problems = append(check.Problems, text)
-			} else if f.Level != servicecheck.Note {
-				check.Unchecked = append(check.Unchecked, text)
+			} else if f.Check != "" {
+				v.Unchecked = append(v.Unchecked, checkRequests+": "+text)
+				v.Incomplete = xslices.AppendNew(v.Incomplete, f.Check)
 			}
 		}
 	}

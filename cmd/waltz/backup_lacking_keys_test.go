@@ -102,9 +102,9 @@ func TestABackupThatLacksKeysFailsUntilTheyArriveOrCountAsLost(t *testing.T) {
 	require.Contains(t, k.verifies(1, "--accept-lost-keys", "2"), "nothing was accepted")
 	require.Contains(t, k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir()), "lacks the keys of at least 1 person")
 
-	k.verifies(0, "--accept-lost-keys", "1")
+	k.verifies(0, "--accept-lost-keys", "1", "--skip", "personal-keys")
 	require.NoError(t, k.backUp())
-	require.NotContains(t, k.verifies(0), "lacking_keys")
+	require.NotContains(t, k.verifies(0, "--skip", "personal-keys"), "lacking_keys")
 	require.NotContains(t, k.status(), "lacks the keys")
 }
 
@@ -129,7 +129,7 @@ func TestABackupKeepsSeveralTablesOfKeys(t *testing.T) {
 	k := newKeyBackup(t, "sqlite")
 	k.publishRealms()
 	require.NoError(t, k.backUp())
-	require.Contains(t, k.verifies(0), `the table of keys of the service "staff", which is not in this backup`)
+	require.Contains(t, k.verifies(0, "--skip", "personal-keys"), `the table of keys of the service "staff", which is not in this backup`)
 	staff := k.open("sqlite")
 	require.NoError(t, staff.Create(t.Context()))
 	require.NoError(t, staff.Write(t.Context(), keytable.Swap{Name: "vault", Content: staffRoot}, keytable.Swap{Name: bobRow, Content: wrappedBob}))
@@ -165,8 +165,8 @@ func TestABackupFailsWithoutTheRootKeyOfAServiceThatHasEvents(t *testing.T) {
 	require.Regexp(t, `lacks the table of keys of the service "staff".*--accept-lost-keys 1`, k.verifies(1))
 	require.Contains(t, k.verifies(1, "-o", "json"), `"lacking_tables":["staff"]`)
 
-	k.verifies(0, "--accept-lost-keys", "1")
-	require.Contains(t, k.verifies(0), `the table of keys of the service "staff", which is not in this backup`)
+	k.verifies(0, "--accept-lost-keys", "1", "--skip", "personal-keys")
+	require.Contains(t, k.verifies(0, "--skip", "personal-keys"), `the table of keys of the service "staff", which is not in this backup`)
 }
 
 func TestATextThatOnlyLooksSealedFailsNoBackup(t *testing.T) {
@@ -177,7 +177,8 @@ func TestATextThatOnlyLooksSealedFailsNoBackup(t *testing.T) {
 
 	require.NoError(t, k.backUp())
 
-	require.Regexp(t, `not_checked .*look sealed.* 33333333`, k.verifies(0))
+	require.Regexp(t, `not_checked .*look sealed.* 33333333`, k.verifies(1))
+	k.verifies(0, "--skip", "personal-keys")
 	require.NotContains(t, k.status(), "lacks the keys")
 }
 

@@ -39,6 +39,8 @@ If the backup has keys of personal data, each sealed value must have its key the
 its person was erased, and each service with personal data and events must have its table
 of keys there. Otherwise the exit code is 1. This needs no master secret.
 
+If it lists keys as not_checked, the exit code is 1, unless you give --skip personal-keys.
+
 With --run-config, the command verifies the backup that waltz backup run makes with that
 configuration file. If the file has the key verification-file, the result is recorded
 there, and the metrics of waltz backup run show it. A backup in S3 is then
@@ -50,6 +52,7 @@ skipped for 30 days after a success, because each verification downloads it.
   waltz backup verify --run-config /etc/waltz/backup.yaml`,
 		Args: cobra.NoArgs,
 	})
+	skipFlag(cmd)
 	cmd.Flags().StringVar(&flags.from, "from", "", "where the backup is: a folder or s3://BUCKET/PREFIX (required without --run-config)")
 	cmd.Flags().StringVar(&flags.runConfig, "run-config", "", "configuration file of waltz backup run, instead of --from")
 	cmd.Flags().IntVar(&flags.lostKeys, "accept-lost-keys", 0, "record in the backup that the lacking keys are lost for good; takes the number that the command has named")
@@ -223,6 +226,9 @@ func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, sto
 		warnf(cmd, "the backup's first copy is not finished")
 	case r.CompleteUntil.at == nil:
 		return fmt.Errorf("%w: its first copy is not finished. Run waltz backup run, or look at its log output if it runs", backup.ErrIncomplete)
+	}
+	if len(notChecked) > 0 {
+		return cmd.skip.Err("personal-keys")
 	}
 	return nil
 }

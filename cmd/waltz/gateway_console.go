@@ -35,6 +35,7 @@ func (flags *healthFlags) addSourceFlags(cmd *command, purpose string) {
 
 func (flags *healthFlags) addHealthFlags(cmd *command, purpose string) {
 	flags.addSourceFlags(cmd, purpose)
+	skipFlag(cmd)
 	f := cmd.Flags()
 	f.StringArrayVar(&flags.backups, "backup", nil, "backup of the log to check: a folder or s3://BUCKET/PREFIX; repeat it for several")
 }
@@ -44,6 +45,7 @@ func (flags *healthFlags) addHealthFlags(cmd *command, purpose string) {
 func (flags *healthFlags) healthOptions(cmd *invocation, checkSink func(file string) (string, error)) (health.Options, error) {
 	o := health.Options{Observer: new(adminrpc.Observer), TLSFlags: sameTLS(cmd), SinkVersions: sinkfile.VersionsIn}
 	o.Backups = flags.backups
+	o.Skip = cmd.skip
 	o.OpenBackup = s3.Open
 	for _, address := range o.Backups {
 		if err := checkDestination(address); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/waltz-log/waltz/internal/ops/unchecked"
 	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/waltz"
@@ -44,6 +45,7 @@ type invocation struct {
 	moreSchemes []waltz.Scheme // with which a test reaches a log in its own process
 
 	exitByVerdict bool // --check of a status command
+	skip          unchecked.Skips
 
 	advice atomic.Pointer[shell.Advice] // nil until the command runs
 

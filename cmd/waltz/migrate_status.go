@@ -20,6 +20,7 @@ func newMigrateStatus() *command {
 	})
 	dbFlags(cmd)
 	detailFlags(cmd)
+	skipFlag(cmd)
 	return cmd
 }
 

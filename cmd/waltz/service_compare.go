@@ -38,11 +38,13 @@ several services, name both in the order of --db. With --log, the services can t
 traffic, and their OwnColumns are skipped. Then the result is also stored with the log,
 so waltz status reports the columns that differ and forgets those that agree, and plan
 admits their repair.
-The exit code is 1 if rows differ, or if the comparison did not finish.`,
+The exit code is 1 if rows differ, if the comparison did not finish, or if it can't compare
+a table or a column that --skip does not name.`,
 		Example: "  waltz service compare --db postgres://app@localhost/ledger --db mysql://app@localhost/cards --log waltz://127.0.0.1:7171",
 		Args:    cobra.MaximumNArgs(2),
 	})
 	optionalLogFlags(cmd)
+	skipFlag(cmd)
 	cmd.Flags().StringArrayVar(&flags.databases, "db", nil, "database of a service; give it twice")
 	cmd.Flags().DurationVar(&flags.Wait, "wait", 30*time.Second, "how long to wait for the services to reach one position")
 	cmd.Flags().BoolVar(&flags.record, "record", true, "with --log, store the result in the log's metadata, if the user may write there")
@@ -119,7 +121,7 @@ func (flags *serviceCompareFlags) compare(ctx context.Context, cmd *invocation) 
 	case slices.ContainsFunc(report.Tables, func(t *servicediff.Table) bool { return t.Unsettled > 0 }):
 		return errors.New("some rows were never at one position in both services: let both catch up, or raise --wait")
 	}
-	return nil
+	return cmd.skip.Err(report.Incomplete...)
 }
 
 func printComparison(to io.Writer, report *servicediff.Report) error {

@@ -66,7 +66,8 @@ func TestServiceCompareFindsTheRowsThatDiffer(t *testing.T) {
 		require.NoError(th, sqldb.Exec(th.Context(), a.db, "INSERT INTO seats"+values))
 		require.NoError(th, sqldb.Exec(th.Context(), b.db, "INSERT INTO chairs"+values))
 		require.Equal(th, "seats (id, place, price, sales): 601 rows compared, 0 different, 0 unsettled\n"+
-			"NOT CHECKED seats.note: its types can't be compared\n", a.compare(b, 0))
+			"NOT CHECKED seats.note: its types can't be compared\n", a.compare(b, 0, "--skip", "seats.note"))
+		require.Contains(th, a.compare(b, 1), "--skip seats.note")
 
 		require.NoError(th, sqldb.Exec(th.Context(), b.db,
 			"UPDATE chairs SET sales = 4711, price = '2.501' WHERE id = 'é98'", "UPDATE chairs SET id = 'B0' WHERE id = 'b0'"))
@@ -142,6 +143,6 @@ func TestServiceCompareRecordsAndClearsADifference(t *testing.T) {
 	require.Equal(t, "seats.sales", differences()[0].Column)
 
 	require.NoError(t, sqldb.Exec(t.Context(), b.db, "UPDATE chairs SET sales = sales - 1"))
-	a.compare(b, 0, "--log", a.log, "--record")
+	a.compare(b, 0, "--log", a.log, "--record", "--skip=seats.note")
 	require.Empty(t, differences())
 }

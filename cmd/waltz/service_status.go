@@ -37,6 +37,7 @@ and the findings of waltz status.
 	dbFlags(cmd)
 	optionalLogFlags(cmd)
 	detailFlags(cmd)
+	skipFlag(cmd)
 	return cmd
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,13 +31,15 @@ a temporary file, in $TMPDIR.
   UNSURE       a count is too low, which may have the harmless cause that the line names
   NOT CHECKED  the log and the database can't tell
 
-The exit code is 1 if something is WRONG, or if the check did not finish.`,
+The exit code is 1 if something is WRONG, or if the check did not finish. It is also 1 for
+UNSURE and NOT CHECKED, unless --skip names that check.`,
 		Example: `  waltz service verify --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
   waltz service verify seats --version 1 --db sqlite://seats.db --log waltz://127.0.0.1:7171`,
 		Args: cobra.MaximumNArgs(1),
 	})
 	dbFlags(cmd)
 	logFlags(cmd)
+	skipFlag(cmd)
 	cmd.Flags().IntVar(&flags.version, "version", 0, "version to check (default: the active one, and the later ones)")
 	return cmd
 }
@@ -63,7 +66,7 @@ func (flags *serviceVerifyFlags) run(ctx context.Context, cmd *invocation, args 
 	if err == nil && report.Has(servicecheck.Wrong) {
 		err = errors.New("the check found something wrong")
 	}
-	return err
+	return cmp.Or(err, cmd.skip.Err(report.Incomplete...))
 }
 
 func verifyServices(ctx context.Context, cmd *invocation, o servicecheck.Options) (report *servicecheck.Report, _ error) {

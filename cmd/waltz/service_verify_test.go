@@ -151,12 +151,13 @@ func TestServiceVerifyAcceptsOtherWritersAndChangedKinds(t *testing.T) {
 	b.events = append(b.events, service.Apply("noted", func(*service.Writes, seatNote) {}).FromNowOn())
 	b.write("noted", "", "{}")
 	b.sell()
-	require.Regexp(t, "UNSURE .* before a deploy added their kind", b.verify(0))
+	require.Regexp(t, "UNSURE .* before a deploy added their kind(?s:.*)--skip count", b.verify(1))
+	b.verify(0, "--skip=count")
 
 	b.events[1] = service.Ignore("noted")
 	b.write("noted", "", "{}")
 	b.sell()
-	require.Regexp(t, "NOT CHECKED .* may include other kinds", b.verify(0))
+	require.Regexp(t, "NOT CHECKED .* may include other kinds", b.verify(1))
 }
 
 func TestServiceVerifyAcceptsLettersAndSkippedTransactions(t *testing.T) {
@@ -181,7 +182,7 @@ func TestServiceVerifyAcceptsLettersAndSkippedTransactions(t *testing.T) {
 
 	require.NoError(t, sqldb.Exec(t.Context(), b.db, "DELETE FROM notes"))
 	b.during(func(*service.Service) { b.waltz(0, "dead", "retry", "--view=booth", "--wait=1m") })
-	require.Regexp(t, "UNSURE .* applied later", b.verify(0))
+	require.Regexp(t, "UNSURE .* applied later", b.verify(1))
 }
 
 func TestServiceVerifyRunsBesideAServiceWhoseKeysExpire(t *testing.T) {
@@ -198,7 +199,7 @@ func TestServiceVerifyRunsBesideAServiceWhoseKeysExpire(t *testing.T) {
 			r := httptest.NewRequest(http.MethodPost, "/sell", strings.NewReader(seatB))
 			r.Header.Set("Idempotency-Key", "same")
 			handler.ServeHTTP(httptest.NewRecorder(), r)
-			out := b.verify(0)
+			out := b.verify(0, "--skip=expired-keys")
 			require.Contains(t, out, noGap)
 			if s.Status()[0].Applied >= 3 && strings.Contains(out, "may have expired") {
 				return

@@ -1,11 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -33,12 +33,12 @@ The command stores which checks have found something wrong, if its user may writ
 waltz status is bad until those checks pass without --sample, or until the tables are
 built again. With --record=false, it only reads.
 
-The first check says DOUBT, and keeps the exit code 0, if the file may not be what you
-meant: if no event has had a kind or a field that it names, or if the sink skips a kind
-that takes locks and is not in source.ignore.
+A kind or an optional field is wrong if no event has it, while the log has another one that
+the file does not name, unless it is in source.rare.
 
 Each materialized view is compared with its SELECT. If they differ, and ties or rounding
-may allow that, the view is NOT CHECKED. That alone does not change the exit code.
+may allow that, the view is NOT CHECKED. Then the exit code is 1, too, unless --skip names
+that check, as in --skip "view best_sellers".
 
 If the source is a captured database, each mirror is compared with its table, and each
 view with its SELECT on the source, at one position. The source can be written meanwhile.
@@ -49,6 +49,7 @@ replication slot for that moment, and its open transactions must end within 30 s
 	})
 	sinkFlags(cmd, true)
 	postgresFlag(cmd)
+	skipFlag(cmd)
 	cmd.Flags().IntVar(&flags.sample, "sample", 0, "check only about this many rows of each table, chosen at random (default: all rows)")
 	cmd.Flags().BoolVar(&flags.record, "record", true, "store the result for waltz status")
 	return cmd
@@ -97,9 +98,13 @@ func repairCommand(cmd *invocation, checks []sinks.Verified) string {
 
 func printVerified(cmd *invocation, checks []sinks.Verified, repair string) (err error) {
 	wrong := 0
+	var incomplete []string
 	for _, c := range checks {
 		if len(c.Wrong) > 0 {
 			wrong++
+		}
+		if c.NotChecked != "" {
+			incomplete = append(incomplete, c.Check)
 		}
 	}
 	if cmd.wantsJSON() {
@@ -110,10 +115,6 @@ func printVerified(cmd *invocation, checks []sinks.Verified, repair string) (err
 	} else {
 		for _, c := range checks {
 			state, rows := "ok    ", ""
-			doubts := doubtsOf(&c)
-			if len(doubts) > 0 {
-				state = "DOUBT "
-			}
 			if len(c.Wrong) > 0 {
 				state = "WRONG "
 			}
@@ -139,8 +140,8 @@ func printVerified(cmd *invocation, checks []sinks.Verified, repair string) (err
 			for _, w := range c.Wrong {
 				fmt.Fprintf(cmd.stdout, "        %s\n", cmd.complete(oneLine(w)))
 			}
-			for _, text := range doubts {
-				fmt.Fprintf(cmd.stdout, "        %s\n", text)
+			for _, first := range c.SkippedKinds {
+				fmt.Fprintf(cmd.stdout, "        the sink skips the kind %q, which takes locks, from transaction %d:%d on\n", first.Kind, first.Partition, first.ID)
 			}
 		}
 		if repair != "" {
@@ -150,36 +151,5 @@ func printVerified(cmd *invocation, checks []sinks.Verified, repair string) (err
 	if wrong > 0 && err == nil {
 		err = fmt.Errorf("%d of %s found something wrong", wrong, counted(len(checks), "check"))
 	}
-	return err
-}
-
-// doubtsOf describes the names that never match, and the kinds that are skipped.
-func doubtsOf(c *sinks.Verified) (all []string) {
-	for _, name := range c.Unseen {
-		all = append(all, describeUnseen(name))
-	}
-	for _, first := range c.SkippedKinds {
-		const text = "the sink skips the kind %q, which takes locks, from transaction %d:%d on: add a rule, or list the kind in source.ignore"
-		all = append(all, fmt.Sprintf(text, first.Kind, first.Partition, first.ID))
-	}
-	return all
-}
-
-func describeUnseen(name sinks.UnseenName) string {
-	if name.Field == "" {
-		return fmt.Sprintf("the sink has read no event of the kind %q: unless that is rare, or lies before the file's start, compare its name with waltz log kinds", name.Kind)
-	}
-
-	subject := "no event"
-	if name.Kind != "" {
-		subject += fmt.Sprintf(" of the kind %q", name.Kind)
-	}
-	text := fmt.Sprintf("%s has had the field %q", subject, name.Field)
-	switch {
-	case !name.Last.IsZero():
-		return fmt.Sprintf("%s since %s, and later ones have %q: was it renamed?", text, name.Last.Format(time.RFC3339), name.Similar)
-	case name.Similar != "":
-		return fmt.Sprintf("%s, so it is always null: did you mean %q?", text, name.Similar)
-	}
-	return text + ", so it is always null"
+	return cmp.Or(err, cmd.skip.Err(incomplete...))
 }

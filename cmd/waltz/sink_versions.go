@@ -37,6 +37,7 @@ The findings of waltz status follow. They change the exit code only with --check
 	})
 	sinkFlags(cmd, true)
 	detailFlags(cmd)
+	skipFlag(cmd)
 	return cmd
 }
 

@@ -27,6 +27,7 @@ stream that stands still. They change the exit code only with --check.`,
 	})
 	sourceFlags(cmd)
 	detailFlags(cmd)
+	skipFlag(cmd)
 	return cmd
 }
 

@@ -125,6 +125,7 @@ func judge(ctx context.Context, cmd *invocation, o health.Options, address strin
 func openMonitor(ctx context.Context, cmd *invocation, o health.Options, address string) (*health.Monitor, error) {
 	o.Timeout = cmd.timeout / 2
 	o.Environ = os.Environ()
+	o.Skip = cmd.skip
 	if address == "" {
 		return health.NewMonitor(o), nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/ops/unchecked"
 )
 
 // detailFlags adds --check and --timeout to a command that prints details of waltz status. Call it
@@ -18,6 +19,9 @@ func detailFlags(cmd *command) {
 	f.BoolVar(&cmd.exitByVerdict, "check", false, "exit with 1 if waltz status finds a problem with what this command shows")
 	statusTimeoutFlag(cmd)
 }
+
+// skipFlag adds --skip to a command that fails if a check has no result.
+func skipFlag(cmd *command) { cmd.Flags().Var(&cmd.skip, "skip", unchecked.Usage) }
 
 // statusSubject is the share of waltz status that another status command shows in detail.
 type statusSubject struct {

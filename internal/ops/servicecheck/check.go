@@ -38,7 +38,7 @@ func Run(ctx context.Context, log *waltz.Client, survey *servicedb.Survey, o Opt
 	}
 	report := &Report{NotChecked: []string{}}
 	for _, skipped := range survey.Skipped {
-		report.NotChecked = append(report.NotChecked, skipped.String())
+		report.leaveOut(CheckVersions, skipped.String())
 	}
 	for _, v := range survey.Versions {
 		title := fmt.Sprintf("%s version %d", v.Service, v.Version)
@@ -47,7 +47,7 @@ func Run(ctx context.Context, log *waltz.Client, survey *servicedb.Survey, o Opt
 		switch {
 		case o.Service != "" && v.Service != o.Service, o.Version != 0 && v.Version != o.Version:
 		case len(v.Marks) == 0:
-			report.NotChecked = append(report.NotChecked, title+": it has no high-water marks")
+			report.leaveOut(CheckVersions, title+": it has no high-water marks")
 		case retired && o.Version == 0:
 			report.NotChecked = append(report.NotChecked, title+": a later version is active; --version selects this one")
 		default:
@@ -60,10 +60,10 @@ func Run(ctx context.Context, log *waltz.Client, survey *servicedb.Survey, o Opt
 			if mayBeRepaired && len(result.Repair) > 0 {
 				result.Repair = slices.Insert(result.Repair, 0, "A later version may already be the repair: look at waltz service status before you deploy another one.")
 			}
-			report.Versions = append(report.Versions, result)
+			report.add(result)
 			if others := log.Partitions() - len(v.Marks); others > 0 {
 				text := fmt.Sprintf("%s: %d of the log's %d partitions, which this database does not have", title, others, log.Partitions())
-				report.NotChecked = append(report.NotChecked, text)
+				report.leaveOut(CheckPartitions, text)
 			}
 		}
 	}

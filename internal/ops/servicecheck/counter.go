@@ -54,9 +54,9 @@ func (c *counter) judge(out *Partition, found, lost int64) {
 	retried := c.mark.Epoch >= retryEpochMin
 	switch {
 	case c.bounds.First > 0:
-		out.add(NotChecked, "transactions before %d, which the log no longer has in full, and all without an idempotency key", c.bounds.First)
+		out.addOpen(NotChecked, CheckTrimmed, "transactions before %d, which the log no longer has in full, and all without an idempotency key", c.bounds.First)
 	case c.metadata.Kinds == nil:
-		out.add(NotChecked, "transactions without an idempotency key: start the service once with this release, which records its kinds")
+		out.addOpen(NotChecked, CheckCount, "transactions without an idempotency key: start the service once with this release, which records its kinds")
 	case keyless == 0:
 	case short > c.early && !retried:
 		out.Missing += short - c.early
@@ -69,8 +69,8 @@ func (c *counter) judge(out *Partition, found, lost int64) {
 		if c.early > 0 {
 			causes = append(causes, "passed before a deploy added their kind")
 		}
-		out.add(Unsure, "the service may lack %s: %s. That is no gap if they %s", plural.Count(short, "transaction"), counts, strings.Join(causes, ", or "))
+		out.addOpen(Unsure, CheckCount, "the service may lack %s: %s. That is no gap if they %s", plural.Count(short, "transaction"), counts, strings.Join(causes, ", or "))
 	case counted > c.total+c.dropped, c.dropped > 0 && counted < c.total+c.dropped:
-		out.add(NotChecked, "%s without a stored key, because the count may include other kinds: %s", plural.Count(keyless, "transaction"), counts)
+		out.addOpen(NotChecked, CheckCount, "%s without a stored key, because the count may include other kinds: %s", plural.Count(keyless, "transaction"), counts)
 	}
 }

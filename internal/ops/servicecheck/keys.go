@@ -73,7 +73,7 @@ func (k *keyCheck) compare(ctx context.Context) error {
 	}
 	k.out.describeLists()
 	if k.expired > 0 {
-		k.out.add(NotChecked, "the keys of %s, which may have expired: only the count covers them", plural.Count(k.expired, "transaction"))
+		k.out.addOpen(NotChecked, CheckExpired, "the keys of %s, which may have expired: only the count covers them", plural.Count(k.expired, "transaction"))
 	}
 	if e := k.example; k.unsigned > 0 {
 		k.out.add(Note, "another writer, or an early release of Waltz, has repeated a key in %s of the service's kinds, such as %q in %d and %d",

@@ -15,6 +15,8 @@ import (
 type Report struct {
 	Versions   []Version `json:"versions"`
 	NotChecked []string  `json:"not_checked"` // versions and places, each with the reason
+	// Incomplete names the checks that could not check, including those of the partitions.
+	Incomplete []string `json:"incomplete,omitempty"`
 }
 
 // Version is the result for one version of a service.
@@ -49,7 +51,17 @@ type Repeat struct {
 type Finding struct {
 	Level Level  `json:"level"`
 	Text  string `json:"text"`
+	Check string `json:"check,omitempty"` // the name of the check, if it has no certain result
 }
+
+// The checks that may have no result.
+const (
+	CheckCount      = "count"
+	CheckExpired    = "expired-keys"
+	CheckTrimmed    = "trimmed"
+	CheckPartitions = "other-partitions"
+	CheckVersions   = "other-versions"
+)
 
 // Level says how certain a finding is.
 type Level string
@@ -67,6 +79,23 @@ const (
 	listedMax = 1000 // in its lists
 	namedMax  = 20   // in its findings
 )
+
+// leaveOut notes a version or a place that should be checked, and can't be.
+func (r *Report) leaveOut(check, text string) {
+	r.NotChecked = append(r.NotChecked, text)
+	r.Incomplete = xslices.AppendNew(r.Incomplete, check)
+}
+
+func (r *Report) add(v Version) {
+	r.Versions = append(r.Versions, v)
+	for _, p := range v.Partitions {
+		for _, f := range p.Findings {
+			if f.Check != "" {
+				r.Incomplete = xslices.AppendNew(r.Incomplete, f.Check)
+			}
+		}
+	}
+}
 
 // Has reports whether a partition of any version has a finding of a level.
 func (r *Report) Has(level Level) bool {
@@ -101,7 +130,12 @@ func (v *Version) addRepair(next int) {
 }
 
 func (p *Partition) add(level Level, format string, args ...any) {
-	p.Findings = append(p.Findings, Finding{level, fmt.Sprintf(format, args...)})
+	p.addOpen(level, "", format, args...)
+}
+
+// addOpen adds the finding of a check that has no certain result.
+func (p *Partition) addOpen(level Level, check, format string, args ...any) {
+	p.Findings = append(p.Findings, Finding{Level: level, Text: fmt.Sprintf(format, args...), Check: check})
 }
 
 func (p *Partition) addMissing(id waltz.ID) {

@@ -36,6 +36,8 @@ type Options struct {
 type Report struct {
 	Tables     []*Table `json:"tables"`
 	NotChecked []string `json:"not_checked,omitempty"`
+	// Incomplete names those of them that should be equal.
+	Incomplete []string `json:"incomplete,omitempty"`
 	Recorded   bool     `json:"recorded,omitempty"`
 
 	discards [2]contract.Discards // from before the first snapshots

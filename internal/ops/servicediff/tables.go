@@ -54,13 +54,13 @@ func (c *comparison) addTables(first, second map[string]viewstate.Locked, follow
 		t.in = [2]sqltable.Table{{Name: ours.Table, Keys: len(key)}, {Name: theirs.Table, Keys: len(key)}}
 		switch {
 		case followed && len(a.Marks) > 1:
-			c.NotChecked = append(c.NotChecked, lock+": it is followed, and each database applies the partitions in its own order")
+			c.leaveOut(lock, "it is followed, and each database applies the partitions in its own order")
 		case ours.Table == "" || theirs.Table == "":
-			c.NotChecked = append(c.NotChecked, lock+": a service keeps it with its own SQL")
+			c.leaveOut(lock, "a service keeps it with its own SQL")
 		case !slices.ContainsFunc(ours.Kinds, func(h txn.Header) bool { return slices.Contains(theirs.Kinds, h) }):
-			c.NotChecked = append(c.NotChecked, lock+": no common kind changes it")
+			c.leaveOut(lock, "no common kind changes it")
 		case !slices.EqualFunc(key, columnlist.Key(b.Columns[theirs.Table]), t.addColumn):
-			c.NotChecked = append(c.NotChecked, lock+": its keys have different types")
+			c.leaveOut(lock, "its keys have different types")
 		default:
 			c.addColumns(t, a.Declared.Tables[ours.Table][len(key):], b.Declared.Tables[theirs.Table][len(key):])
 			c.Tables = append(c.Tables, t)
@@ -75,9 +75,15 @@ func (c *comparison) addColumns(t *Table, ours, theirs []columnlist.Column) {
 		case c.isOwn(t, column.Name):
 			c.NotChecked = append(c.NotChecked, t.Name+"."+column.Name+": it is in OwnColumns")
 		case !t.addColumn(column, other):
-			c.NotChecked = append(c.NotChecked, t.Name+"."+column.Name+": its types can't be compared")
+			c.leaveOut(t.Name+"."+column.Name, "its types can't be compared")
 		}
 	}
+}
+
+// leaveOut notes a table or a column that should be equal, and can't be compared.
+func (c *comparison) leaveOut(name, reason string) {
+	c.NotChecked = append(c.NotChecked, name+": "+reason)
+	c.Incomplete = append(c.Incomplete, name)
 }
 
 func (c *comparison) isOwn(t *Table, column string) bool {

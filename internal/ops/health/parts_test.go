@@ -221,7 +221,7 @@ func TestCommandsOfASinkWorkInTheShellOfTheApplication(t *testing.T) {
 
 func TestSlotLimits(t *testing.T) {
 	for text, s := range map[string]pgsource.Slot{
-		"":                        {HeldBytes: heldMax, LagBytes: slotLagMax, SafeBytes: new(int64(heldMax))},
+		"is not checked":          {HeldBytes: heldMax, LagBytes: slotLagMax, SafeBytes: new(int64(heldMax))},
 		"oldest open transaction": {HeldBytes: heldMax + 1},
 		"behind its source":       {LagBytes: slotLagMax + 1},
 		"is lost after another":   {HeldBytes: 900 << 20, SafeBytes: new(int64(100 << 20))},
@@ -229,7 +229,8 @@ func TestSlotLimits(t *testing.T) {
 		s.Exists = true
 		s.Active = true
 		level, problem := slot{Slot: s, source: "postgres://db"}.problem()
-		require.Equal(t, text != "", level.Problem(), text)
+		require.Equal(t, text != "is not checked", level != Unknown, text)
+		require.True(t, level.Problem(), text)
 		require.Contains(t, problem, text)
 	}
 }

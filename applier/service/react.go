@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
+	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/fingerprint"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/txcontext"
@@ -23,6 +24,7 @@ import (
 // react makes one attempt at a task. It returns nil when the outcome is in the log.
 func (r *reactions) react(ctx context.Context, of *reaction, a *reactor.Attempt) error {
 	ctx, end := r.by.traceReaction(ctx, of.name, cmp.Or(a.Origin, &a.Cause), a.Number)
+	ctx, opened := extension.WithOpened(ctx)
 	t := &task{host: r, reaction: of, Attempt: a, partition: a.Partition}
 	t.due = a.Found
 	t.requested = a.Requested()
@@ -42,6 +44,7 @@ func (r *reactions) react(ctx context.Context, of *reaction, a *reactor.Attempt)
 			return err
 		})
 	}
+	err = opened.Redact(err)
 	end(err)
 	return of.blame(&t.job, err)
 }

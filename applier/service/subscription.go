@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/applying/project"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
+	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/fingerprint"
@@ -140,6 +141,7 @@ func newMessage(l records.Lane, t *model.Transaction) Message {
 // deliver makes one attempt at a batch.
 func (r *reactions) deliver(ctx context.Context, of *reaction, a *reactor.Attempt) error {
 	ctx, end := r.by.traceReaction(ctx, of.name, &a.Cause, a.Number)
+	ctx, opened := extension.WithOpened(ctx)
 	batch, err := r.readBatch(ctx, a)
 	if len(batch) > 0 {
 		err = a.Limit(ctx, func(ctx context.Context) error {
@@ -147,6 +149,7 @@ func (r *reactions) deliver(ctx context.Context, of *reaction, a *reactor.Attemp
 			return of.deliver(withAttempt(ctx, Attempt{Number: a.Number, MayHaveRun: a.MayHaveRun}), batch)
 		})
 	}
+	err = opened.Redact(err)
 	end(err)
 	return err
 }

@@ -162,6 +162,7 @@ func (v *Vault) open(ctx context.Context, texts []Text) (_ map[Text]string, comp
 			err = errRealm
 		case keys[t].id != "":
 			opened[t], err = keys[t].open(s)
+			extension.NoteOpened(ctx, opened[t])
 		}
 	}
 

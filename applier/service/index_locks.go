@@ -82,7 +82,7 @@ func (d *Decision) claim(p *model.Put, m *model.Move) error {
 		return err
 	}
 	if len(holders.Members) > 1 {
-		return Decline(fmt.Errorf("%s %w", &m.To.Use, ErrDuplicate))
+		return Decline(model.Collision{Reason: fmt.Errorf("%s %w", &m.To.Use, ErrDuplicate)})
 	}
 	return nil
 }

@@ -148,8 +148,17 @@ func (d *decider) outcome(err error) (records.Step, error) {
 		return "", err
 	case d.codeOf(err) != CodeDeclined: // something is invalid or missing, and there is no caller who could be told
 		return "", reactor.Final(err)
+	case collides(err):
+		const remedy = "change the event or the other row, or look for that row first, and return service.Unchanged"
+		return "", reactor.Final(fmt.Errorf("%w: %s", err, remedy))
 	}
 	return records.Declined, nil
+}
+
+// collides reports whether Waltz has declined a transaction, and not the application.
+func collides(err error) bool {
+	_, is := reasonOf(err).(model.Collision) //nolint:errorlint // the application's own decline may wrap one
+	return is
 }
 
 func declines(err error) bool { return txcontext.OutcomeOf(txcontext.Final(err)) == txcontext.Declined }

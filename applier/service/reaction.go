@@ -22,9 +22,9 @@ import (
 //
 // Exactly one outcome is committed for each cause, through crashes, any number of instances and rebuilds. The
 // outcome is the transaction that decide puts, or a record that decide has returned [Unchanged] or [Decline]. After
-// [Invalid] or [NotFound], such as for a missing row, the task is dead-lettered for an operator. After any other
-// error or a panic, the task is tried again as [ReactionOptions] says. Follow-ups run concurrently, in no certain
-// order.
+// [Invalid] or [NotFound], such as for a missing row, the task is dead-lettered for an operator. So it is if the
+// transaction inserts a row or a unique value that exists. After any other error or a panic, the task is tried again
+// as [ReactionOptions] says. Follow-ups run concurrently, in no certain order.
 //
 // The first row that decide uses chooses the partition, so that row must follow from the cause alone. [Decision.Now]
 // is the time when the follow-up was due, and [Decision.NewID] follows from the cause, also after
@@ -155,6 +155,10 @@ type job struct {
 
 // outcome says what the error of a job's function means.
 func (r *reaction) outcome(by *decider, j *job, err error) (records.Step, error) {
+	if r.calendar != nil && collides(err) { // a schedule inserts a row to run once
+		return records.Declined, nil
+	}
+
 	step, failure := by.outcome(err)
 	if step == records.Declined && j.fired {
 		return "", reactor.Final(r.timers.stillSet(fmt.Sprintf("the function has left the timer due (%v)", err)))

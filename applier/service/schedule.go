@@ -18,7 +18,8 @@ import (
 // saving time and for a changed expression.
 //
 // The first row that decide uses chooses the partition, so it must follow from the instant alone.
-// [Then] says what name is, and what happens after a decline or an error.
+// [Then] says what name is, and what happens after a decline or an error. But an instant whose row or unique value
+// exists already is done.
 func Every(name, expression, zone string, decide func(d *Decision, at time.Time) error) Event {
 	return Event{reaction: &reaction{name: name, bind: func(r *reaction, _ *model.Program) (err error) {
 		r.source = records.ScheduleSource

@@ -35,6 +35,13 @@ func NotFound(reason error) error {
 // Missing declines a request because a row does not exist.
 func Missing(u *Use) error { return NotFound(fmt.Errorf("%s does not exist", u)) }
 
+// Collision is the reason of a decline for which the application has not asked: the transaction's row or unique
+// value exists already.
+type Collision struct{ Reason error }
+
+func (c Collision) Error() string { return c.Reason.Error() }
+func (c Collision) Unwrap() error { return c.Reason }
+
 // Stop is the reason why an instance must not go beyond a transaction.
 type Stop struct {
 	Text     string

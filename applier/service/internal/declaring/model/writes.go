@@ -126,7 +126,7 @@ func (w *Write) Apply(old rowtype.Row) (rowtype.Row, error) {
 func (w *Write) compute(old rowtype.Row) (_ rowtype.Row, err error) {
 	switch {
 	case w.Needs == NeedsMissing && old != rowtype.Missing:
-		return old, txcontext.Decline(fmt.Errorf("%s exists already", &w.Use))
+		return old, txcontext.Decline(Collision{fmt.Errorf("%s exists already", &w.Use)})
 	case w.Needs == NeedsExisting && old == rowtype.Missing:
 		return old, Missing(&w.Use)
 	case w.change == nil:

@@ -143,7 +143,7 @@ func TestAPlanBlamesNoFunctionForAnAppliedVoidTransaction(t *testing.T) {
 	s := onSQLite(t, 1)
 	s.after(bank, funded{"a", 5}, funded{"a", 7})
 	s.voidLast("funded")
-	s.after(bank, funded{"b", 1})
+	s.after(bank)
 
 	refusal := s.findingsAt("refusal", bank...)
 
@@ -159,7 +159,7 @@ func TestVerifyAndHistoryNameAnAppliedVoidTransaction(t *testing.T) {
 	s.after(bank, funded{"a", 5}, funded{"a", 7})
 	s.voidLast("funded")
 	r := s.start(bank...)
-	r.put(funded{"b", 1})
+	r.put()
 
 	v := s.verified(bank...)
 	_, err := stepsOf(r, wallets, "a")

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/admission"
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/applier/service/internal/deciding/damage"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
 	"github.com/waltz-log/waltz/internal/text/runbook"
@@ -157,7 +158,7 @@ var unavailableErrors = []error{
 	waltz.ErrUnavailable, waltz.ErrStorageFull, waltz.ErrCorrupt, waltz.ErrSealed, waltz.ErrOtherCluster,
 
 	// The tables don't match the log. A request can notice that before the instance has stopped.
-	applier.ErrOtherLog, applier.ErrDiverged, applier.ErrInconsistent, waltz.ErrDiverged,
+	applier.ErrOtherLog, applier.ErrDiverged, applier.ErrInconsistent, waltz.ErrDiverged, damage.ErrWrong,
 }
 
 // passes reports whether a request can succeed when it is sent again.
@@ -196,6 +197,9 @@ func (s *Service) Explain(err error) (Code, string) {
 		}
 		if _, is := errors.AsType[*txcontext.IncompleteError](err); is && code == CodeUnavailable {
 			return code, "this is unavailable until an operator has retried or discarded a dead letter"
+		}
+		if errors.Is(err, damage.ErrWrong) {
+			return code, "this is unavailable until an operator has repaired the service's tables"
 		}
 	case CodeInternal:
 		if errors.Is(err, errPanicked) { // it is logged with its stack

@@ -211,7 +211,7 @@ func (v *Verification) String() string {
 		verdict = "the declared tables agree with the log, but another check is WRONG"
 	}
 	if !v.rowsEqual() {
-		verdict = "the tables differ from the log: if a function was edited, run plan for the remedy; otherwise undo the change while all instances are stopped, or raise Options.Version, which builds new tables"
+		verdict = "the tables differ from the log: if a function was edited, run plan for the remedy; otherwise undo the change and verify again, or raise Options.Version, which builds new tables"
 	}
 	if !v.rowsEqual() && len(v.appliedVoids) > 0 {
 		verdict = fmt.Sprintf("the tables differ from the log, and have applied %s: raise Options.Version and Options.Fence, which builds new tables", v.appliedVoids)

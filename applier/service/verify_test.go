@@ -66,7 +66,7 @@ table cards: 1 missing, 2 surplus, 1 differing
   "11": surplus
   "2": missing
   "x": surplus
-the tables differ from the log: if a function was edited, run plan for the remedy; otherwise undo the change while all instances are stopped, or raise Options.Version, which builds new tables
+the tables differ from the log: if a function was edited, run plan for the remedy; otherwise undo the change and verify again, or raise Options.Version, which builds new tables
 `, s.verified(onPlainCards).String())
 		}
 	})

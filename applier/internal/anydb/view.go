@@ -22,6 +22,7 @@ type Applier interface {
 	Run(ctx context.Context) error
 	Close() error
 	Status() []applier.PartitionStatus
+	Epoch(p waltz.Partition) int64
 	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
 	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
 	Letters(ctx context.Context, p waltz.Partition, q applier.LetterQuery) ([]applier.Letter, error)

@@ -76,6 +76,8 @@ type Record struct {
 	Functions Functions `json:"functions,omitzero"`
 	// Damaged is when rows were last found to differ from the log. Earlier releases drop it, and IndexBuilds.
 	Damaged time.Time `json:"damaged,omitzero"`
+	// Wrong has the tables in which the last verification has found differences. No decision may read them.
+	Wrong []string `json:"wrong,omitempty"`
 	// IndexBuilds are the last programs that have served with complete indexes.
 	IndexBuilds []string `json:"index_builds,omitempty"`
 	// MissedBy is the last build that has found a value missing in an added column while it served. Releases before

@@ -287,7 +287,7 @@ func (in *inspector) judgeRows(v *View) {
 	if !v.service.Damaged.IsZero() || slices.ContainsFunc(in.fleets, func(f fleet) bool { return slices.ContainsFunc(f.alive(), found) }) {
 		const text = "Rows of its tables differ from what the log says, as after a change by hand, or the loss or restore of one table. " +
 			"Before you retry any task, list them with the service's own program. " +
-			"Then undo the change while all instances are stopped, and run verify. " +
+			"Then undo the change, and run verify. " +
 			"If an event has changed such a row since, restart the instances on an empty database, or deploy a higher Version."
 		v.addWith(runbook.ViewMisfit, Bad, text, "PROGRAM verify "+in.source.dbFlag()+" "+in.o.LogFlags)
 	}

@@ -55,7 +55,7 @@ func (in *inspector) judgeVoids(ctx context.Context, v *View, db viewdb.DB) erro
 }
 
 // judgeReplacedVoids is judgeVoids for a version of a service that a later one has replaced. Without a higher Fence,
-// its instances still decide.
+// its instances are still ready, and those of earlier releases of Waltz even decide.
 func (in *inspector) judgeReplacedVoids(ctx context.Context, v *View) {
 	f := xslices.Find(in.fleets, func(f fleet) bool { return f.name == v.Name })
 	serves := func(b heartbeat.Beat) bool {
@@ -69,7 +69,7 @@ func (in *inspector) judgeReplacedVoids(ctx context.Context, v *View) {
 	_ = viewdb.With(v.place.Address, func(db viewdb.DB) error { // nothing else about a replaced version is a problem
 		all, err := db.State().UnsettledVoids(ctx, v.stored())
 		if applied := slices.DeleteFunc(all, func(u viewstate.UnsettledVoid) bool { return !u.Applied }); len(applied) > 0 {
-			const text = "It has applied the void transaction %s, and its instances still decide on those wrong tables. Stop them."
+			const text = "It has applied the void transaction %s, and its instances still run on those wrong tables. Stop them."
 			v.addWith(runbook.DeadLetters, Bad, fmt.Sprintf(text, describeVoids(applied)), v.details)
 		}
 		return err
@@ -94,7 +94,7 @@ func (v *View) addAppliedVoids(all []viewstate.UnsettledVoid) {
 	case v.kind == "sink":
 		text += "Replace this version by one that was begun after that. This lists the void transactions:"
 	case v.kind == "service":
-		text += "Deploy a higher Version, and a higher Fence, which keeps the old instances from deciding. This lists the void transactions:"
+		text += "It refuses decisions in that partition. Deploy a higher Version and Fence. This lists the void transactions:"
 	default:
 		text += "It refuses decisions in that partition. Stop its instances, and rebuild it in a new schema or database. " +
 			"Or repair its rows, and record a verification that passes. This lists the void transactions:"

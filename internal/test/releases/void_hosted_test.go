@@ -92,7 +92,7 @@ func TestAServiceThatHasAppliedAVoidTransactionIsBadUntilItsNextVersion(t *testi
 
 	second, _ := s.serve(2, plainPayments)
 	require.Equal(t, 7, s.balance(second))
-	s.status().Turns(runbook.DeadLetters, "its instances still decide")
+	s.status().Turns(runbook.DeadLetters, "its instances still run")
 	stop()
 	s.status().TurnsGreen()
 	verified, err = service.Verify(patient(t), s.serviceOptions(2), plainPayments)

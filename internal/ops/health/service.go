@@ -106,6 +106,20 @@ func (v *View) ofService(active int, serving bool, db string) {
 	}
 }
 
+// judgeAlarms adds the mistakes that the instances of a service have found in committed transactions.
+func (in *inspector) judgeAlarms(ctx context.Context, v *View, db viewdb.DB) error {
+	if v.kind != "service" {
+		return nil
+	}
+
+	facts, err := db.State().OptionalKindFacts(ctx, v.stored())
+	for _, alarm := range facts.Alarms() {
+		text := "An instance has found that " + alarm + ". Check the decisions that it has made. Then end this alarm:"
+		v.addWith(runbook.ViewMisfit, Bad, text, in.viewCommand(v, "accept")+` --reason "${WHY:?}"`)
+	}
+	return err
+}
+
 // addTableRisks adds what people have done to the tables of a service.
 func (v *View) addTableRisks(ctx context.Context, db viewdb.DB) error {
 	if v.kind != "service" {

@@ -225,6 +225,7 @@ func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) e
 
 	// Each check runs even after another has failed, because it may still find the cause.
 	err = cmp.Or(err, v.judgeUpkeep(ctx, db))
+	err = cmp.Or(err, in.judgeAlarms(ctx, v, db))
 	err = cmp.Or(err, in.judgeServer(ctx, v, db))
 	err = cmp.Or(err, in.judgeReadable(ctx, v, db))
 	err = cmp.Or(err, in.judgeSkipped(ctx, v, db))

@@ -74,6 +74,7 @@ func TestRowsAreNamedForWhichAnIndexFails(t *testing.T) {
 		now.put(enrol(2, "bob", "t0"))
 		require.Regexp(t, `the function fails for it.* index=players.team key=club/2`, now.logged(), "version %d", version)
 		now.requireTeams(next)
+		s.acceptAlarm("the index players.team lacks rows")
 	}
 }
 

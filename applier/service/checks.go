@@ -14,13 +14,19 @@ func (d *Decision) readsEntity() bool {
 	return slices.ContainsFunc(d.reads, func(r model.Read) bool { return r.Of.Table == nil })
 }
 
-// checkEntities returns an error if the SQL of an entity that was read names a followed table.
+// checkEntities returns an error if the SQL of an entity that was read names a table whose changes don't take its lock.
 func (d *Decision) checkEntities() error {
 	for i := range d.reads {
-		if of := d.reads[i].Of; of.Table == nil {
-			if t := d.by.program.QueriedFollowed(of.Entity.Names); t != nil {
-				return fmt.Errorf("entity %s: %w", of.Name(), model.FollowedError(t))
-			}
+		of := d.reads[i].Of
+		if of.Table != nil {
+			continue
+		}
+		if t := d.by.program.QueriedFollowed(of.Entity.Names); t != nil {
+			return fmt.Errorf("entity %s: %w", of.Name(), model.FollowedError(t))
+		}
+		if k, t := d.by.program.UndeclaredWriter(of); k != nil {
+			return fmt.Errorf("the entity %s reads the table %s, which the kind %q changes without naming entities, so no lock protects the decision: "+
+				"declare the kind with On, too, and with Changes or ChangesNothing", of.Name(), t.Name, k.Name)
 		}
 	}
 	return nil

@@ -318,7 +318,7 @@ func TestFollowFindsChangesThatDoNotCommute(t *testing.T) {
 		s.raw(p, "funded", fmt.Sprintf(`{"Wallet":"a","Amount":%d}`, i))
 		require.NoError(t, f.CatchUp(t.Context()))
 	}
-	require.Contains(t, f.logged(), "a followed row depends on the order of transactions from different partitions")
+	s.acceptAlarm(`a row of the followed table wallets depends on the order of the kinds "funded" and "funded"`)
 }
 
 func TestFollowInASandbox(t *testing.T) {

@@ -44,6 +44,7 @@ func (s *instance) jobs(drainFor func(error)) []owner.Job {
 		{Name: "removed routes", In: lifecycle.Active, Run: infallible(func(ctx context.Context) { s.handlers.warnOfGoneRoutes(ctx, d) })},
 
 		{Name: "reports", In: lifecycle.Running, Run: infallible(t.reports.run)},
+		{Name: "alarms", In: lifecycle.Running, Run: infallible(t.storeAlarms)},
 		{Name: "extension", In: lifecycle.Running, Run: infallible(s.runExtension)},
 		{Name: "key expiry", In: lifecycle.Running, Run: infallible(d.expiry.Run)},
 		{Name: "archive watch", In: lifecycle.Running, Run: infallible(func(ctx context.Context) { s.archived.Watch(ctx, t.Status) })},

@@ -57,9 +57,13 @@ func TestTheLogConfirmsNoSecret(t *testing.T) {
 	require.Contains(t, r.logged(), "the idempotency key of a request contains one of its secrets")
 }
 
-func TestASecretInATransactionIsReported(t *testing.T) {
-	r := onSQLite(t, 1).start(service.Apply("signed up", func(*service.Writes, SignUp) {}))
-	require.Contains(t, r.logged(), "the field Password has the tag secret, but the log stores all")
+func TestASecretInATransactionIsRefused(t *testing.T) {
+	type hashed struct {
+		Password string `waltz:"notsecret"`
+	}
+	s := onSQLite(t, 1)
+	s.refuses("the field Password has the tag secret, but the log stores all", service.Apply("signed up", func(*service.Writes, SignUp) {}))
+	s.start(service.Apply("signed up", func(*service.Writes, hashed) {})).put(hashed{"x"})
 }
 
 func TestASecretInTheQuery(t *testing.T) {

@@ -120,7 +120,10 @@ func TestErasingForOldEventsNeedsAConfirmation(t *testing.T) {
 		stop()
 
 		require.Contains(t, planned(t, o, withPauses()...), `change: the kind "paused" no longer erases`)
-		require.Contains(t, planned(t, o, withPauses()[:3]...), "warning: the release lacks personal.Keys")
+		require.Regexp(t, "refus.*the release lacks personal.Keys", planned(t, o, withPauses()[:3]...))
+		require.NotContains(t, planned(t, o, append(withPauses()[:3], Keys())...), "refus")
+		o.Fence = 1
+		requireRefused(t, "the release lacks personal.Keys", o, withPauses()[:3]...)
 	}
 }
 

@@ -279,6 +279,11 @@ func (d *dropping) deleteRows(ctx context.Context) error {
 				return err
 			}
 		}
+		if d.has(viewstate.ViewKindsTable) {
+			if err := state.DeleteKindFacts(ctx, d.view); err != nil {
+				return err
+			}
+		}
 		return sqltable.ExecAll(ctx, tx, viewstate.Forget(d.Dialect, d.view)...)
 	})
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
-// ViewKindsTable is the table in which a view with handlers remembers its kinds. Services and
-// sinks don't use it.
+// ViewKindsTable is the table in which a view with handlers remembers its kinds. A service keeps only its
+// alarms there, and sinks don't use it.
 const ViewKindsTable = "waltz_view_kinds"
 
 // Fact is something that a view remembers about a kind.

@@ -3,6 +3,7 @@ package project
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/waltz-log/waltz/applier"
@@ -39,7 +40,7 @@ func (d *Decoder) TakeTurn(service string) Step {
 // orderChecksMax is how many transactions of a batch are checked for their order.
 const orderChecksMax = 8
 
-// checkOrder warns of followed transactions that don't commute with those of other partitions.
+// checkOrder raises an alarm for followed transactions that don't commute with those of other partitions.
 func (d *Decoder) checkOrder(order *commute.Checker, batch []*model.Transaction) {
 	checked := 0
 	for _, t := range batch {
@@ -48,8 +49,8 @@ func (d *Decoder) checkOrder(order *commute.Checker, batch []*model.Transaction)
 		}
 		if c := order.Check(t.Committed.Partition, t.Parsed, len(t.Committed.Data)); c != nil {
 			table := c.Row.Of.Name()
-			d.Logger.Once("order", table, "a followed row depends on the order of transactions from different partitions, so a rebuild may give another one: "+commute.Remedy,
-				"table", table, "kind", c.Second.Name, "other_kind", c.First.Name)
+			const text = "a row of the followed table %s depends on the order of the kinds %q and %q in different partitions, so a rebuild may give another one: %s"
+			d.Logger.Raise("order "+table, fmt.Sprintf(text, table, c.First.Name, c.Second.Name, commute.Remedy))
 		}
 		if checked++; checked == orderChecksMax {
 			return

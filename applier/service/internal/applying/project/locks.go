@@ -33,7 +33,11 @@ func (d *Decoder) checkEntity(t *model.Transaction, u *model.Use, own bool) erro
 		if own {
 			return misplaced(c, u, p)
 		}
-		d.Logger.Once("misplaced", u.Of.Name(), "a transaction is in another partition than the entity that it changes, so no lock protects decisions on it", "entity", u.Name(), "partition", c.Partition, "transaction_id", c.ID)
+		if !t.Kind.Unlocked {
+			const text = "transaction %d of partition %d changes an entity %s that belongs to partition %d, so no lock has protected the decisions on it: " +
+				"append it there, or place the entity as its writer does; for imported history, declare the kind %q with AcceptUnlocked"
+			d.Logger.Raise("misplaced "+u.Of.Name(), fmt.Sprintf(text, c.ID, c.Partition, u.Of.Name(), p, t.Kind.Name))
+		}
 	}
 	switch by := d.unprotected[u.Of.LockName]; {
 	case t.Kind.Unlocked:

@@ -95,7 +95,7 @@ func (c *Checker) NeedsInspection() bool {
 	return ownSQL && c.Tables.HasAside()
 }
 
-// Inspect inspects the schema, whose tables exist now. What it may not do there only costs a warning.
+// Inspect inspects the schema, whose tables exist now. What it may not read there only costs a warning.
 func (c *Checker) Inspect(ctx context.Context, conn sqltable.Conn) error {
 	if c.Dialect != sqldialect.SQLite { // its columns take everything
 		if err := c.inspectColumns(ctx, conn); err != nil {

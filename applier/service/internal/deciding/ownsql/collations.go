@@ -51,15 +51,13 @@ func (c *Checker) openJudge(ctx context.Context, conn sqltable.Conn, name waltz.
 	if !exists {
 		created = catalog.Create(ctx, j.Create())
 	}
-	err := j.Try(ctx, conn)
-	if err != nil {
-		err = errors.Join(created, err)
-	}
 	const problem = "the database takes several spellings of a key for one, and locks don't"
-	about := []any{"entity", name, "comparison", j.Column().String(), "remedy", c.exactRemedy(ctx, conn), "table", j.Table}
-	if err != nil {
-		return c.skipCheck(ctx, err, problem+", so decisions can contradict each other: create the table, and grant SELECT, INSERT and UPDATE on it", append(about, "statement", j.Create())...)
+	if err := j.Try(ctx, conn); err != nil {
+		return fmt.Errorf("entity %s: %s, and the service can't record the spellings in %s: run migrate as the owner, and grant SELECT, INSERT and UPDATE on that table; or %s: %w",
+			name, problem, j.Table, c.exactRemedy(ctx, conn), errors.Join(created, err))
 	}
+
+	about := []any{"entity", name, "comparison", j.Column().String(), "remedy", c.exactRemedy(ctx, conn), "table", j.Table}
 	c.Logger.Warn(problem+": the first spelling wins, others are refused, and each new key costs a write", about...)
 	sp.judges = append(sp.judges, j)
 	return nil

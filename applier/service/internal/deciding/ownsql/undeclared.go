@@ -68,9 +68,6 @@ func (c *Checker) checkChanges(ctx context.Context, d Decision, r *dryRuns) erro
 	_, err = c.unnamedReads(d, r)
 	if err == nil {
 		for _, u := range open {
-			if len(c.Program.Subjects[u.Of.LockName]) > 0 {
-				continue
-			}
 			c.Logger.Once("unnamed entity", u.Of.Name(), "a decision reads an entity that no kind names in Changes: that is only right if no transaction changes it", "entity", u.Of.LockName)
 		}
 	}
@@ -85,15 +82,11 @@ func (r *dryRuns) probe(u *model.Use) *probe {
 	return p.(*probe)
 }
 
-// unnamedReads returns the entities that must still be probed: those that no kind names, and
-// those that read a table which the kind changes without naming entities. The error says that one is changed.
+// unnamedReads returns the entities that no kind names, and that must still be probed. The error says that one is changed.
 func (c *Checker) unnamedReads(d Decision, r *dryRuns) (open []*model.Use, _ error) {
 	for i := range d.Reads {
 		u := &d.Reads[i].Use
-		if u.Of.Table != nil || c.covered(d, u) {
-			continue
-		}
-		if len(c.Program.Subjects[u.Of.LockName]) > 0 && d.Put.Kind.UndeclaredTable(u.Of) == nil {
+		if u.Of.Table != nil || len(c.Program.Subjects[u.Of.LockName]) > 0 || c.covered(d, u) {
 			continue
 		}
 		switch p := r.probe(u); {

@@ -52,8 +52,9 @@ func (k *Kind) checkType() (doubts []string, _ error) {
 		}
 		doubts = append(doubts, fmt.Sprintf("kind %q: %s; if the loss is intended, give the field the tag `json:\"-\"`", k.Name, loss.Text))
 	}
-	if path := shape.Tagged(k.Type, "secret"); path != "" {
-		doubts = append(doubts, fmt.Sprintf("kind %q: the field %s has the tag secret, but the log stores all that a transaction has: give the request a type of its own, and put only a hash such as bcrypt into the transaction", k.Name, path))
+	if path := shape.Tagged(k.Type, "secret"); path != "" && !k.Follows {
+		return nil, fmt.Errorf("kind %q: the field %s has the tag secret, but the log stores all that a transaction has: give the request a type of its own, "+
+			"and put only a hash such as bcrypt into the transaction; if the log may have the value, change the tag to notsecret", k.Name, path)
 	}
 	return doubts, nil
 }

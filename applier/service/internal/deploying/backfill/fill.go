@@ -179,7 +179,9 @@ func (k *Keeper) collect(ix *lookup, to *[]index.Stored) func(string, row) {
 		}
 		if err != nil && ix.failures < failuresMax {
 			ix.failures++
-			k.Logger.Warn("a row is not in an index, because the function fails for it: change or delete the row", "index", ix.String(), "key", key, "error", err)
+			const text = "the index %s lacks rows, because its function fails for them: change or delete the rows that the instance has logged, or correct the function"
+			k.Logger.Raise("index "+ix.String(), fmt.Sprintf(text, ix))
+			k.Logger.Error("a row is not in an index, because the function fails for it", "index", ix.String(), "key", key, "error", err)
 		}
 	}
 }

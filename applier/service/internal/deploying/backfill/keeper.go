@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
+	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -30,7 +30,7 @@ type Options struct {
 	Fence      Fence
 	Log        Log
 	Understand func(c waltz.Committed) (*model.Transaction, error)
-	Logger     *slog.Logger
+	Logger     *warnings.Log
 	Life       context.Context // ends when the instance no longer follows the log
 }
 
@@ -129,7 +129,7 @@ func (k *Keeper) Tidy(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 
-	job := retry.Job{Name: "tidy the entries of its indexes", Logger: k.Logger, Pauses: retry.Backoff{Min: retryEvery, Max: 10 * retryEvery}}
+	job := retry.Job{Name: "tidy the entries of its indexes", Logger: k.Logger.Logger, Pauses: retry.Backoff{Min: retryEvery, Max: 10 * retryEvery}}
 	defer job.Reset()
 	for ctx.Err() == nil {
 		err := k.attempt(ctx, k.tidy)

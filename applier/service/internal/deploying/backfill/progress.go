@@ -13,7 +13,7 @@ type progress struct {
 	last   time.Time
 }
 
-func (k *Keeper) newProgress() *progress { return &progress{k.Logger, time.Now()} }
+func (k *Keeper) newProgress() *progress { return &progress{k.Logger.Logger, time.Now()} }
 
 func (p *progress) log(message string, args ...any) {
 	if time.Since(p.last) >= progressEvery {

@@ -3,11 +3,14 @@ package preflight
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -33,11 +36,29 @@ func checkKeys(ctx context.Context, f *inspection) error {
 	if f.Extension.Review != nil {
 		return f.Extension.Review(ctx, r)
 	}
-	hadKeys := slices.ContainsFunc(r.Catalog.Entry(f.Name).Builds, func(b *contract.Build) bool { return b.Keys != nil })
-	if hadKeys && f.planning {
-		r.Warn("the release lacks personal.Keys, so its events no longer erase anybody")
-	}
+	checkDroppedKeys(f, r.Catalog)
 	return nil
+}
+
+// checkDroppedKeys refuses a release without personal.Keys that has a kind which has erased people.
+func checkDroppedKeys(f *inspection, catalog *contract.Catalog) {
+	var erasing []string
+	for _, b := range catalog.Entry(f.Name).Builds {
+		if b.Served && b.Keys != nil {
+			erasing = append(erasing, b.Keys.Erasing[b.Keys.Realm]...)
+		}
+	}
+	k := xslices.Find(f.Program.Kinds, func(k *model.Kind) bool { return slices.Contains(erasing, k.Name) })
+	if k == nil {
+		return
+	}
+
+	err := fmt.Errorf("the release lacks personal.Keys, so the kind %q no longer erases anybody: keep that declaration; if no kind shall erase, declare personal.Keys() without arguments", k.Name)
+	if f.Peers.Restarts && !f.planning { // it may be a rollback to the release before the keys
+		f.Logger.Raise("keys", err.Error())
+	} else {
+		f.found.Refuse(findings.Service, f.Name, err)
+	}
 }
 
 // collectErasures spares checkKeys the part of the log that other checks read.

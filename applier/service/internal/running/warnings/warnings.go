@@ -1,4 +1,4 @@
-// Package warnings logs each warning of a service once.
+// Package warnings logs each warning of a service once, and collects its risks and alarms for waltz status.
 package warnings
 
 import (
@@ -16,6 +16,7 @@ type Log struct {
 	given   sync.Map // of Topic
 	count   atomic.Int32
 	repeats sync.Map // a *repeat for each text
+	alarms  chan Alarm
 
 	mu    sync.Mutex
 	risks []string
@@ -28,7 +29,7 @@ type Topic struct{ What, About string }
 const topicsMax = 10_000
 
 // New returns a Log that writes to a logger.
-func New(logger *slog.Logger) *Log { return &Log{Logger: logger} }
+func New(logger *slog.Logger) *Log { return &Log{Logger: logger, alarms: make(chan Alarm, alarmsMax)} }
 
 // First reports whether a topic is new, and remembers it.
 func (l *Log) First(t Topic) bool {
@@ -48,6 +49,28 @@ func (l *Log) Once(what, about, text string, args ...any) {
 		l.Warn(text, args...)
 	}
 }
+
+// Alarm is proof of a mistake whose transactions are committed. It makes the status bad until an operator accepts it.
+type Alarm struct{ Subject, Text string }
+
+// alarmsMax limits the alarms that wait to be stored. Further ones are only logged.
+const alarmsMax = 64
+
+// Raise logs an alarm, once for each subject, and passes it to [Log.Alarms]. text must have no values of rows.
+func (l *Log) Raise(subject, text string) {
+	if !l.First(Topic{"alarm", subject}) {
+		return
+	}
+
+	l.Error(text)
+	select {
+	case l.alarms <- Alarm{subject, text}:
+	default:
+	}
+}
+
+// Alarms has the alarms that are not stored yet.
+func (l *Log) Alarms() <-chan Alarm { return l.alarms }
 
 type repeat struct {
 	period atomic.Int64 // of its last line

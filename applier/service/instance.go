@@ -58,7 +58,11 @@ func openInstance(ctx context.Context, c candidate, kept *lasting) (*instance, e
 }
 
 func (s *instance) openParts(ctx context.Context, c candidate) (err error) {
-	// Opening the tables may migrate them, and a refused release must write nothing.
+	if err := c.moveBack(ctx); err != nil { // the checks read the tables
+		return err
+	}
+
+	// Opening the tables may migrate them, and a refused release must write nothing else.
 	if err := s.checks.BeforeWrites(ctx); err != nil {
 		return deploy.WithGrants(err, "")
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
@@ -43,9 +42,5 @@ func Plan(ctx context.Context, o Options, all ...Event) (*DeployPlan, error) {
 	plan.Migrate = result.NeedsOwner
 	plan.OldInstances = OldInstances(result.OldInstances)
 	plan.Rollback = Rollback(result.Rollback)
-	if plan.Rollback.Way == preflight.WayRestart && o.ReaderPrefix != "" && o.Version > plan.ServingVersion {
-		const remark = "the fixed names of SQL readers would stay with this version, and show old rows: raise Options.Fence, too, so that a rollback takes them back"
-		plan.Rollback.Reason = strings.TrimPrefix(plan.Rollback.Reason+"; "+remark, "; ")
-	}
 	return plan, nil
 }

@@ -267,13 +267,3 @@ func TestAPlanWarnsOfADatabaseThatHasNeverServed(t *testing.T) {
 	require.NotContains(t, s.deployPlan(settingIn(wallets)).String(), remedy)
 	require.Contains(t, s.emptied().deployPlan(settingIn(wallets)).String(), remedy)
 }
-
-func TestAPlanSaysThatFixedNamesReturnOnlyWithAFence(t *testing.T) {
-	t.Parallel()
-	s := onSQLite(t, 1)
-	s.ReaderPrefix = "current_"
-	s.after([]service.Event{onSale}, sale{"A1", 1})
-
-	require.Contains(t, s.version(2).planText(onSale), "would stay with this version")
-	require.NotContains(t, s.planText(onSale), "would stay with this version")
-}

@@ -33,7 +33,7 @@ If the address also names a log in PostgreSQL, the user may serve it and append 
 	f := cmd.Flags()
 	f.StringVar(&flags.options.User, "user", "", "the user who gets the privileges")
 	f.IntVar(&flags.options.Version, "version", 0, "also cover this Version of a service, which need not exist yet")
-	f.BoolVar(&flags.options.FixedNames, "fixed-names", false, "also let the user switch the SQL views of Options.ReaderPrefix, which needs the privilege to create")
+	f.BoolVar(&flags.options.FixedNames, "fixed-names", false, "also let the user switch the SQL views that follow a service's active version, which needs the privilege to create")
 	need(cmd, "user")
 	return cmd
 }

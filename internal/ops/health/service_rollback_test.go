@@ -15,12 +15,16 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/poll"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func TestAfterARollbackTheVersionThatServesIsJudged(t *testing.T) {
 	t.Parallel()
-	for prefix, refusal := range map[string]error{"": servicedb.ErrWritten, "current_": servicedb.ErrActive} {
+	for _, prefix := range []string{"", "current_"} {
 		t.Run("prefix="+prefix, func(t *testing.T) {
+			if prefix != "" {
+				testrun.Long(t) // the names return after some seconds
+			}
 			t.Parallel()
 			db := "sqlite://" + filepath.Join(t.TempDir(), "shop.db")
 			w := newWorld(t, embedded.Options{}, Source{DB: db})
@@ -40,9 +44,12 @@ func TestAfterARollbackTheVersionThatServesIsJudged(t *testing.T) {
 
 			// If the last heartbeat of version 2 was not written in time, its earlier one must expire.
 			w.await(PartServices, OK, "1 instance")
+			poll.Eventually(t, func() bool {
+				found, err := servicedb.Find(t.Context(), db)
+				return err == nil && found.Versions[0].Active
+			}, patience, often)
 			found, err := servicedb.Find(t.Context(), db)
 			require.NoError(t, err)
-			require.Equal(t, prefix == "", found.Versions[0].Active, "fixed names stay with their version")
 			_, err = servicedb.Drop(t.Context(), db, &found.Versions[0], servicedb.DropOptions{DryRun: true})
 			require.ErrorIs(t, err, servicedb.ErrActive)
 
@@ -59,7 +66,7 @@ func TestAfterARollbackTheVersionThatServesIsJudged(t *testing.T) {
 			restart := `UPDATE waltz_heartbeats SET state = '{"release":"v0.9.0","starting":true}', beat_at = ` + sqldialect.SQLite.Now()
 			require.NoError(t, sqldb.Exec(t.Context(), found.Versions[1].Place.Address, restart))
 			_, err = servicedb.Drop(t.Context(), db, &found.Versions[1], servicedb.DropOptions{DryRun: true})
-			require.ErrorIs(t, err, refusal)
+			require.ErrorIs(t, err, servicedb.ErrWritten)
 		})
 	}
 }

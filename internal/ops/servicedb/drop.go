@@ -168,8 +168,8 @@ func (d *dropping) checkOwnTables(o DropOptions) error {
 	}
 	var own []string
 	for _, r := range d.Relations {
-		waltzs := slices.Contains(d.version.Tables, r.Name) || strings.HasPrefix(r.Name, viewstate.SpellingsPrefix) ||
-			strings.HasPrefix(r.Name, viewstate.ReportsPrefix(d.version.Service))
+		waltzs := slices.Contains(d.version.Tables, strings.TrimPrefix(r.Name, viewstate.AsidePrefix)) ||
+			strings.HasPrefix(r.Name, viewstate.SpellingsPrefix) || strings.HasPrefix(r.Name, viewstate.ReportsPrefix(d.version.Service))
 		if !waltzs && !r.View {
 			own = append(own, r.Name)
 		}

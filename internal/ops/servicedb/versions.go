@@ -32,7 +32,7 @@ type Version struct {
 	// Serving marks the version that has the fixed names. Without those, it marks the highest version that has
 	// served among those that the fence has admitted last, or else the lowest one. Of versions that follow
 	// different logs, the higher one counts as admitted later. If that version was rolled back by stopping
-	// its instances, the mark goes to the version that has continued, although the fixed names don't.
+	// its instances, the mark goes to the version that has continued, even before the fixed names do.
 	Serving bool
 }
 

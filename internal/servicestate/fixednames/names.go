@@ -30,9 +30,11 @@ type Source struct {
 	DB      *sql.DB // its schema, database or file
 	Version int
 	Prefix  string
-	// Fenced means that a fence in the log names this version. Only then does it take the names from
-	// a higher one.
+	// Fenced means that a fence in the log names this version, or that the version with the names has no
+	// instance. Only then does it take the names from a higher one.
 	Fenced bool
+	// Begin means that a version without a prefix may take the names of the first database's tables.
+	Begin bool
 	// Keep means that the names are only brought up to date, if the version has them already.
 	Keep bool
 }
@@ -158,6 +160,9 @@ func (n Names) plan(ctx context.Context, from Source) (*change, error) {
 	current, err := n.planViews(ctx, from, c)
 	if err != nil {
 		return nil, err
+	}
+	if from.Prefix == "" {
+		c.names = append(c.names, n.marker())
 	}
 	if n.Dialect == sqldialect.SQLite {
 		if c.link, err = n.linkTo(ctx, from); err != nil {
@@ -305,6 +310,7 @@ func (n Names) apply(ctx context.Context, c *change) error {
 	views.Claim = viewstate.SetNames(n.Dialect, n.Service, c.pending())
 	views.Unclaim = viewstate.SetNames(n.Dialect, n.Service, c.was)
 	views.Record = viewstate.SetNames(n.Dialect, n.Service, c.rows(c.version, 0))
+	views.Then = n.grants(c)
 	views.Direct = c.names
 	views.Force = c.version == 0
 	views.InPlace = c.version == 0

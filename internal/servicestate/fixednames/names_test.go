@@ -126,6 +126,8 @@ func (s *site) publisher(version int) *fixednames.Publisher {
 		Service: s.Service, Version: version, Prefix: "current_", Dialect: s.Dialect, Logger: slog.New(slog.DiscardHandler),
 		OpenFirst: func() (*sql.DB, error) { return sqldb.Open(s.addresses[1]) },
 		OpenOwn:   func() (*sql.DB, error) { return sqldb.Open(s.addresses[version]) },
+
+		OpenVersions: func(context.Context) (map[int]*sql.DB, error) { return nil, nil },
 	}
 	s.Cleanup(p.Close)
 	return p

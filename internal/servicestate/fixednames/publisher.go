@@ -16,13 +16,16 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
-// Publisher keeps the fixed names for one instance of a service. It connects only while it works. If
-// Prefix is "", it does nothing.
+// Publisher keeps the fixed names for one instance of a service. It connects only while it works.
+// Without Prefix and Beside, the version's tables have the names, and it does nothing.
 type Publisher struct {
 	Service string
 	Version int
 	Prefix  string
+	Beside  bool // the version's tables are not in the first database
 	Dialect sqldialect.Dialect
+	// OpenVersions opens the versions that exist, by their numbers.
+	OpenVersions func(context.Context) (map[int]*sql.DB, error)
 	// OpenFirst opens the database that the service's options name, and OpenOwn that of the version.
 	OpenFirst, OpenOwn func() (*sql.DB, error)
 	Logger             *slog.Logger
@@ -37,51 +40,73 @@ const (
 	pauseMax = time.Minute
 )
 
+// checkEvery is how often an instance checks that its version has the names.
+const checkEvery = 10 * time.Second
+
 // attemptMax limits one attempt, which may wait for the lock of the migrations. That of a process that
 // has died is free after ten seconds.
 const attemptMax = 15 * time.Second
 
 // Publish gives the names to the version, as [Names.Show] does. If that fails, it logs why and returns.
-// In the background, it tries again and then checks the names once a minute, until ctx ends,
+// In the background, it tries again and then checks the names regularly, until ctx ends,
 // or until Publish or Close is called. So ctx
 // must end when the version is no longer active.
 func (p *Publisher) Publish(ctx context.Context, fenced bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stopLocked()
-	if p.Prefix == "" {
+	if p.Prefix == "" && !p.Beside {
 		return
 	}
-	err := p.attempt(ctx, fenced)
+	first := Source{Fenced: fenced}
+	err := p.attempt(ctx, first)
 	p.stop = parallel.Start(ctx, func(ctx context.Context) {
-		p.repeat(ctx, fenced, err)
-		for retry.Sleep(ctx, pauseMax) == nil {
-			if p.lost(ctx) {
-				p.repeat(ctx, false, p.attempt(ctx, false)) // a higher version keeps the names
+		err = p.repeat(ctx, first, err)
+		for err == nil && retry.Sleep(ctx, checkEvery) == nil {
+			if from, lost := p.lost(ctx); lost {
+				err = p.repeat(ctx, from, p.attempt(ctx, from))
 			}
 		}
 	})
 }
 
-// repeat makes further attempts if the first one has ended with an error.
-func (p *Publisher) repeat(ctx context.Context, fenced bool, err error) {
+// repeat makes further attempts if the first one has ended with an error. It returns an error if it gives up.
+func (p *Publisher) repeat(ctx context.Context, from Source, err error) error {
 	job := retry.Job{Name: "give the fixed names for SQL readers to its version", Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
 	defer job.Reset()
-	for err != nil && job.Wait(ctx, err) == nil {
-		err = p.attempt(ctx, fenced)
+	for err != nil && !errors.Is(err, errNoNames) && job.Wait(ctx, err) == nil {
+		err = p.attempt(ctx, from)
 	}
+	return err
 }
 
-// lost reports whether the version is known not to have the names, as after a failover that has lost commits.
-func (p *Publisher) lost(ctx context.Context) bool {
+// lost reports whether the version is known not to have the names, as after a failover that has lost commits, and
+// how it may take them. A higher version keeps them while it runs.
+func (p *Publisher) lost(ctx context.Context) (from Source, lost bool) {
 	ctx, cancel := context.WithTimeout(ctx, attemptMax)
 	defer cancel()
-	var has bool
-	err := p.with(func(n Names, _ Source) (err error) {
-		has, err = n.Has(ctx, p.Version)
+	from.Begin = true
+	_ = p.with(func(n Names, _ Source) error { // the applier reports trouble with the database
+		own, _, err := n.rows(ctx)
+		lost = err == nil && !shows(own, p.Version)
+		if lost && len(own) > 0 {
+			from.Fenced = p.isIdle(ctx, n, max(own[0].Shown, own[0].Pending))
+		}
 		return err
 	})
-	return err == nil && !has
+	return from, lost
+}
+
+// isIdle reports whether another version is known to have no instance.
+func (p *Publisher) isIdle(ctx context.Context, n Names, version int) (idle bool) {
+	pools, _ := p.OpenVersions(ctx) // the next check tries again
+	for number, db := range pools {
+		if number == version {
+			idle, _, _ = n.idle(ctx, db, version)
+		}
+		db.Close()
+	}
+	return idle
 }
 
 // Close ends the attempts in the background. It may be called twice.
@@ -99,12 +124,16 @@ func (p *Publisher) stopLocked() {
 }
 
 // attempt logs a failure, and returns it if a further attempt is needed.
-func (p *Publisher) attempt(ctx context.Context, fenced bool) error {
+func (p *Publisher) attempt(ctx context.Context, how Source) error {
 	err := p.with(func(n Names, from Source) error {
 		ctx, cancel := context.WithTimeout(ctx, attemptMax)
 		defer cancel()
-		from.Fenced = fenced
-		changed, err := n.Show(ctx, from)
+		from.Fenced, from.Begin = how.Fenced, how.Begin
+		show := n.Show
+		if p.Prefix == "" {
+			show = n.showPlain
+		}
+		changed, err := show(ctx, from)
 		if changed {
 			p.Logger.Info("the fixed names for SQL readers show this version", "prefix", p.Prefix, "version", p.Version)
 		}
@@ -113,6 +142,8 @@ func (p *Publisher) attempt(ctx context.Context, fenced bool) error {
 	switch {
 	case err == nil || ctx.Err() != nil:
 		return nil //nolint:nilerr // the end of ctx is no failure
+	case errors.Is(err, errNoNames):
+		p.Logger.Info("the first database gets no views of this version's tables", "error", err)
 	case errors.Is(err, ErrNotRenewed):
 		p.Logger.Warn("the fixed names for SQL readers belong to another database user, and fail if that user is dropped", "prefix", p.Prefix, "error", err)
 		return nil
@@ -132,10 +163,15 @@ const detachesMax = 3
 // names, their views don't keep it from that, and have the new columns afterwards.
 func (p *Publisher) Around(ctx context.Context, deploy func() error) error {
 	err := deploy()
-	if p.Prefix == "" || err != nil && !inTheWay(p.Dialect, err) {
+	if p.Prefix == "" && !p.Beside || err != nil && !inTheWay(p.Dialect, err) {
 		return err
 	}
 	refreshed := p.with(func(n Names, from Source) error {
+		if p.Prefix == "" {
+			if own, _, err := n.rows(ctx); err != nil || !n.arePlain(own) {
+				return err
+			}
+		}
 		for tries := 0; inTheWay(p.Dialect, err) && tries < detachesMax; tries++ {
 			detached, failed := n.detach(ctx, from)
 			if failed != nil || !detached {

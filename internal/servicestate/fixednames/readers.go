@@ -20,6 +20,9 @@ func (n Names) WouldBreak(ctx context.Context, wanted map[string][]string) (map[
 	}
 	broken := map[string]error{}
 	for _, name := range namesOf(own) {
+		if name == n.marker() {
+			continue
+		}
 		c := &sqlviews.Change{Own: namesOf(own), Locks: []string{name}}
 		columns, stays := wanted[name]
 		if !stays {

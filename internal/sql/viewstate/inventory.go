@@ -60,6 +60,12 @@ func (s Store) Services(ctx context.Context) (map[string]Inventory, error) {
 		inventory.Relations = append(inventory.Relations, own...)
 		all[service] = inventory
 	}
+	for service, inventory := range all {
+		if inventory.Aside != nil {
+			inventory.Relations = relationsAside(inventory.Aside, existing)
+			all[service] = inventory
+		}
+	}
 	return all, nil
 }
 

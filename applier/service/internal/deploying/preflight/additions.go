@@ -24,7 +24,7 @@ func checkAdditions(ctx context.Context, f *inspection) error {
 		grants, failed := f.onlyServing(ctx, r.Name, sqlcatalog.Catalog.Grants)
 		err = errors.Join(err, failed)
 		if len(grants) > 0 {
-			const text = "version %d does not inherit the grants on %s (%s): run migrate, and repeat them there; or give readers fixed names with ReaderPrefix"
+			const text = "version %d does not inherit the grants on %s (%s): run migrate, and repeat them there; readers of the name in the first schema or database keep SELECT"
 			f.found.Add(findings.Warning, findings.Table, r.Name, fmt.Sprintf(text, f.Version, r.Name, strings.Join(grants, ", ")))
 		}
 	}

@@ -19,13 +19,6 @@ func checkReaders(ctx context.Context, f *inspection) error {
 	if !f.isNewVersion() || f.pools[1] == nil {
 		return nil
 	}
-	if prefix == "" {
-		if f.planning && f.serving.Number == 1 {
-			const text = `SQL readers stay on the tables of version 1, which fall behind once it stops: if there are such readers, set ReaderPrefix: "current_", and let them read the views with that prefix`
-			f.found.Add(findings.Warning, findings.Service, f.Name, text)
-		}
-		return nil
-	}
 	// The columns of own tables and of reports are known only when they exist. The switch checks those.
 	views := map[string][]string{}
 	for _, word := range slices.Concat(xslices.Map(f.Statements, sqllex.Words)...) {
@@ -44,6 +37,8 @@ func checkReaders(ctx context.Context, f *inspection) error {
 	for _, name := range slices.Sorted(maps.Keys(broken)) {
 		f.found.Refuse(findings.Table, name, fmt.Errorf("version %d changes the fixed name %s: %w", f.own.Number, name, broken[name]))
 	}
-	f.found.Will(findings.Alter, findings.Service, f.Name, fmt.Sprintf("the fixed names with the prefix %s show version %d from its takeover on", prefix, f.own.Number))
+	if prefix != "" {
+		f.found.Will(findings.Alter, findings.Service, f.Name, fmt.Sprintf("the fixed names with the prefix %s show version %d from its takeover on", prefix, f.own.Number))
+	}
 	return context.Cause(ctx)
 }

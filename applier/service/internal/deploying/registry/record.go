@@ -28,6 +28,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
 	"github.com/waltz-log/waltz/internal/sql/plain"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -128,7 +129,9 @@ func Parse(text string) (*Record, error) {
 	if text == "" {
 		return r, nil
 	}
-	if err := json.Unmarshal([]byte(text), r); r.Format > formatExpiring {
+	if err := json.Unmarshal([]byte(text), r); r.Format > viewstate.AsideFormat {
+		return nil, ErrAside
+	} else if r.Format > formatExpiring {
 		return nil, fmt.Errorf("the record of the service has format %d, and this program knows %d: %w", r.Format, formatExpiring, ErrOutdated)
 	} else if err != nil {
 		return nil, fmt.Errorf("the record of the service is damaged: %w", err)
@@ -144,6 +147,9 @@ func (r *Record) String() string {
 
 // ErrOutdated means that the program lacks a part of a transaction.
 var ErrOutdated = errors.New("a newer version of the service uses the database: start that version instead")
+
+// ErrAside means that SQL readers have the names of the version's tables.
+var ErrAside = errors.New("the tables of this version are aside, because a later version has taken their names: a start of this build, or its migrate, moves them back")
 
 // Program is what a program declares.
 type Program struct {

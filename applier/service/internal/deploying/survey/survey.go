@@ -5,6 +5,7 @@ package survey
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,6 +79,9 @@ func Read(ctx context.Context, o Options, pools map[int]*sql.DB) (*Survey, error
 		own := number == o.Version
 		if err != nil && own {
 			return nil, err
+		}
+		if errors.Is(err, registry.ErrAside) { // it has no instance
+			continue
 		}
 		if err != nil {
 			s.Skipped = append(s.Skipped, fmt.Errorf("version %d: %w", number, err))

@@ -1,0 +1,46 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/internal/anydb"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+)
+
+// isBeside reports whether the version has a schema, database or file beside Database.
+func (o *Options) isBeside() bool { return o.Version > 1 && !o.OwnDatabase }
+
+// moveBack gives the version's tables their names again, if a later version has taken those for SQL readers.
+func (c candidate) moveBack(ctx context.Context) error {
+	o := c.options
+	if o.isBeside() {
+		return nil
+	}
+
+	// The start reports a database that it can't read, and refuses tables that are still aside.
+	pools, _ := openExisting(ctx, o.Database, true)
+	defer survey.Close(pools)
+	names := fixednames.Names{DB: pools[1], Dialect: anydb.Of(o.Database).Dialect, Service: o.Name}
+	if names.DB == nil {
+		return nil
+	}
+	if taken, _ := names.Taken(ctx); !taken {
+		return nil
+	}
+
+	err := names.MoveBack(ctx, o.Version)
+	for errors.Is(err, sqlviews.ErrInUse) && retry.Sleep(ctx, time.Second) == nil {
+		c.logger.Once("move back", "", "the start waits for the transaction of an SQL reader to end")
+		err = names.MoveBack(ctx, o.Version)
+	}
+	if err != nil {
+		return fmt.Errorf("take the names of the tables back from a later version: %w; if an SQL view of yours reads them, drop it, and create it again after the start", err)
+	}
+	return nil
+}

@@ -39,7 +39,7 @@ func (s site) acceptAlarm(text string) {
 func TestAMisplacedEntityRaisesAnAlarm(t *testing.T) {
 	t.Parallel()
 	onEachSystem(t, 2, func(t *testing.T, s site) {
-		s = s.tables(createPurses)
+		s = s.tables("CREATE TABLE IF NOT EXISTS purses (id VARCHAR(40) PRIMARY KEY, balance INT NOT NULL)")
 		kind := service.On("funded", none[funded], service.Changes(purses, purseOf))
 		for p := range waltz.Partition(2) {
 			s.raw(p, "funded", `{"Wallet":"a","Amount":1}`, waltz.LockName("purse").Text("a"))

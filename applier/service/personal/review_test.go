@@ -120,8 +120,8 @@ func TestErasingForOldEventsNeedsAConfirmation(t *testing.T) {
 		stop()
 
 		require.Contains(t, planned(t, o, withPauses()...), `change: the kind "paused" no longer erases`)
-		require.Regexp(t, "refus.*the release lacks personal.Keys", planned(t, o, withPauses()[:3]...))
-		require.NotContains(t, planned(t, o, append(withPauses()[:3], Keys())...), "refus")
+		require.Regexp(t, "refusal: the release lacks personal.Keys", planned(t, o, withPauses()[:3]...))
+		require.NotContains(t, planned(t, o, append(withPauses()[:3], Keys())...), "refusal:")
 		o.Fence = 1
 		requireRefused(t, "the release lacks personal.Keys", o, withPauses()[:3]...)
 	}

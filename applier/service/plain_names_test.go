@@ -122,6 +122,7 @@ func TestTheStatusTellsIfTheNamesOfTablesCantFollow(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
 	const count = "SELECT count(*) FROM sales"
+	const notes = "CREATE TABLE IF NOT EXISTS notes (n INTEGER)"
 	view := func(s site) { s.execAll("CREATE VIEW mine AS SELECT seat FROM sales") }
 	dropView := func(s site) { s.execAll("DROP VIEW mine") }
 	for _, c := range []struct {
@@ -131,6 +132,7 @@ func TestTheStatusTellsIfTheNamesOfTablesCantFollow(t *testing.T) {
 		{"sqlite", "mine would stay with the old sales", view, dropView},
 		{"postgresql", "mine would stay with the old sales", view, dropView},
 		{"postgresql", "row security would stay", func(s site) { s.execAll("ALTER TABLE sales ENABLE ROW LEVEL SECURITY") }, site.dropFirstVersion},
+		{"sqlite", "the old table notes is not of", func(s site) { s.execAll(notes) }, func(s site) { s.execAll("DROP TABLE notes") }},
 		{"mariadb", "could not move the tables back", func(s site) {
 			s.execAll("UPDATE waltz_heartbeats SET state = replace(state, 'moves_back', 'unknown')")
 		}, site.dropFirstVersion},
@@ -144,7 +146,7 @@ func TestTheStatusTellsIfTheNamesOfTablesCantFollow(t *testing.T) {
 			require.NoError(t, first.stop())
 			c.cause(s)
 
-			s.version(2).start(onSale).put(sale{"A2", 1})
+			s.version(2).tables(notes).start(onSale, fundedInSQL).put(sale{"A2", 1})
 
 			s.eventually(func() bool { return strings.Contains(statustest.Inspect(t, s.address), namesFail) })
 			require.Contains(t, statustest.Inspect(t, s.address), c.reason)

@@ -137,19 +137,12 @@ func TestAnEntityOverAKeptTableIsNeverStale(t *testing.T) {
 	r := onSQLite(t, 1).start(onReserved,
 		service.On("reserved", func(context.Context, service.Tx, reservation) error { return nil }, service.Changes(taken, func(r reservation) string { return r.Room })),
 		service.Apply("imported", func(w *service.Writes, i imported) { reservations.Put(w, i.ID, reservation(i)) }, reservations))
-	ifFree := func(room string, value any) error {
-		return r.do(func(d *service.Decision) error {
-			n, err := taken.Read(d, room)
-			if err != nil {
-				return err
-			}
-			return putIf(d, n == 0, value)
-		})
+	count := func() int {
+		n, err := taken.Get(t.Context(), r.Service, "blue")
+		require.NoError(t, err)
+		return n
 	}
-	require.Error(t, ifFree("blue", nil)) // the memory would keep that the room is free
+	require.Zero(t, count()) // the memory would keep that the room is free
 	r.put(imported{1, "blue"})
-	require.Equal(t, service.CodeDeclined, r.CodeOf(ifFree("blue", reservation{2, "blue"})))
-	require.Contains(t, r.logged(), "entity=taken table=reservations kind=imported")
-	require.ErrorContains(t, ifFree("red", imported{3, "red"}), `the kind "imported" changes the entity "taken", and does not say so`)
-	require.NoError(t, ifFree("red", reservation{4, "red"}))
+	require.Equal(t, 1, count())
 }

@@ -77,8 +77,12 @@ const remedy = "SQL readers get old rows until you remove that cause, run waltz 
 func (n Names) planMove(ctx context.Context, from Source) (left []sqlcatalog.Relation, ready bool, _ error) {
 	services, err := viewstate.On(sqltable.Standard(n.DB), n.Dialect).Services(ctx)
 	first := services[n.Service]
+	if err != nil || first.Version == 0 {
+		return nil, err == nil, err
+	}
 	left = slices.DeleteFunc(slices.Clone(first.Relations), isAside)
-	if err != nil || len(left) == 0 {
+	unknown, err := n.unknownTables(ctx, from, services)
+	if err != nil || len(left)+len(unknown) == 0 {
 		return nil, err == nil, err
 	}
 
@@ -93,6 +97,8 @@ func (n Names) planMove(ctx context.Context, from Source) (left []sqlcatalog.Rel
 		err = errors.New("its instance is starting, or keeps failing")
 	case !idle:
 		return left, false, nil
+	case len(unknown) > 0:
+		err = fmt.Errorf("the old table %s is not of Options.Tables: rename or drop it yourself", unknown[0])
 	case !beats[0].MovesBack:
 		err = fmt.Errorf("Waltz %s has run it last, and could not move the tables back in a rollback", beats[0].Release)
 	default:
@@ -105,6 +111,28 @@ func (n Names) planMove(ctx context.Context, from Source) (left []sqlcatalog.Rel
 }
 
 func isAside(r sqlcatalog.Relation) bool { return strings.HasPrefix(r.Name, viewstate.AsidePrefix) }
+
+// unknownTables returns the tables that both versions have, and that no service has declared. The application's own
+// migrations have made them.
+func (n Names) unknownTables(ctx context.Context, from Source, services map[string]viewstate.Inventory) (all []string, _ error) {
+	if !from.OwnSQL {
+		return nil, nil
+	}
+
+	var declared []sqlcatalog.Relation
+	for _, service := range services {
+		declared = append(declared, service.Relations...)
+	}
+	old, err1 := n.catalog(n.DB).Relations(ctx)
+	active, err2 := n.catalog(from.DB).Relations(ctx)
+	for _, r := range old {
+		hasRows := !r.View && !strings.HasPrefix(r.Name, "waltz_") && r.Name != "goose_db_version"
+		if hasRows && slices.Contains(active, r) && !slices.Contains(declared, r) {
+			all = append(all, r.Name)
+		}
+	}
+	return all, errors.Join(err1, err2)
+}
 
 // checkMovable returns an error if a move would take a table from somebody else, or leave a reader on it.
 func (n Names) checkMovable(ctx context.Context, from Source, left []sqlcatalog.Relation, services map[string]viewstate.Inventory) error {

@@ -30,6 +30,7 @@ type Source struct {
 	DB      *sql.DB // its schema, database or file
 	Version int
 	Prefix  string
+	OwnSQL  bool // it may write tables that it has not declared
 	// Fenced means that a fence in the log names this version, or that the version with the names has no
 	// instance. Only then does it take the names from a higher one.
 	Fenced bool

@@ -23,6 +23,7 @@ type Publisher struct {
 	Version int
 	Prefix  string
 	Beside  bool // the version's tables are not in the first database
+	OwnSQL  bool // as in [Source]
 	Dialect sqldialect.Dialect
 	// OpenVersions opens the versions that exist, by their numbers.
 	OpenVersions func(context.Context) (map[int]*sql.DB, error)
@@ -204,7 +205,7 @@ func (p *Publisher) with(use func(Names, Source) error) error {
 	}
 	defer own.Close()
 	names := Names{DB: first, Dialect: p.Dialect, Service: p.Service}
-	return use(names, Source{DB: own, Version: p.Version, Prefix: p.Prefix})
+	return use(names, Source{DB: own, Version: p.Version, Prefix: p.Prefix, OwnSQL: p.OwnSQL})
 }
 
 var prefixes = regexp.MustCompile(`^([a-z][a-z0-9_]{0,29})?$`)

@@ -88,8 +88,7 @@ func TestTheNamesOfTablesFollowDeploysAndRollbacks(t *testing.T) {
 			require.Contains(t, answer(t, reader, "SELECT count(*) FROM wallets"), "denied")
 		}
 		require.NotContains(t, statustest.Inspect(t, s.address), namesFail)
-		_, err := service.Plan(t.Context(), s.Options, events...)
-		require.ErrorContains(t, err, "are aside")
+		require.Regexp(t, "(?s)are aside.*OK: start this build", s.planText(events...))
 
 		// A rollback to version 1, and the same deploy again.
 		require.NoError(t, second.stop())

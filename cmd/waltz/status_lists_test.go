@@ -38,6 +38,7 @@ func stops() []stop {
 		// These jobs report their failures through a retry.Job.
 		{name: "a job keeps failing", play: jobKeepsFailing, covers: []string{
 			"state Filling", "job index cleanup", "job added columns", "job activation", "job reports", "job extension", "job key expiry", "job record copies",
+			"job alarms",
 		}},
 
 		{name: "held by an option", play: heldByOption, covers: []string{"hold byOption"}},

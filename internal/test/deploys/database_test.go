@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/sqldb"
 )
 
@@ -72,7 +73,11 @@ func (d *database) dump(version int, tables ...string) map[string][]row {
 	defer db.Close()
 	all := map[string][]row{}
 	for _, table := range tables {
-		all[table] = d.rowsOf(db, table)
+		name := viewstate.AsidePrefix + table
+		if _, err := db.ExecContext(d.t.Context(), "SELECT 1 FROM "+name+" WHERE 1 = 0"); err != nil {
+			name = table // it is not aside
+		}
+		all[table] = d.rowsOf(db, name)
 	}
 	return all
 }

@@ -2,9 +2,11 @@ package preflight
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 )
 
 // Result is what a plan has found. After a refusal, it has only Found, Databases, ServingVersion and RebuildEvents.
@@ -34,6 +36,11 @@ type Rollback struct {
 // Plan says what a candidate would do if it were started now. An error means that it could not check.
 func Plan(ctx context.Context, c *Candidate) (*Result, error) {
 	f, err := inspect(ctx, c, inPlan)
+	if errors.Is(err, registry.ErrAside) { // a pipeline must be able to roll back
+		found := new(findings.List)
+		found.Add(findings.Unchecked, findings.Service, c.Name, "the whole release, which its start checks: "+err.Error())
+		return &Result{Found: found, OldInstances: OldInstances{Fate: OutlookUnknown}, Rollback: Rollback{Way: OutlookUnknown}}, nil
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the database: %w", err)
 	}

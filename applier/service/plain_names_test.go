@@ -112,6 +112,7 @@ func TestTheNamesOfTablesFollowDeploysAndRollbacks(t *testing.T) {
 		third := s.version(3).tables(s.Tables[0], "INSERT INTO about VALUES (3)").start(events...)
 		s.follows(s.address, "SELECT count(*) FROM about", "1")
 		require.NoError(t, third.stop())
+		s.execAll("UPDATE waltz_service_names SET shown = 2, pending = 3") // as if it had ended in its switch
 		second.put(sale{"A6", 1})
 		s.follows(reader, count, "6")
 	})

@@ -111,7 +111,7 @@ func plannedChanges() map[string]plannedChange {
 		"SQL index":                 {next: events{settingIn(table("wallets").Index("balance"))}, finding: "change index wallets_balance", fate: "continue"},
 		"report":                    {next: events{plain, judge("total", "SELECT count(*) AS n FROM wallets").Event()}, finding: "change report total", fate: "continue"},
 		"own encoding":              {next: events{plain, nothing[struct{ S selfEncoded }]("coded")}, finding: "unchecked kind coded", fate: "stop_at_first_use"},
-		"version without a prefix":  {site: version2, finding: "warning service test", fate: "continue"},
+		"version without a prefix":  {site: version2, finding: "change service test", fate: "continue"},
 		"table with its old locks":  {next: events{settingIn(table("accounts").LockName("wallets"))}, finding: "refusal table wallets", fate: "continue"},
 		"name":                      {site: func(s site) site { return s.named("other") }, finding: "refusal table wallets"},
 		"name and version":          {site: func(s site) site { return s.named("other").version(2) }, finding: "refusal service other"},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Publisher keeps the fixed names for one instance of a service. It connects only while it works.
@@ -81,15 +83,16 @@ func (p *Publisher) repeat(ctx context.Context, from Source, err error) error {
 	return err
 }
 
-// lost reports whether the version is known not to have the names, as after a failover that has lost commits, and
-// how it may take them. A higher version keeps them while it runs.
+// lost reports whether the version is known not to have the names, as after a failover that has lost commits or
+// an interrupted switch, and how it may take them. A higher version keeps them while it runs.
 func (p *Publisher) lost(ctx context.Context) (from Source, lost bool) {
 	ctx, cancel := context.WithTimeout(ctx, attemptMax)
 	defer cancel()
 	from.Begin = true
 	_ = p.with(func(n Names, _ Source) error { // the applier reports trouble with the database
 		own, _, err := n.rows(ctx)
-		lost = err == nil && !shows(own, p.Version)
+		unfinished := slices.ContainsFunc(own, func(r viewstate.Name) bool { return r.Pending != 0 })
+		lost = err == nil && (unfinished || !shows(own, p.Version))
 		if lost && len(own) > 0 {
 			from.Fenced = p.isIdle(ctx, n, max(own[0].Shown, own[0].Pending))
 		}

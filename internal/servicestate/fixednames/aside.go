@@ -100,7 +100,7 @@ func (n Names) planMove(ctx context.Context, from Source) (left []sqlcatalog.Rel
 	case len(unknown) > 0:
 		err = fmt.Errorf("the old table %s is not of Options.Tables: rename or drop it yourself", unknown[0])
 	case !beats[0].MovesBack:
-		err = fmt.Errorf("Waltz %s has run it last, and could not move the tables back in a rollback", beats[0].Release)
+		err = fmt.Errorf("it has last run with Waltz %s, which could not move the tables back in a rollback", beats[0].Release)
 	default:
 		err = n.checkMovable(ctx, from, left, services)
 	}

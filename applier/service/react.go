@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
+	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
 	"github.com/waltz-log/waltz/internal/fingerprint"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/txcontext"
@@ -23,6 +24,7 @@ import (
 // react makes one attempt at a task. It returns nil when the outcome is in the log.
 func (r *reactions) react(ctx context.Context, of *reaction, a *reactor.Attempt) error {
 	ctx, end := r.by.traceReaction(ctx, of.name, cmp.Or(a.Origin, &a.Cause), a.Number)
+	ctx, opened := extension.WithOpened(ctx)
 	t := &task{host: r, reaction: of, Attempt: a, partition: a.Partition}
 	t.due = a.Found
 	t.requested = a.Requested()
@@ -42,6 +44,7 @@ func (r *reactions) react(ctx context.Context, of *reaction, a *reactor.Attempt)
 			return err
 		})
 	}
+	err = opened.Redact(err)
 	end(err)
 	return of.blame(&t.job, err)
 }
@@ -145,8 +148,17 @@ func (d *decider) outcome(err error) (records.Step, error) {
 		return "", err
 	case d.codeOf(err) != CodeDeclined: // something is invalid or missing, and there is no caller who could be told
 		return "", reactor.Final(err)
+	case collides(err):
+		const remedy = "change the event or the other row, or look for that row first, and return service.Unchanged"
+		return "", reactor.Final(fmt.Errorf("%w: %s", err, remedy))
 	}
 	return records.Declined, nil
+}
+
+// collides reports whether Waltz has declined a transaction, and not the application.
+func collides(err error) bool {
+	_, is := reasonOf(err).(model.Collision) //nolint:errorlint // the application's own decline may wrap one
+	return is
 }
 
 func declines(err error) bool { return txcontext.OutcomeOf(txcontext.Final(err)) == txcontext.Declined }

@@ -229,6 +229,7 @@ func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) e
 
 	// Each check runs even after another has failed, because it may still find the cause.
 	err = cmp.Or(err, v.judgeUpkeep(ctx, db))
+	err = cmp.Or(err, in.judgeAlarms(ctx, v, db))
 	err = cmp.Or(err, in.judgeServer(ctx, v, db))
 	err = cmp.Or(err, in.judgeReadable(ctx, v, db))
 	err = cmp.Or(err, in.judgeSkipped(ctx, v, db))
@@ -291,7 +292,7 @@ func (in *inspector) judgeRows(v *View) {
 	if !v.service.Damaged.IsZero() || slices.ContainsFunc(in.fleets, func(f fleet) bool { return slices.ContainsFunc(f.alive(), found) }) {
 		const text = "Rows of its tables differ from what the log says, as after a change by hand, or the loss or restore of one table. " +
 			"Before you retry any task, list them with the service's own program. " +
-			"Then undo the change while all instances are stopped, and run verify. " +
+			"Then undo the change, and run verify. " +
 			"If an event has changed such a row since, restart the instances on an empty database, or deploy a higher Version."
 		v.addWith(runbook.ViewMisfit, Bad, text, "PROGRAM verify "+in.source.dbFlag()+" "+in.o.LogFlags)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/txcontext"
 )
 
 func (s site) attentive() site {
@@ -58,6 +59,33 @@ func TestTheVerificationOfAnEditedBuildStopsNoDecision(t *testing.T) {
 	require.False(t, s.recorded(signingUp(folded)).OK())
 
 	require.NotContains(t, s.sql("SELECT record FROM waltz_service_records")[0], `"wrong"`)
+}
+
+func TestTheRepeatOfAVoidTransactionIsRefused(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).attentive()
+	r := s.start(bank...)
+	fund := func(key string) error {
+		_, err := r.Decide(t.Context(), key, func(d *service.Decision) error { return d.Put(funded{"a", 5}) })
+		return err
+	}
+	require.NoError(t, fund("kept"))
+	require.NoError(t, fund("void"))
+	r.put()
+
+	s.voidLast("funded")
+	r.put()
+	s.changeByHand("UPDATE wallets SET balance = 5")
+	s.operate(func(l driver.Letters, ref driver.Ref) error {
+		_, err := l.Repaired(t.Context(), ref, 1, "by hand", "the test")
+		return err
+	})
+	r.awaitCode(service.CodeDeclined, sending(sent{"a", "a", 10}))
+
+	require.ErrorIs(t, fund("void"), txcontext.ErrVoid)
+	require.Equal(t, service.CodeKeyReused, r.CodeOf(fund("void")))
+	require.NoError(t, fund("kept"))
+	require.NoError(t, fund("new"))
 }
 
 func TestAServiceThatHasAppliedAVoidTransactionDecidesNothing(t *testing.T) {

@@ -33,7 +33,7 @@ func (d *Decision) checkUnlockedReads() error {
 }
 
 // checkKeyOwner returns ErrKeyReused if another service has committed the transaction that has a key
-// of Decide. It costs a read of the log.
+// of Decide, and ErrVoid if that transaction is void. It costs a read of the log.
 func (d *decider) checkKeyOwner(ctx context.Context, res txcontext.Result) (txcontext.Result, error) {
 	if !res.AlreadyDone {
 		return res, nil
@@ -44,6 +44,9 @@ func (d *decider) checkKeyOwner(ctx context.Context, res txcontext.Result) (txco
 	}
 	if d.signature.OtherService(first) {
 		return notDone(res.Partition), errOtherService{}
+	}
+	if err := d.checkNotVoid(ctx, first); err != nil {
+		return notDone(res.Partition), err
 	}
 	return res, nil
 }

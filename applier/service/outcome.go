@@ -82,7 +82,7 @@ const (
 	CodeInvalid                 // it can never succeed
 	CodeNotFound                // it names something that does not exist
 	CodeDeclined                // the decision has said no
-	CodeKeyReused               // its idempotency key belongs to another request
+	CodeKeyReused               // its idempotency key belongs to another request, or to a void transaction
 	CodeUnavailable             // it can be sent again
 	CodeUnknown                 // it may be committed; sending it again with the same key tells
 	CodeInternal                // there is a mistake in the service
@@ -137,7 +137,7 @@ func (d *decider) codeOf(err error) Code {
 			return CodeMisdirected
 		case d.passes(err):
 			return CodeUnavailable
-		case errors.Is(err, ErrKeyReused):
+		case errors.Is(err, ErrKeyReused), errors.Is(err, txcontext.ErrVoid):
 			return CodeKeyReused
 		case errors.Is(err, waltz.ErrTooLarge), errors.Is(err, waltz.ErrTooManyLocks):
 			return CodeInvalid

@@ -122,6 +122,13 @@ func appendOnce(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.P
 	if !fingerprint.SameContent(tx, first) {
 		return waltz.None, fmt.Errorf("transaction %d:%d has this --key, but other content: use another key, or add --shared-key if they share it on purpose", p, first.ID)
 	}
+	voids, err := newKindNames(ctx, cmd, c).voids(c, p, first.ID)
+	if err != nil {
+		return waltz.None, err
+	}
+	if voids.Has(first) {
+		return waltz.None, fmt.Errorf("this repeats transaction %d:%d, which was declared void: to book it again, use a new --key", p, first.ID)
+	}
 	fmt.Fprintf(cmd.stderr, "this repeats transaction %d:%d, so nothing was appended\n", p, first.ID)
 	return first.ID, nil
 }

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/admission"
 	"github.com/waltz-log/waltz/internal/fingerprint"
@@ -58,11 +59,12 @@ func (g *gateway) serveAppend(c *call, arrays bool) error {
 		return problem.Invalid("kind: %v", err)
 	}
 
+	began := time.Now()
 	results, err := g.commit(c, b.transactions)
 	if err != nil {
 		return problem.Busy("the log can't keep up, so this attempt has appended nothing: try again later")
 	}
-	g.compare(c, b.transactions, results)
+	g.compare(c, b.transactions, results, began)
 	return c.answerAppend(results, b.array, g.declare(c, b, results))
 }
 
@@ -147,7 +149,7 @@ const compareGapMax = 1024
 
 // compare reads back the transactions that an append may have repeated. The log names them as committed under
 // the same request ID, or in a conflict, and does not compare their content.
-func (g *gateway) compare(c *call, transactions []waltz.Transaction, results []result) {
+func (g *gateway) compare(c *call, transactions []waltz.Transaction, results []result, began time.Time) {
 	var open []int // in the order of the log
 	for i, r := range results {
 		tx := &transactions[i]
@@ -170,7 +172,12 @@ func (g *gateway) compare(c *call, transactions []waltz.Transaction, results []r
 		near := open[:n]
 		err := g.readBack(ctx, c.partition, results[near[0]].id, results[near[n-1]].id, func(stored *waltz.Committed) {
 			for ; len(near) > 0 && results[near[0]].id == stored.ID; near = near[1:] {
-				results[near[0]].settle(&transactions[near[0]], stored)
+				r := &results[near[0]]
+				isEarlier := r.problem != nil || stored.Time.Before(began)
+				r.settle(&transactions[near[0]], stored)
+				if r.problem == nil && isEarlier {
+					r.problem = g.refuseVoid(ctx, stored)
+				}
 			}
 		})
 		for _, i := range near {

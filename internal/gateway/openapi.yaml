@@ -429,7 +429,7 @@ components:
       description: "`unsupported-media-type`: the body must be application/json."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     RequestIDReused:
-      description: "`request-id-reused` or `key-reused`: the transaction `transaction_id` has this request ID or key, but other content. Nothing was written."
+      description: "`request-id-reused` or `key-reused`: the transaction `transaction_id` has this request ID or key, but other content. `void`: it has the same content, but was declared void. Nothing was written."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     Unknown:
       description: "`unknown`: the transaction may be committed, now or later. If it has a key or a request ID, send it again unchanged."
@@ -719,7 +719,7 @@ components:
       description: Later versions may add codes. Treat one that you don't know by its status.
       enum: [
         invalid, unauthenticated, denied, foreign-page, not-found, method-not-allowed, too-slow, lock-conflict, stale, diverged, sealed,
-        not-for-decisions, stopped, trimmed, too-large, unsupported-media-type, request-id-reused, key-reused, rate-limited, damaged, internal,
+        not-for-decisions, stopped, trimmed, too-large, unsupported-media-type, request-id-reused, key-reused, void, rate-limited, damaged, internal,
         unavailable, busy, behind, not-built, unknown, incomplete, broken]
     Problem:
       type: object

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -18,6 +20,20 @@ func (g *gateway) voidsFrom(ctx context.Context, p waltz.Partition, first waltz.
 		return nil, fmt.Errorf("the search for void records is not finished, and continues with the next request: %w", err)
 	}
 	return found, err
+}
+
+// refuseVoid returns the problem for the repeat of a transaction that is void, or nil.
+func (g *gateway) refuseVoid(ctx context.Context, first *waltz.Committed) *problem.Problem {
+	voids, err := g.voidsFrom(ctx, first.Partition, first.ID)
+	if err != nil {
+		return unknown(fmt.Errorf("it repeats transaction %d, which may be void: %w", first.ID, err))
+	}
+	if !voids.Has(first) {
+		return nil
+	}
+
+	const text = "it repeats transaction %d, which was declared void: to book it again, use a new key and a new request_id"
+	return naming(problem.New(http.StatusUnprocessableEntity, "void", text, first.ID), first.Partition, first.ID)
 }
 
 // appendVoid appends the field that says why a transaction is void.

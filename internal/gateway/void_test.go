@@ -3,6 +3,7 @@ package gateway_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -48,6 +49,23 @@ func TestEveryReadMarksAVoidTransaction(t *testing.T) {
 	for _, path := range []string{feedPath + "?from=0&key=pay-1", feedPath + "?from=1&data=none", "/v1/feed?from=start&lock=account:1"} {
 		require.Regexp(t, `"key":"pay-1",`+voidByRecord3, a.stream(path).until("").data, path)
 	}
+}
+
+func TestTheRepeatOfAVoidTransactionIsRefused(t *testing.T) {
+	c := waltztest.New(t, 1).Client()
+	a := serve(t, c, gateway.Options{})
+	bodies := []string{`{"kind":"paid","data":1,"key":"a"}`, `{"kind":"paid","data":2,"request_id":"b"}`, `{"kind":"paid","data":3,"key":"c"}`}
+	for _, body := range bodies {
+		a.commit(body)
+	}
+
+	declareVoid(t, c, 0)
+	declareVoid(t, c, 1)
+
+	a.refused(a.post(bodies[0]), http.StatusUnprocessableEntity, "void", "transaction 0")
+	a.refused(a.post(bodies[1]), http.StatusUnprocessableEntity, "void", "transaction 1")
+	require.Equal(t, waltz.ID(2), a.commit(bodies[2]))
+	require.Equal(t, waltz.ID(5), a.commit(`{"kind":"paid","data":1,"key":"new"}`))
 }
 
 func TestAFeedSaysWhenATransactionBecomesVoid(t *testing.T) {

@@ -97,8 +97,18 @@ func TestService(t *testing.T) {
 			require.Equal(t, v.Name == "sales", v.Private)
 		}
 
-		// An instance without reports moves only the marks of the tables.
 		stop()
+		recordWrong := func(before, after string) {
+			require.NoError(t, sqldb.Exec(t.Context(), db, fmt.Sprintf("UPDATE waltz_service_records SET record = replace(record, '%s', '%s')", before, after)))
+		}
+		recordWrong(`"tables":`, `"wrong":["sales"],"tables":`)
+		fresh := openReader(t, viewread.OfService("shop", db), viewread.Options{Log: applier.FromClient(client)})
+		_, err = fresh.Read(t.Context(), best)
+		require.ErrorIs(t, err, viewread.ErrWrongRows)
+		recordWrong(`"wrong":["sales"],`, "")
+		require.Len(t, read(t, fresh, best).Rows, 1)
+
+		// An instance without reports moves only the marks of the tables.
 		require.NoError(t, sqldb.Exec(t.Context(), db, "UPDATE waltz_high_water_marks SET applied = applied + 1"))
 		_, err = r.Read(t.Context(), viewread.Query{View: "best_sellers"})
 		require.ErrorIs(t, err, viewread.ErrBroken)

@@ -25,6 +25,7 @@ type Summary struct {
 	Entities []string  // that its own SQL changes
 	Indexes  []string  // that may have entries, such as users.email
 	Damaged  time.Time // when its rows were last found to differ from the log, or zero
+	Wrong    []string  // the tables in which the last verification has found differences
 	Aside    []string  // the relations that have [AsidePrefix], or are about to, by their own names
 	// Columns has the columns of each table with their types, such as "key (id int64), paid bool".
 	Columns map[string]string
@@ -62,6 +63,7 @@ func Summarize(metadata string) (Summary, error) {
 		Indexes  map[string]struct{}
 		Partial  bool
 		Damaged  time.Time
+		Wrong    []string
 		Aside    []string
 		Database json.RawMessage
 		HasPeers bool `json:"has_peers"`
@@ -117,7 +119,8 @@ func Summarize(metadata string) (Summary, error) {
 	return Summary{
 		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted, Columns: columns, Kinds: kinds, Partial: stored.Partial, Locked: locked,
 		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)), Indexes: slices.Compact(indexes), Declared: declared,
-		Damaged: stored.Damaged, Database: stored.Database, Followed: followed, HasPeers: stored.HasPeers, Made: made, Aside: stored.Aside,
+		Damaged: stored.Damaged, Database: stored.Database, Followed: followed, HasPeers: stored.HasPeers, Made: made,
+		Wrong: stored.Wrong, Aside: stored.Aside,
 	}, nil
 }
 

@@ -55,3 +55,9 @@
     - files: ["examples/ledger/ledger/lifecycle.go", "examples/ledger/ledger/relay.go", "examples/ledger/ledger/transfer.go"]
       find: '\bb\.(Parties|Crossing)\(ctx,'
       replace: 'b.${1}(txcontext.Unguarded(ctx),'
+- step: Add `--create` where `waltz log append` or `log import` is meant to create a log in PostgreSQL.
+  edits:
+    - { files: ["docs/operating/postgresql.md"], find: 'waltz log append hello', replace: 'waltz log append --create hello' }
+- step: Send `stamp` with each append over HTTP
+  edits:
+    - { files: ["docs/http.md"], find: '"high_water_mark":0,"request_id"', replace: '"high_water_mark":0,"stamp":"0","request_id"' }

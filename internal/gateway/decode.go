@@ -303,6 +303,8 @@ func (b *body) check(tx *waltz.Transaction, given fields) error {
 		return problem.Invalid("give only one of data, data_text and data_base64")
 	case b.limits.DataBytesMax > 0 && int64(len(tx.Data)) > b.limits.DataBytesMax:
 		return tooLarge("the data has %d bytes, and the log takes %d", len(tx.Data), b.limits.DataBytesMax)
+	case b.limits.LocksMax > 0 && tx.Request != "" && len(tx.Locks)+2 > b.limits.LocksMax:
+		return tooLarge("the transaction has %d locks, its request_id takes two more, and the log takes %d: give key instead of request_id", len(tx.Locks), b.limits.LocksMax)
 	case len(tx.Locks) > 0 && tx.Unseen > 0 && !given.has(fieldStamp):
 		return problem.Invalid("locks need stamp, so that the log can tell whether it has lost what you read: give the stamp that came with high_water_mark %d", tx.Unseen-1)
 	case given.has(fieldMark):

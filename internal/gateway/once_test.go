@@ -54,6 +54,20 @@ func TestASharedKeyIsOnlyALock(t *testing.T) {
 	require.Equal(t, waltz.ID(2), a.commit(fmt.Sprintf(shared, "s", 1)))
 }
 
+func TestARequestIDCountsAsTwoLocks(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1)
+	a := serve(t, log.Client(), gateway.Options{})
+	body := func(locks int, field string) string {
+		return fmt.Sprintf(`{"read":[%s"a:1"],"high_water_mark":-1,%q:"r"}`, strings.Repeat(`"a:1",`, locks-1), field)
+	}
+	a.refused(a.post(`[{},`+body(255, "request_id")+`]`), http.StatusRequestEntityTooLarge, "too-large", "give key instead")
+	require.Empty(t, log.All(0))
+
+	a.commit(body(254, "request_id"))
+	a.commit(body(256, "key"))
+}
+
 // A gateway of 0.9.0 sends a request_id without Once.
 func TestGatewaysOfBothReleasesRecognizeARepeat(t *testing.T) {
 	t.Parallel()

@@ -138,6 +138,16 @@ func TestAMisspelledValueIsRefused(t *testing.T) {
 	}
 }
 
+func TestAnEnumValueHasOnlyTheFirstOfItsNames(t *testing.T) {
+	t.Parallel()
+	aliased := []string{`"PAID" number: 1 }`, `"PAID" number: 1 } value: { name: "SETTLED" number: 1 } options: { allow_alias: true }`}
+	_, err := parseSales(t, "", "headers: []", setting(`d.state == "SETTLED"`), aliased...)
+	require.ErrorContains(t, err, `"SETTLED" is not among the values`)
+
+	data := encodedSale(t, `{"state":"SETTLED"}`, aliased...)
+	require.Equal(t, "true", cellOf(salesSink(t, "", setting(`d.state == "PAID"`), aliased...), data))
+}
+
 // Only the rules whose results have changed get another fingerprint, also if an earlier correction is in it.
 func TestCorrectionsOfProtobuf(t *testing.T) {
 	t.Parallel()

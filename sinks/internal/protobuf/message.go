@@ -175,8 +175,11 @@ func single(f protoreflect.FieldDescriptor, name string, around []protoreflect.F
 		return record(m, name, around)
 	case protoreflect.EnumKind:
 		t := schema.Type{Kind: schema.Text, Enum: true}
-		for i := range f.Enum().Values().Len() {
-			t.Values = append(t.Values, string(f.Enum().Values().Get(i).Name()))
+		values := f.Enum().Values()
+		for i := range values.Len() {
+			if v := values.Get(i); values.ByNumber(v.Number()) == v { // a value never has the name of a later alias
+				t.Values = append(t.Values, string(v.Name()))
+			}
 		}
 		return t
 	case protoreflect.BoolKind:

@@ -227,8 +227,9 @@ func TestTheKeysOfAProgramsFolderAreRestoredWithIt(t *testing.T) {
 	require.NoError(t, k.backUp())
 	first, second := t.TempDir(), t.TempDir()
 
-	require.Contains(t, k.says(2, "restore", "--from", k.dir, "--dir", first), "--keys-db ADDRESS")
-	k.says(0, "restore", "--from", k.dir, "--dir", first+"/log")
+	require.Contains(t, k.says(2, "restore", "--from", k.dir, "--dir", first+"/log"), "--keys-db ADDRESS")
+	require.NoDirExists(t, first+"/keys")
+	k.says(0, "restore", "--from", k.dir, "--dir", first+"/log", "--keys-db", "sqlite://"+first+"/keys/keys.db")
 	k.says(0, "backup", "run", "--log", "file://"+first+"/log", "--to", second)
 
 	k.dir = second
@@ -241,7 +242,7 @@ func TestAnArchiveHasTheKeysUnlessTheAddressSaysNo(t *testing.T) {
 		k := newKeyBackup(t, "postgresql")
 		k.publishRealms()
 		require.NoError(t, k.backUp())
-		restored(t, "--from", k.dir, "--into", k.table.Address)
+		restored(t, "--from", k.dir, "--into", k.table.Address, "--keys-db", "none")
 		k.dir = t.TempDir()
 
 		address := k.table.Address + "&retention=1GiB&archive=" + k.dir + parameter
@@ -363,7 +364,11 @@ func TestKeysThatShareTheDatabaseOfTheLogAreRestoredWithIt(t *testing.T) {
 	restored(t, "--from", first, "--into", old)
 
 	k.says(0, "backup", "run", "--log", old, "--to", k.dir)
-	restored(t, "--from", k.dir, "--into", empty.Address)
+	require.Contains(t, k.says(2, "restore", "--from", k.dir, "--into", empty.Address), "--keys-db none")
+	exists, err := empty.Exists(t.Context())
+	require.NoError(t, err)
+	require.False(t, exists, "the table may have survived, and a copy would get no erasures")
+	restored(t, "--from", k.dir, "--into", empty.Address, "--keys-db", empty.Address)
 
 	require.Subset(t, k.rowsOf(empty), keyRows{"vault": wrappedRoot, annRow: wrappedAnn})
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/keys"
 	"github.com/waltz-log/waltz/internal/schemes"
-	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
@@ -52,7 +51,7 @@ func checkKeysAddresses(addresses []string) error {
 	return nil
 }
 
-// restoreKeys loads the backup's keys for a new log, by default to where its services will look for them.
+// restoreKeys loads the backup's keys for a new log, by default into WALTZ_KEYS_DB.
 func (flags *restoreFlags) restoreKeys(ctx context.Context, cmd *invocation) error {
 	if slices.Equal(flags.keysDBs, []string{noKeys}) {
 		return nil
@@ -70,20 +69,18 @@ func (flags *restoreFlags) restoreKeys(ctx context.Context, cmd *invocation) err
 		return nil
 	}
 
-	log := flags.into
-	if dir, err := filepath.Abs(flags.dir); err == nil && flags.dir != "" {
-		log = fileurl.New("file", dir, "")
+	// A guess could make a copy of a table that has survived, and no erasure would reach that copy.
+	const remedy = "name the services' database of keys with --keys-db ADDRESS, which for a program with --dir is sqlite:///DIR/keys/keys.db, " +
+		"or give --keys-db none if their table has survived"
+	address := schemes.KeysVariable()
+	if address == "" {
+		return usagef("the backup has keys of personal data, but WALTZ_KEYS_DB is not set: %s", remedy)
 	}
-	const remedy = "name their database with --keys-db ADDRESS, or give --keys-db none if their table has survived"
-	usual := schemes.KeysAddresses(log)
-	if len(usual) == 0 {
-		return usagef("the backup has keys of personal data: %s", remedy)
-	}
-	if _, err := flags.loadKeys(ctx, cmd, usual[:1]); err != nil {
-		return fmt.Errorf("load the keys of personal data into %s: %w; %s", safeurl.Show(usual[0]), err, remedy)
+	if _, err := flags.loadKeys(ctx, cmd, []string{address}); err != nil {
+		return fmt.Errorf("load the keys of personal data into %s: %w; %s", safeurl.Show(address), err, remedy)
 	}
 	if !cmd.wantsJSON() {
-		fmt.Fprintf(cmd.stderr, "The keys of personal data are in %s.\n", safeurl.Show(usual[0]))
+		fmt.Fprintf(cmd.stderr, "The keys of personal data are in %s.\n", safeurl.Show(address))
 	}
 	return nil
 }

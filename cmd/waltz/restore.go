@@ -70,9 +70,9 @@ ever writes to it.
 stop at each hole. The log reads what precedes a hole from the backup, as with --adopt.
 
 The command first loads the backup's keys of personal data: into --keys-db, or else into
-$WALTZ_KEYS_DB, or else beside the new log. It overwrites no key and no erasure. With only
---from and --keys-db, it loads only the keys. If the backup has several tables of keys,
-repeat the flag as --keys-db SERVICE=ADDRESS.
+$WALTZ_KEYS_DB. If the backup has keys, it needs one of them. It overwrites no key and no
+erasure. With only --from and --keys-db, it loads only the keys. If the backup has several
+tables of keys, repeat the flag as --keys-db SERVICE=ADDRESS.
 
 The output names the settings of the old log that you must set again.
 
@@ -102,7 +102,7 @@ finished, nobody can use the new log.
 	f.StringArrayVar(&flags.storages, "storage", nil, "a storage node of the new cluster, name=host:port/group; repeat the flag for each storage node")
 	f.IntVar(&flags.replicas, "replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
 	f.StringVar(&flags.name, "name", "", "name of the new log, shown to people (default: that of the old one)")
-	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, `database for the keys of personal data; for several tables of keys, repeat it as SERVICE=ADDRESS; "none" loads no keys (default: $WALTZ_KEYS_DB, or beside the new log)`)
+	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, `database for the keys of personal data; for several tables of keys, repeat it as SERVICE=ADDRESS; "none" loads no keys (default: $WALTZ_KEYS_DB)`)
 	tlsFlags(cmd)
 	need(cmd, "from")
 	return cmd

@@ -15,9 +15,12 @@ import (
 	"github.com/waltz-log/waltz/internal/text/fileurl"
 )
 
+// KeysVariable returns the database that WALTZ_KEYS_DB names, or "".
+func KeysVariable() string { return strings.TrimSpace(os.Getenv("WALTZ_KEYS_DB")) }
+
 // KeysAddresses returns the databases in which the keys of a log's personal data usually are, the likeliest first.
 func KeysAddresses(log string) (all []string) {
-	if address := strings.TrimSpace(os.Getenv("WALTZ_KEYS_DB")); address != "" {
+	if address := KeysVariable(); address != "" {
 		all = append(all, address)
 	}
 	if pgaddress.IsURL(log) {

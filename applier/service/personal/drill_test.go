@@ -209,7 +209,7 @@ func (d *drill) restore() {
 	if keysAreLost := d.random.IntN(2) == 0; keysAreLost {
 		d.keys = d.log
 		d.secret = d.backupSecret
-		runWaltz(d.t, command...)
+		runWaltz(d.t, append(command, "--keys-db", d.pair.URL(d.keys))...)
 	} else {
 		runWaltz(d.t, append(command, "--keys-db", "none")...)
 		o := d.options()
@@ -231,6 +231,7 @@ func (d *drill) move() {
 	command := []string{"restore", "--from", d.backup, "--move-from", old, "--into", d.pair.URL(d.log)}
 	if keysMoveToo := d.random.IntN(2) == 0; keysMoveToo {
 		d.keys = d.log
+		command = append(command, "--keys-db", d.pair.URL(d.keys))
 	} else {
 		command = append(command, "--keys-db", "none")
 	}

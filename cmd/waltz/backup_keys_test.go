@@ -188,11 +188,20 @@ func TestTheVariableNamesTheKeysOfABackupAndOfARestore(t *testing.T) {
 	k.publishRealms()
 	k.appendEvents(sealedWith(usersRealm, annRow, wrappedAnn))
 	k.says(0, backUp...)
-	k.set(keyRows{annRow: ""})
-	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir(), "--keys-db", "none")
-	require.NotContains(t, k.rowsOf(k.table), annRow)
+
+	// Ann is erased, and signs up again.
+	k.set(keyRows{annRow: "key1.00000009.second"})
+	surviving := k.rowsOf(k.table)
 	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir())
-	require.Equal(t, wrappedAnn, k.rowsOf(k.table)[annRow])
+	require.Equal(t, surviving, k.rowsOf(k.table), "the destroyed key must not return")
+
+	empty := k.open("sqlite")
+	require.NoError(t, empty.Create(t.Context()))
+	t.Setenv("WALTZ_KEYS_DB", empty.Address)
+	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir(), "--keys-db", "none")
+	require.Empty(t, k.rowsOf(empty))
+	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir())
+	require.Equal(t, wrappedAnn, k.rowsOf(empty)[annRow])
 }
 
 func TestABackupThatFindsNoKeysCopiesTheLogAndFails(t *testing.T) {

@@ -111,7 +111,7 @@ func (flags *restoreFlags) loadKeys(ctx context.Context, cmd *invocation, values
 		if file, err := sqlite.Path(table.Address); err == nil && sqlite.IsURL(table.Address) {
 			_ = os.MkdirAll(filepath.Dir(file), 0o700) // the connection reports a missing folder
 		}
-		targets = append(targets, keys.Target{Table: table, Name: parts[1]})
+		targets = append(targets, keys.Target{Table: table, Name: parts[1], IfLost: !cmd.given("keys-db")})
 	}
 
 	stop := progress(ctx, cmd.stderr, func() string { return "loading the keys of personal data" })

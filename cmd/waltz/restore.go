@@ -70,9 +70,10 @@ ever writes to it.
 stop at each hole. The log reads what precedes a hole from the backup, as with --adopt.
 
 The command first loads the backup's keys of personal data: into --keys-db, or else into
-$WALTZ_KEYS_DB. If the backup has keys, it needs one of them. It overwrites no key and no
-erasure. With only --from and --keys-db, it loads only the keys. If the backup has several
-tables of keys, repeat the flag as --keys-db SERVICE=ADDRESS.
+$WALTZ_KEYS_DB unless their table has survived there. If the backup has keys, it needs one
+of the two. It overwrites no key and no erasure. With only --from and --keys-db, it loads
+only the keys. If the backup has several tables of keys, repeat the flag as
+--keys-db SERVICE=ADDRESS.
 
 The output names the settings of the old log that you must set again.
 

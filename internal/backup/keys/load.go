@@ -20,6 +20,9 @@ type Target struct {
 	// Name chooses one of the backup's tables: by a service that uses it, or by the ID of its root key. It may be
 	// empty if the backup has only one table, or if the target has its root key.
 	Name string
+	// IfLost leaves a table alone that has its root key. The backup may have a key that an erasure has destroyed
+	// since, and once that person has a new key, the table has no tombstone to keep the old one out.
+	IfLost bool
 }
 
 // Loaded is the result of [Load].
@@ -56,7 +59,7 @@ func Load(ctx context.Context, store backup.Store, targets []Target) (out Loaded
 	}
 
 	for i, source := range sources {
-		if err := l.load(ctx, source, targets[i].Table); err != nil {
+		if err := l.load(ctx, source, targets[i]); err != nil {
 			return out, err
 		}
 	}
@@ -120,7 +123,7 @@ func (l *loader) choose(ctx context.Context, target Target) (stored, error) {
 	return fitting[0], nil
 }
 
-func (l *loader) load(ctx context.Context, source stored, table keytable.Table) error {
+func (l *loader) load(ctx context.Context, source stored, table Target) error {
 	// An earlier target may be the same database, under another address.
 	rows, err := table.Get(ctx)
 	if err != nil {
@@ -130,6 +133,9 @@ func (l *loader) load(ctx context.Context, source stored, table keytable.Table) 
 	if rootKey != "" && keytable.KeyID(rootKey) != source.rootID() {
 		return fmt.Errorf("%w: give each table of keys its own database", errOtherRoot)
 	}
+	if rootKey != "" && table.IfLost {
+		return nil
+	}
 
 	l.damage = cmp.Or(l.damage, source.root.damage)
 	for prefix := range source.root.Shards {
@@ -137,7 +143,7 @@ func (l *loader) load(ctx context.Context, source stored, table keytable.Table) 
 		if err != nil {
 			return err
 		}
-		n, err := people.load(ctx, table)
+		n, err := people.load(ctx, table.Table)
 		if err != nil {
 			return err
 		}

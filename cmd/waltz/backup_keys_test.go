@@ -204,6 +204,20 @@ func TestTheVariableNamesTheKeysOfABackupAndOfARestore(t *testing.T) {
 	require.Equal(t, wrappedAnn, k.rowsOf(empty)[annRow])
 }
 
+func TestARestoreLeavesOutKeysThatTheBackupNoLongerFollows(t *testing.T) {
+	k := newKeyBackup(t, "sqlite")
+	k.publishRealms()
+	require.NoError(t, k.backUp())
+	k.set(keyRows{annRow: "erased"})
+	k.says(0, "backup", "run", "--log", "file://"+k.log, "--to", k.dir, "--keys-db", "none")
+
+	empty := k.open("sqlite")
+	require.NoError(t, empty.Create(t.Context()))
+	t.Setenv("WALTZ_KEYS_DB", empty.Address)
+	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir())
+	require.Empty(t, k.rowsOf(empty))
+}
+
 func TestABackupThatFindsNoKeysCopiesTheLogAndFails(t *testing.T) {
 	k := newKeyBackup(t, "sqlite")
 	k.publishRealms()

@@ -65,7 +65,9 @@ func (flags *restoreFlags) restoreKeys(ctx context.Context, cmd *invocation) err
 	if err != nil {
 		return err
 	}
-	if outline, _ := backup.ReadOutline(ctx, store); !outline.HasKeys { // a damaged backup may have no head
+	outline, _ := backup.ReadOutline(ctx, store) // a damaged backup may have no head
+	isAbandoned := outline.Heartbeat != nil && outline.Heartbeat.KeysElsewhere
+	if !outline.HasKeys || isAbandoned { // abandoned keys lack the later people and erasures
 		return nil
 	}
 

@@ -188,11 +188,34 @@ func TestTheVariableNamesTheKeysOfABackupAndOfARestore(t *testing.T) {
 	k.publishRealms()
 	k.appendEvents(sealedWith(usersRealm, annRow, wrappedAnn))
 	k.says(0, backUp...)
-	k.set(keyRows{annRow: ""})
-	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir(), "--keys-db", "none")
-	require.NotContains(t, k.rowsOf(k.table), annRow)
+
+	// Ann is erased, and signs up again.
+	k.set(keyRows{annRow: "key1.00000009.second"})
+	surviving := k.rowsOf(k.table)
 	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir())
-	require.Equal(t, wrappedAnn, k.rowsOf(k.table)[annRow])
+	require.Equal(t, surviving, k.rowsOf(k.table), "the destroyed key must not return")
+
+	empty := k.open("sqlite")
+	require.NoError(t, empty.Create(t.Context()))
+	t.Setenv("WALTZ_KEYS_DB", empty.Address)
+	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir(), "--keys-db", "none")
+	require.Empty(t, k.rowsOf(empty))
+	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir())
+	require.Equal(t, wrappedAnn, k.rowsOf(empty)[annRow])
+}
+
+func TestARestoreLeavesOutKeysThatTheBackupNoLongerFollows(t *testing.T) {
+	k := newKeyBackup(t, "sqlite")
+	k.publishRealms()
+	require.NoError(t, k.backUp())
+	k.set(keyRows{annRow: "erased"})
+	k.says(0, "backup", "run", "--log", "file://"+k.log, "--to", k.dir, "--keys-db", "none")
+
+	empty := k.open("sqlite")
+	require.NoError(t, empty.Create(t.Context()))
+	t.Setenv("WALTZ_KEYS_DB", empty.Address)
+	k.says(0, "restore", "--from", k.dir, "--dir", t.TempDir())
+	require.Empty(t, k.rowsOf(empty))
 }
 
 func TestABackupThatFindsNoKeysCopiesTheLogAndFails(t *testing.T) {
@@ -227,8 +250,9 @@ func TestTheKeysOfAProgramsFolderAreRestoredWithIt(t *testing.T) {
 	require.NoError(t, k.backUp())
 	first, second := t.TempDir(), t.TempDir()
 
-	require.Contains(t, k.says(2, "restore", "--from", k.dir, "--dir", first), "--keys-db ADDRESS")
-	k.says(0, "restore", "--from", k.dir, "--dir", first+"/log")
+	require.Contains(t, k.says(2, "restore", "--from", k.dir, "--dir", first+"/log"), "--keys-db ADDRESS")
+	require.NoDirExists(t, first+"/keys")
+	k.says(0, "restore", "--from", k.dir, "--dir", first+"/log", "--keys-db", "sqlite://"+first+"/keys/keys.db")
 	k.says(0, "backup", "run", "--log", "file://"+first+"/log", "--to", second)
 
 	k.dir = second
@@ -241,7 +265,7 @@ func TestAnArchiveHasTheKeysUnlessTheAddressSaysNo(t *testing.T) {
 		k := newKeyBackup(t, "postgresql")
 		k.publishRealms()
 		require.NoError(t, k.backUp())
-		restored(t, "--from", k.dir, "--into", k.table.Address)
+		restored(t, "--from", k.dir, "--into", k.table.Address, "--keys-db", "none")
 		k.dir = t.TempDir()
 
 		address := k.table.Address + "&retention=1GiB&archive=" + k.dir + parameter
@@ -363,7 +387,11 @@ func TestKeysThatShareTheDatabaseOfTheLogAreRestoredWithIt(t *testing.T) {
 	restored(t, "--from", first, "--into", old)
 
 	k.says(0, "backup", "run", "--log", old, "--to", k.dir)
-	restored(t, "--from", k.dir, "--into", empty.Address)
+	require.Contains(t, k.says(2, "restore", "--from", k.dir, "--into", empty.Address), "--keys-db none")
+	exists, err := empty.Exists(t.Context())
+	require.NoError(t, err)
+	require.False(t, exists, "the table may have survived, and a copy would get no erasures")
+	restored(t, "--from", k.dir, "--into", empty.Address, "--keys-db", empty.Address)
 
 	require.Subset(t, k.rowsOf(empty), keyRows{"vault": wrappedRoot, annRow: wrappedAnn})
 }

@@ -149,7 +149,7 @@ func TestTheStatusTellsIfTheNamesOfTablesCantFollow(t *testing.T) {
 			s.version(2).tables(notes).start(onSale, fundedInSQL).put(sale{"A2", 1})
 
 			s.eventually(func() bool { return strings.Contains(statustest.Inspect(t, s.address), namesFail) })
-			require.Contains(t, statustest.Inspect(t, s.address), c.reason)
+			require.Regexp(t, "(?m)^bad: It "+namesFail+".*"+c.reason, statustest.Inspect(t, s.address))
 			require.Equal(t, "1", answer(t, s.address, count))
 			c.remedy(s)
 			s.follows(s.address, count, "2")

@@ -22,7 +22,7 @@ func retrying(about string, f retry.Failure) Finding {
 		found.Text = fmt.Sprintf("It can't %s. One instance has lately not served %d requests, and reports %.300q.", f.Job, f.Attempts, f.Error)
 		found.Runbook = runbook.Overload
 		found.stage = 0
-	case f.Job == heartbeat.JobFindKeys, f.Job == heartbeat.JobDestroyKeys, f.Job == heartbeat.JobOpenValues:
+	case f.Job == heartbeat.JobFindKeys, f.Job == heartbeat.JobDestroyKeys, f.Job == heartbeat.JobOpenValues, f.Job == heartbeat.JobNames:
 		found.Level = Bad
 		found.stage = 0
 	case f.Job == heartbeat.JobPublish:

@@ -9,7 +9,7 @@
 // deploy metadata, renames them, and creates the views. A start of version 1 undoes these steps in reverse order, and
 // either side can repeat or undo the steps of one that has crashed. On SQLite there are no views, so readers get an error.
 //
-// Tables that can't move, as with a reader's view that would move with them, are a failing job, which the status shows.
+// Tables that can't move, as with a reader's view that would move with them, are a failing job, which makes the status bad.
 //
 // # The switch
 //

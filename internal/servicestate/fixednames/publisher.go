@@ -13,6 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -75,7 +76,7 @@ func (p *Publisher) Publish(ctx context.Context, fenced bool) {
 
 // repeat makes further attempts if the first one has ended with an error. It returns an error if it gives up.
 func (p *Publisher) repeat(ctx context.Context, from Source, err error) error {
-	job := retry.Job{Name: "give the fixed names for SQL readers to its version", Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
+	job := retry.Job{Name: heartbeat.JobNames, Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
 	defer job.Reset()
 	for err != nil && !errors.Is(err, errNoNames) && job.Wait(ctx, err) == nil {
 		err = p.attempt(ctx, from)

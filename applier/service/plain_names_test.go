@@ -88,7 +88,6 @@ func TestTheNamesOfTablesFollowDeploysAndRollbacks(t *testing.T) {
 			require.Contains(t, answer(t, reader, "SELECT count(*) FROM wallets"), "denied")
 		}
 		require.NotContains(t, statustest.Inspect(t, s.address), namesFail)
-		require.Regexp(t, "(?s)are aside.*OK: start this build", s.planText(events...))
 
 		// A rollback to version 1, and the same deploy again.
 		require.NoError(t, second.stop())
@@ -173,4 +172,19 @@ func TestARollbackFinishesAfterAMoveThatHasCrashed(t *testing.T) {
 
 		require.Equal(t, []string{"A1|1", "A2|1"}, s.start(onSale, onFunded).rows(2, allSales))
 	})
+}
+
+func TestThePlanFailsWhileTheTablesAreAside(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "sqlite", 1)
+	require.NoError(t, s.start(onSale).stop())
+	require.NoError(t, viewdb.With(s.address, func(db viewdb.DB) error {
+		return db.State().MarkAside(t.Context(), s.Name, []string{"sales"})
+	}))
+	s.execAll("ALTER TABLE sales RENAME TO waltz_aside_sales")
+
+	require.Regexp(t, "nothing is checked: .* are aside.* NOT OK", s.planText(onSale))
+
+	require.NoError(t, service.Migrate(t.Context(), s.Options, onSale))
+	require.True(t, s.deployPlan(onSale).OK())
 }

@@ -36,10 +36,10 @@ type Rollback struct {
 // Plan says what a candidate would do if it were started now. An error means that it could not check.
 func Plan(ctx context.Context, c *Candidate) (*Result, error) {
 	f, err := inspect(ctx, c, inPlan)
-	if errors.Is(err, registry.ErrAside) { // a pipeline must be able to roll back
+	if errors.Is(err, registry.ErrAside) {
 		found := new(findings.List)
-		found.Add(findings.Unchecked, findings.Service, c.Name, "the whole release, which its start checks: "+err.Error())
-		return &Result{Found: found, OldInstances: OldInstances{Fate: OutlookUnknown}, Rollback: Rollback{Way: OutlookUnknown}}, nil
+		found.Refuse(findings.Service, c.Name, fmt.Errorf("nothing is checked: %w; a rollback needs no plan, because its start checks the release", err))
+		return &Result{Found: found}, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the database: %w", err)

@@ -88,7 +88,6 @@ func TestTheNamesOfTablesFollowDeploysAndRollbacks(t *testing.T) {
 			require.Contains(t, answer(t, reader, "SELECT count(*) FROM wallets"), "denied")
 		}
 		require.NotContains(t, statustest.Inspect(t, s.address), namesFail)
-		require.Regexp(t, "(?s)are aside.*OK: start this build", s.planText(events...))
 
 		// A rollback to version 1, and the same deploy again.
 		require.NoError(t, second.stop())
@@ -149,7 +148,7 @@ func TestTheStatusTellsIfTheNamesOfTablesCantFollow(t *testing.T) {
 			s.version(2).tables(notes).start(onSale, fundedInSQL).put(sale{"A2", 1})
 
 			s.eventually(func() bool { return strings.Contains(statustest.Inspect(t, s.address), namesFail) })
-			require.Contains(t, statustest.Inspect(t, s.address), c.reason)
+			require.Regexp(t, "(?m)^bad: It "+namesFail+".*"+c.reason, statustest.Inspect(t, s.address))
 			require.Equal(t, "1", answer(t, s.address, count))
 			c.remedy(s)
 			s.follows(s.address, count, "2")
@@ -173,4 +172,19 @@ func TestARollbackFinishesAfterAMoveThatHasCrashed(t *testing.T) {
 
 		require.Equal(t, []string{"A1|1", "A2|1"}, s.start(onSale, onFunded).rows(2, allSales))
 	})
+}
+
+func TestThePlanFailsWhileTheTablesAreAside(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "sqlite", 1)
+	require.NoError(t, s.start(onSale).stop())
+	require.NoError(t, viewdb.With(s.address, func(db viewdb.DB) error {
+		return db.State().MarkAside(t.Context(), s.Name, []string{"sales"})
+	}))
+	s.execAll("ALTER TABLE sales RENAME TO waltz_aside_sales")
+
+	require.Regexp(t, "nothing is checked: .* are aside.* NOT OK", s.planText(onSale))
+
+	require.NoError(t, service.Migrate(t.Context(), s.Options, onSale))
+	require.True(t, s.deployPlan(onSale).OK())
 }

@@ -342,6 +342,7 @@ views:
 		{"SINK024", "key: { id: tx.id }, count: n", "key: { id: tx.id, part: tx.partition }, count: n"},
 		{"SINK025", "key: { id: d.id }, add: { n: d.weight }", "key: { id: d.id }, add: { n: 'decimal(d.weight, 3)' }"},
 		{"SINK027", "key: { id: d.id }, columns: { n: text }, max: { n: d.price }", "key: { id: d.id }, max: { n: d.price }"},
+		{"SINK027", "key: { id: d.id }, set: { n: string(d.id) + d.price }", `key: { id: d.id }, set: { n: '"EUR " + string(d.id) + d.price' }`},
 		{"SINK012", `key: { id: d.id }, count: n, when: 'd.id in [1, "2"]'`, "key: { id: d.id }, count: n, when: 'd.id in [1, 2]'"},
 	} {
 		db := "sqlite://" + t.TempDir() + "/s.db"

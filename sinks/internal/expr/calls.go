@@ -129,7 +129,7 @@ func (c *compiler) standard(x ast.Expr, name string, member bool, args []*node) 
 		} else {
 			args = xslices.Map(args, c.asText)
 		}
-		if t, id, ok = c.overload(name, member, args); ok {
+		if t, id, ok = c.overload(name, member, args); ok && !joinsLiteral(x) {
 			c.warn(x, TextWarning, usedAsText)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
@@ -136,4 +137,12 @@ func inSmallLetters(n *node) *node {
 	out := strict1(n.static, n, func(v ref.Val) ref.Val { return types.String(strings.ToLower(string(v.(types.String)))) })
 	out.path = n.path
 	return out
+}
+
+// joinsLiteral reports whether an expression joins values with a literal text, as "EUR " + d.price does. Nobody means a sum there.
+func joinsLiteral(x ast.Expr) bool {
+	if x.Kind() == ast.LiteralKind {
+		return x.AsLiteral().Type() == types.StringType
+	}
+	return x.Kind() == ast.CallKind && x.AsCall().FunctionName() == operators.Add && slices.ContainsFunc(x.AsCall().Args(), joinsLiteral)
 }

@@ -58,9 +58,15 @@ func openInstance(ctx context.Context, c candidate, kept *lasting) (*instance, e
 }
 
 func (s *instance) openParts(ctx context.Context, c candidate) (err error) {
-	if err := c.moveBack(ctx); err != nil { // the checks read the tables
+	moved, err := c.moveBack(ctx) // the checks read the tables
+	if err != nil {
 		return err
 	}
+	defer func() {
+		if moved && err != nil {
+			err = errors.Join(err, c.releaseNames(err))
+		}
+	}()
 
 	// Opening the tables may migrate them, and a refused release must write nothing else.
 	if err := s.checks.BeforeWrites(ctx); err != nil {

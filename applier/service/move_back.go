@@ -9,7 +9,9 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -17,10 +19,10 @@ import (
 func (o *Options) isBeside() bool { return o.Version > 1 && !o.OwnDatabase }
 
 // moveBack gives the version's tables their names again, if a later version has taken those for SQL readers.
-func (c candidate) moveBack(ctx context.Context) error {
+func (c candidate) moveBack(ctx context.Context) (moved bool, _ error) {
 	o := c.options
 	if o.isBeside() {
-		return nil
+		return false, nil
 	}
 
 	// The start reports a database that it can't read, and refuses tables that are still aside.
@@ -28,10 +30,10 @@ func (c candidate) moveBack(ctx context.Context) error {
 	defer survey.Close(pools)
 	names := fixednames.Names{DB: pools[1], Dialect: anydb.Of(o.Database).Dialect, Service: o.Name}
 	if names.DB == nil {
-		return nil
+		return false, nil
 	}
 	if taken, _ := names.Taken(ctx); !taken {
-		return nil
+		return false, nil
 	}
 
 	err := names.MoveBack(ctx, o.Version)
@@ -40,7 +42,26 @@ func (c candidate) moveBack(ctx context.Context) error {
 		err = names.MoveBack(ctx, o.Version)
 	}
 	if err != nil {
-		return fmt.Errorf("take the names of the tables back from a later version: %w; if an SQL view of yours reads them, drop it, and create it again after the start", err)
+		return false, fmt.Errorf("take the names of the tables back from a later version: %w; if an SQL view of yours reads them, drop it, and create it again after the start", err)
 	}
+	return true, nil
+}
+
+// releaseNames reports a start that has failed after moveBack. The later version waits for that, and then takes the
+// names again.
+func (c candidate) releaseNames(reason error) error {
+	o := c.options
+	database := anydb.Of(o.Database)
+	db, err := database.OpenDB()
+	if err != nil {
+		return err
+	}
+
+	state := heartbeat.State{Release: version.Own().Release, Log: c.log.LogID(), Fence: o.Fence, Starting: true, MovesBack: true}
+	heartbeat.Start(heartbeat.Options{
+		Subject: heartbeat.Subject{Kind: heartbeat.Service, Name: o.Name, Version: o.Version},
+		DB:      db, OwnsDB: true, Dialect: database.Dialect, Board: c.board, Logger: c.logger.Logger,
+		State: func(context.Context) heartbeat.State { return state },
+	}).Stop(redacted(reason))
 	return nil
 }

@@ -89,6 +89,11 @@ func TestTheNamesOfTablesFollowDeploysAndRollbacks(t *testing.T) {
 		}
 		require.NotContains(t, statustest.Inspect(t, s.address), namesFail)
 
+		// A start of version 1 that is refused does not keep the names.
+		_, err := service.Open(t.Context(), s.Options, onFunded)
+		require.Error(t, err)
+		s.follows(reader, count, "3")
+
 		// A rollback to version 1, and the same deploy again.
 		require.NoError(t, second.stop())
 		first = s.start(events...)

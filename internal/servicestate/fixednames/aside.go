@@ -63,12 +63,27 @@ func (n Names) moveAside(ctx context.Context, from Source) (free bool, _ error) 
 		if err != nil {
 			return err
 		}
-		return n.rename(ctx, left, func(name string) string { return viewstate.AsidePrefix + name })
+		if err := n.rename(ctx, left, func(name string) string { return viewstate.AsidePrefix + name }); err != nil {
+			return errors.Join(err, n.unmarkUnmoved(ctx))
+		}
+		return nil
 	})
 	if err != nil {
 		return false, fmt.Errorf("move the old tables aside: %w; %s", err, remedy)
 	}
 	return ready, nil
+}
+
+// unmarkUnmoved ends the mark if no table has moved, as when the user may not rename them. Otherwise the old version
+// would count as aside.
+func (n Names) unmarkUnmoved(ctx context.Context) error {
+	first, err := n.inventory(ctx, n.DB)
+	if err != nil || slices.ContainsFunc(first.Relations, isAside) {
+		return err
+	}
+	return sqltable.InTransaction(ctx, n.DB, func(tx sqltable.Conn) error {
+		return viewstate.On(tx, n.Dialect).MarkAside(ctx, n.Service, nil)
+	})
 }
 
 const remedy = "SQL readers get old rows until you remove that cause, run waltz service drop for the old version, or set Options.ReaderPrefix"

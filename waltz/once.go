@@ -24,7 +24,7 @@ func (tx *Transaction) repeatable() bool {
 // appendRequestLocks adds the locks by which a server finds a Request. The request ID can't serve, because it includes Unseen.
 func appendRequestLocks(locks []txn.Lock, request string) []txn.Lock {
 	named := txn.LockHash(LockName(txn.RequestIDLock).Text(request).Hash())
-	return append(locks, txn.Lock{Hash: txn.FingerprintMarker, Mode: LockAppend}, txn.Lock{Hash: named, Mode: LockAppend})
+	return append(locks, txn.Lock{Hash: txn.RequestIDMarker, Mode: LockAppend}, txn.Lock{Hash: named, Mode: LockAppend})
 }
 
 // awaitUpgrade turns the answer of a server that does not know [Transaction.Once] into a refusal for now. That server

@@ -27,11 +27,16 @@ func TakesLocks(c *waltz.Committed) bool {
 	if trace, has := c.TraceContext(); has {
 		harmless += len(trace.Locks())
 	}
-	if c.Took(waltz.LockName(txn.FingerprintLock).ID(0)) {
+	if slices.ContainsFunc(locks, beginsRequest) {
 		harmless += 2
 	}
 	return len(locks) > harmless
 }
+
+// requestMarkers are the first of the two locks that stand for a request: of a context, and of another caller.
+var requestMarkers = []txn.LockHash{txn.HashLock(txn.FingerprintLock, 0), txn.RequestIDMarker}
+
+func beginsRequest(hash uint64) bool { return slices.Contains(requestMarkers, txn.LockHash(hash)) }
 
 // WillTakeLocks is like [TakesLocks], for the transaction of a context. The log does not store its read locks.
 func WillTakeLocks(tx *waltz.Transaction) bool {
@@ -58,7 +63,7 @@ func Locks(c *waltz.Committed, services []string) []uint64 {
 		return nil
 	}
 	locks := c.LockHashes()
-	if i := slices.Index(locks, waltz.LockName(txn.FingerprintLock).ID(0).Hash()); i >= 0 {
+	if i := slices.IndexFunc(locks, beginsRequest); i >= 0 {
 		return locks[:i]
 	}
 

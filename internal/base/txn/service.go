@@ -4,8 +4,8 @@ package txn
 // is the hash of the service's name.
 const ServiceLock = "waltz.service"
 
-// FingerprintLock is the name of the lock with which a transaction says that its next lock is the hash of a context's
-// request, or a [RequestIDLock]. The ID of the lock is 0, and the mode of both is append.
+// FingerprintLock is the name of the lock with which a transaction context says that it has taken one more lock, for
+// the hash of its request. The ID of the lock is 0, and the mode of both is append.
 const FingerprintLock = "waltz.fingerprint"
 
 // BookkeepingLock is the name of the lock with which Waltz's own tools say that no lock of a

@@ -43,7 +43,7 @@ func (s *Sequencer) repeated(a *txn.Attempt, keys Keys) txn.ID {
 	}
 
 	n := len(a.Locks)
-	if n < 2 || a.Locks[n-2].Hash != txn.FingerprintMarker {
+	if n < 2 || a.Locks[n-2].Hash != txn.RequestIDMarker {
 		return txn.None
 	}
 	request := a.Locks[n-1].Hash

@@ -49,16 +49,19 @@ func (x *Index) Add(frame record.Frame) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for r := range frame.Trusted() {
-		if len(r.Key) > 0 && !isOfService(&r) {
+		if len(r.Key) > 0 && !isOfService(&r) && !r.Locks().Has(ofContext) {
 			x.add(txn.HashKey(r.Key), &r)
 		}
 		for i := 1; i < r.LockCount(); i++ {
-			if r.Lock(i-1) == txn.FingerprintMarker {
+			if r.Lock(i-1) == txn.RequestIDMarker {
 				x.add(r.Lock(i), &r)
 			}
 		}
 	}
 }
+
+// ofContext marks a key that a transaction context has made. As with a service, its view checks that key.
+var ofContext = txn.HashLock(txn.FingerprintLock, 0)
 
 // isOfService reports whether a declared service has made a transaction's key, which then begins with its name.
 // The service checks those keys itself, and a busy one would fill the index.

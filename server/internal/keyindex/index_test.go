@@ -26,8 +26,9 @@ func TestKeepsKeysAndRequestsForTheWindow(t *testing.T) {
 	room := semaphore.NewWeighted(3 * EntryBytes)
 	x := New(room)
 	now := time.Date(2030, 1, 1, 12, 59, 59, 0, time.UTC)
+	x.Add(keyed(4, now, "of a context", txn.HashLock(txn.FingerprintLock, 0), 8))
 	x.Add(keyed(3, now, "shop POST /orders 1", txn.HashLock(txn.ServiceLock, xxh3.HashString("shop"))))
-	x.Add(keyed(2, now, "", 5, txn.FingerprintMarker, 7))
+	x.Add(keyed(2, now, "", 5, txn.RequestIDMarker, 7))
 	x.Add(keyed(1, now, "a key"))
 	x.Add(keyed(0, now, "a key"))
 
@@ -35,6 +36,8 @@ func TestKeepsKeysAndRequestsForTheWindow(t *testing.T) {
 	require.Equal(t, txn.ID(1), find(x, "a key"))
 	require.Equal(t, txn.ID(2), x.Find(7))
 	require.Equal(t, txn.None, x.Find(5))
+	require.Equal(t, txn.None, x.Find(8))
+	require.Equal(t, txn.None, find(x, "of a context"))
 	require.Equal(t, txn.None, find(x, "shop POST /orders 1"))
 	require.Zero(t, x.CompleteAt())
 

@@ -60,7 +60,7 @@ func (b *bundle) wait(d time.Duration) {
 func TestKeysAndRequestsCommitOnce(t *testing.T) {
 	b := start(t, forgetful).ready()
 	defer b.done()
-	named := []txn.Lock{lock(add, txn.FingerprintMarker), lock(add, 77)}
+	named := []txn.Lock{lock(add, txn.RequestIDMarker), lock(add, 77)}
 	plain := b.attempt(1, txn.None)
 	plain.Key = []byte("of a context")
 	b.append(plain)

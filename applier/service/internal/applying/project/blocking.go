@@ -58,7 +58,7 @@ func (d *Decoder) rowLocks(c *waltz.Committed) []uint64 {
 	markers, _ := model.Markers(c)
 	others := []uint64{
 		d.Signature.Service.Hash(), d.Signature.Version.Hash(), model.CountLock(markers).Hash(),
-		model.EntriesMarker().Hash(), model.ByHandLock().Hash(), bookkeeping().Hash(), fingerprinted().Hash(), uint64(txn.HashKey([]byte(c.Key))),
+		model.EntriesMarker().Hash(), model.ByHandLock().Hash(), bookkeeping().Hash(), fingerprinted().Hash(), named().Hash(), uint64(txn.HashKey([]byte(c.Key))),
 	}
 	for name := range d.Program.Subjects {
 		others = append(others, model.Marker(name).Hash())
@@ -85,6 +85,9 @@ func bookkeeping() waltz.LockID { return waltz.LockName(txn.BookkeepingLock).ID(
 // fingerprinted marks the transactions of contexts with a key. They have one more lock, for their request.
 func fingerprinted() waltz.LockID { return waltz.LockName(txn.FingerprintLock).ID(0) }
 
+// named marks the transactions with a request ID of their caller. They have one more lock, too.
+func named() waltz.LockID { return waltz.LockName(txn.RequestIDLock).ID(0) }
+
 // mayLockRows reports whether an unsigned transaction has a lock that is not known to be Waltz's own.
 func (d *Decoder) mayLockRows(c *waltz.Committed) bool {
 	if c.Took(bookkeeping()) {
@@ -94,7 +97,7 @@ func (d *Decoder) mayLockRows(c *waltz.Committed) bool {
 	if trace, traced := c.TraceContext(); traced {
 		unknown -= len(trace.Locks())
 	}
-	if c.Took(fingerprinted()) {
+	if c.Took(fingerprinted()) || c.Took(named()) {
 		unknown--
 	}
 	return unknown > 0

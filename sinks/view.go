@@ -167,7 +167,9 @@ func (op opener) install(ctx context.Context, l tables.Layout, set partset.Set) 
 		if err := viewhost.New(r, l).Installer().Install(ctx, func(ctx context.Context) ([]int64, error) { return op.start.marks(ctx, op.log, set) }); err != nil {
 			return err
 		}
-		l.WarnOfHiddenRows(ctx, r.DB, r.Log)
+		if err := l.RefuseHiddenRows(ctx, r.DB); err != nil {
+			return err
+		}
 		v, err := r.Find(ctx, op.rules.Name, op.rules.Version)
 		start = v.Start
 		return err

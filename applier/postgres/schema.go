@@ -24,7 +24,7 @@ import (
 // errOutdatedTypes means that the connection's prepared statements are older than a migration.
 var errOutdatedTypes = errors.New("the types of its columns are no longer the same")
 
-// probeSchemaChecks turns the checks off if the server or the role can't run them.
+// probeSchemaChecks refuses a role that may not run the checks, and turns them off if the server can't.
 func (d *database) probeSchemaChecks(ctx context.Context, o applier.Options) error {
 	err := d.Aside(ctx, false, func(ctx context.Context, tx *Tx) error {
 		_, err := tx.h.s.learn(ctx, "TABLE waltz_keys")
@@ -34,9 +34,13 @@ func (d *database) probeSchemaChecks(ctx context.Context, o applier.Options) err
 		return ctx.Err() // after a transient error, the checks stay on
 	}
 
+	if sqltable.SQLState(err) == "42501" { // insufficient_privilege
+		return fmt.Errorf("the view could not notice migrations: grant its role SELECT on waltz_keys, pg_locks, pg_class, pg_attribute and pg_proc, "+
+			"and EXECUTE on pg_lock_status(): %w", err)
+	}
+
 	d.unchecked = true
-	tables.Warn(o, "the view can't notice migrations, so stop all instances while you change or truncate a table: "+
-		"it needs PostgreSQL itself, and the right to read pg_locks, pg_class, pg_attribute and pg_proc", "error", err)
+	tables.Warn(o, "the view can't notice migrations on this server, so stop all instances while you change or truncate a table", "error", err)
 	return nil
 }
 

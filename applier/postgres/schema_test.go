@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -406,7 +404,7 @@ func TestQueriesFollowTheTypesOfColumns(t *testing.T) {
 	})
 }
 
-func TestARoleThatCannotReadTheLocksGetsAWarning(t *testing.T) {
+func TestARoleThatCannotReadTheLocksIsRefused(t *testing.T) {
 	b := newBench(t, migrated(t))
 	role := fmt.Sprint("blind_", time.Now().UnixNano())
 	b.exec("CREATE ROLE " + role + "; GRANT ALL ON ALL TABLES IN SCHEMA public TO " + role + "; REVOKE SELECT ON pg_locks FROM public")
@@ -415,10 +413,11 @@ func TestARoleThatCannotReadTheLocksGetsAWarning(t *testing.T) {
 	defer d.Close()
 	b.database = d
 
-	var output strings.Builder
-	require.NoError(t, d.probeSchemaChecks(t.Context(), applier.Options{Logger: slog.New(slog.NewTextHandler(&output, nil))}))
+	require.ErrorContains(t, d.probeSchemaChecks(t.Context(), applier.Options{}), "grant its role SELECT on waltz_keys, pg_locks")
 
-	require.Contains(t, output.String(), "can't notice migrations")
+	b.exec("GRANT SELECT ON pg_locks TO " + role)
+	require.NoError(t, d.probeSchemaChecks(t.Context(), applier.Options{}))
+	require.False(t, d.unchecked)
 	require.NoError(t, b.step(waltz.None, insert(0)))
 	sum, err := b.sumAfter("", "SELECT count(*) FROM t")
 	require.NoError(t, err)

@@ -11,12 +11,12 @@ import (
 
 func TestVerifyTellsOfAnUnfinishedFirstCopy(t *testing.T) {
 	t.Parallel()
-	for packs, want := range map[bool]int{false: 0, true: 1} {
+	for _, packs := range []bool{false, true} {
 		dir := t.TempDir()
 		_, err := backup.OpenWriter(t.Context(), objectstore.Folder(dir), backup.Manifest{ClusterKey: "key", Partitions: 1, Packs: packs})
 		require.NoError(t, err)
 		_, stderr, code := runHere([]string{"backup", "verify", "--from", dir})
-		require.Equal(t, want, code)
+		require.Equal(t, 1, code)
 		require.Contains(t, stderr, "first copy is not finished")
 	}
 }

@@ -31,8 +31,8 @@ func newBackupVerify() *command {
 		Long: `Read a whole backup, and check every object and transaction. It needs no log, and the
 backup may be in use. If an object is damaged or missing, the exit code is 1, and the
 numbers are those of what can still be restored. Incremental objects whose transactions
-are in packs are not needed, and do not count. With packs, the exit code is also 1 until
-the first copy is finished. If the command may write, it notes the damage in the backup,
+are in packs are not needed, and do not count. The exit code is also 1 until the first copy
+is finished. If the command may write, it notes the damage in the backup,
 so that waltz backup run repairs it, and waltz status shows it.
 
 Each sealed value of personal data must have its key in the backup, unless its person was
@@ -220,8 +220,6 @@ func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, sto
 	case lacking.Count() > 0:
 		return fmt.Errorf("the backup lacks %s, so a restore would lose personal data. %s. "+
 			"If no table or dump has these keys any more, erase the people, or run this command with --accept-lost-keys %d", lacking, backup.KeysRemedy, lacking.Count())
-	case r.CompleteUntil.at == nil && !s.Packs: // scripts rely on exit code 0
-		warnf(cmd, "the backup's first copy is not finished")
 	case r.CompleteUntil.at == nil:
 		return fmt.Errorf("%w: its first copy is not finished. Run waltz backup run, or look at its log output if it runs", backup.ErrIncomplete)
 	}

@@ -35,7 +35,9 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (tables.Applier, 
 		}
 	}
 	l := f.bound.Layout
-	l.WarnOfHiddenRows(ctx, f.store.registry.DB, f.Logger)
+	if err := l.RefuseHiddenRows(ctx, f.store.registry.DB); err != nil {
+		return nil, err
+	}
 	start := []int64{capture.Partition: int64(f.version.start())}
 	switch l.Dialect {
 	case sqldialect.SQLite:

@@ -3,7 +3,7 @@ package tables
 import (
 	"context"
 	"database/sql"
-	"log/slog"
+	"fmt"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/rowsecurity"
@@ -20,22 +20,18 @@ func (l Layout) rowGuards() *rowsecurity.Guards {
 	return rowsecurity.New(nil, names)
 }
 
-// WarnOfHiddenRows logs a warning if a policy may hide rows. That is not an error, because the policy
-// may show all rows that this sink writes.
-func (l Layout) WarnOfHiddenRows(ctx context.Context, db *sql.DB, log *slog.Logger) {
+// RefuseHiddenRows returns an error if a policy may hide rows, which deletes and reports would then miss.
+func (l Layout) RefuseHiddenRows(ctx context.Context, db *sql.DB) error {
 	if l.Dialect != sqldialect.PostgreSQL {
-		return
+		return nil
 	}
 
-	err := sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error {
+	return sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error {
 		table, user, err := rowsecurity.Hiding(ctx, tx, xslices.Map(l.Sink.Views, l.Table))
-		if table != "" {
-			log.Warn("row security may hide rows, which deletes and reports would then miss",
-				"sink", l.Sink.Name, "table", table, "user", user, "remedy", rowsecurity.Remedy)
+		if err != nil || table == "" {
+			return err
 		}
-		return err
+		remedy := rowsecurity.RemedyFor(l.Dialect.Quote(table), l.Dialect.Quote(user))
+		return fmt.Errorf("row security may hide rows of the table %s from the sink: %s", table, remedy)
 	})
-	if err != nil { // the batches report the same trouble
-		log.Debug("row security was not checked", "error", err)
-	}
 }

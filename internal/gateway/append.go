@@ -218,7 +218,8 @@ func (r *result) settle(tx *waltz.Transaction, stored *waltz.Committed) {
 	}
 
 	reused := problem.New(http.StatusUnprocessableEntity, "key-reused",
-		`transaction %d has this key, but other content: give each transaction a key of its own, or add "shared_key":true if they share one on purpose`, stored.ID)
+		`transaction %d has this key, but other content: compare the two; a repeat needs the same data, with its fields in the same order, `+
+			`and another event needs a key of its own, or "shared_key":true if they share one on purpose`, stored.ID)
 	if sameRequest {
 		reused = problem.New(http.StatusUnprocessableEntity, "request-id-reused",
 			"transaction %d has this request_id, but other content: give each transaction a request_id of its own", stored.ID)

@@ -2,14 +2,18 @@ package service
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/internal/anydb"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/survey"
+	"github.com/waltz-log/waltz/applier/service/internal/deploying/takeover"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
@@ -36,6 +40,10 @@ func (c candidate) moveBack(ctx context.Context) (moved bool, _ error) {
 		return false, nil
 	}
 
+	if err := c.checkNotFenced(ctx, pools); err != nil {
+		return false, err
+	}
+
 	err := names.MoveBack(ctx, o.Version)
 	for errors.Is(err, sqlviews.ErrInUse) && retry.Sleep(ctx, time.Second) == nil {
 		c.logger.Once("move back", "", "the start waits for the transaction of an SQL reader to end")
@@ -45,6 +53,30 @@ func (c candidate) moveBack(ctx context.Context) (moved bool, _ error) {
 		return false, fmt.Errorf("take the names of the tables back from a later version: %w; if an SQL view of yours reads them, drop it, and create it again after the start", err)
 	}
 	return true, nil
+}
+
+// checkNotFenced refuses a release that the fence does not admit. It would only wait, and readers would get its rows
+// instead of those of the active version.
+func (c candidate) checkNotFenced(ctx context.Context, pools map[int]*sql.DB) error {
+	if c.options.migrating {
+		return nil
+	}
+
+	// No version counts as its own here, because the metadata of tables that are aside can't be read.
+	others := survey.Options{Service: c.name, Dialect: anydb.Of(c.options.Database).Dialect, LogID: c.log.LogID(), Partitions: c.log.Partitions()}
+	versions, err := survey.Read(ctx, others, pools)
+	if err != nil {
+		return err
+	}
+	history, err := versions.Fences(c.name, c.log).Through(ctx, c.set.First(), math.MaxInt64)
+	if err != nil {
+		return err
+	}
+
+	if terms := newTerms(c.options, c.program); history.Standing(&terms) == fence.Fenced {
+		return takeover.Refusal(terms, history)
+	}
+	return nil
 }
 
 // releaseNames reports a start that has failed after moveBack. The later version waits for that, and then takes the

@@ -88,6 +88,7 @@ func TestTheNamesOfTablesFollowDeploysAndRollbacks(t *testing.T) {
 			require.Contains(t, answer(t, reader, "SELECT count(*) FROM wallets"), "denied")
 		}
 		require.NotContains(t, statustest.Inspect(t, s.address), namesFail)
+		require.NotContains(t, statustest.Inspect(t, s.address), "Readers can't read")
 
 		// A start of version 1 that is refused does not keep the names.
 		_, err := service.Open(t.Context(), s.Options, onFunded)
@@ -177,6 +178,22 @@ func TestARollbackFinishesAfterAMoveThatHasCrashed(t *testing.T) {
 
 		require.Equal(t, []string{"A1|1", "A2|1"}, s.start(onSale, onFunded).rows(2, allSales))
 	})
+}
+
+func TestAFencedReleaseDoesNotTakeTheNamesBack(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "sqlite", 1)
+	require.NoError(t, s.start(onSale).stop())
+	next := s.version(2)
+	next.Fence = 1
+	next.start(onSale).put(sale{"A1", 1})
+	const count = "SELECT count(*) FROM sales"
+	s.follows(s.address, count, "1")
+
+	_, err := service.Open(t.Context(), s.Options, onSale)
+
+	require.ErrorIs(t, err, service.ErrFenced)
+	require.Contains(t, answer(t, s.address, count), "no such table")
 }
 
 func TestThePlanFailsWhileTheTablesAreAside(t *testing.T) {

@@ -239,7 +239,7 @@ func TestABackupThatFindsNoKeysCopiesTheLogAndFails(t *testing.T) {
 
 	t.Setenv("WALTZ_KEYS_DB", k.table.Address)
 	k.says(0, backUp...)
-	k.verifies(0)
+	k.verifies(0, "--skip", "personal-keys") // the service staff has a table elsewhere
 	require.NotContains(t, k.status(), "keys")
 }
 
@@ -273,7 +273,7 @@ func TestAnArchiveHasTheKeysUnlessTheAddressSaysNo(t *testing.T) {
 		require.NoError(t, err)
 		_, err = log.Append(t.Context(), 0, sealedWith(usersRealm, annRow, wrappedAnn))
 		require.NoError(t, err)
-		commandSoonSays(t, 0, `"transactions":1`, "backup", "verify", "--from", k.dir, "-o", "json")
+		commandSoonSays(t, 0, `"transactions":1`, "backup", "verify", "--from", k.dir, "--skip", "personal-keys", "-o", "json")
 		require.NoError(t, log.Close())
 
 		require.Equal(t, parameter == "", strings.Contains(k.stored(), wrappedAnn))

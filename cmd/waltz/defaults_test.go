@@ -68,7 +68,7 @@ func TestTheDefaultsOfAConfiguration(t *testing.T) {
 func TestAGatewayNoticesAnIgnoredKindWithoutARestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	file := stockFile(t, dir, 1, ", headers: [1]")
+	file := stockFile(t, dir, 1, ", rare: [1], headers: [1]")
 	ready, _ := serveHere(t, "dev", "--dir", dir+"/log", "--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--sink", file, "--report=all")
 	page := webCaller{t, &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, ""}
 	const held = `{"kind":"held","data":{},"write":["stock:pen"],"high_water_mark":-1}`

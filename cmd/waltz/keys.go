@@ -21,7 +21,7 @@ const noKeys = "none"
 
 // keysSourceFlag adds --keys-db to a command that writes a backup.
 func keysSourceFlag(cmd *command, addresses *[]string) {
-	cmd.Flags().StringArrayVar(addresses, "keys-db", nil, `database from which the backup copies the keys of personal data; repeat the flag for each table of keys; "none" if you save them elsewhere (default: $WALTZ_KEYS_DB, and beside the log)`)
+	cmd.Flags().StringArrayVar(addresses, "keys-db", nil, `database from which the backup copies the keys of personal data: sqlite://, postgres:// or mysql://; repeat the flag for each table of keys; "none" if you save them elsewhere (default: $WALTZ_KEYS_DB, and beside the log)`)
 	config.IgnoreVariable(cmd.Flags(), "keys-db") // that database may be another log's, or be down
 }
 

@@ -25,7 +25,10 @@ var (
 )
 
 func TestEveryPlaceThatConnectsHasACaseForPasswords(t *testing.T) {
-	covered := []string{"torture.execute"} // a run takes too long, so that package has its own test
+	covered := []string{
+		"torture.execute",  // a run takes too long, so that package has its own test
+		"pglog.keysBeside", // it borrows the connections of the log, which has the same address
+	}
 	for _, kind := range addressKinds {
 		covered = append(covered, strings.Fields(kind.covers)...)
 	}

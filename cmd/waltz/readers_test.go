@@ -52,7 +52,7 @@ func TestReadersNeedOnlySelectAndWorkOnAStandby(t *testing.T) {
 func TestAStatusWithoutPrivilegesHasAProblemUnlessItSkipsThatCheck(t *testing.T) {
 	l := newDatabaseLog(t)
 	sink := writeSink(t, t.TempDir(), "", "")
-	l.says(0, "", `log append --log $PG {"a":17}`)
+	l.says(0, "", `log append --create --log $PG {"a":17}`)
 	l.says(0, "", "sink rebuild "+sink+" --log $PG --db $PG")
 	require.NoError(t, sqldb.Exec(t.Context(), l.address, "CREATE ROLE half_blind LOGIN",
 		"GRANT SELECT ON ALL TABLES IN SCHEMA public TO half_blind", "REVOKE SELECT ON waltz_heartbeats FROM half_blind"))

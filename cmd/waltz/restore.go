@@ -103,7 +103,7 @@ finished, nobody can use the new log.
 	f.StringArrayVar(&flags.storages, "storage", nil, "a storage node of the new cluster, name=host:port/group; repeat the flag for each storage node")
 	f.IntVar(&flags.replicas, "replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
 	f.StringVar(&flags.name, "name", "", "name of the new log, shown to people (default: that of the old one)")
-	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, `database for the keys of personal data; for several tables of keys, repeat it as SERVICE=ADDRESS; "none" loads no keys (default: $WALTZ_KEYS_DB)`)
+	f.StringArrayVar(&flags.keysDBs, "keys-db", nil, `database for the keys of personal data: sqlite://, postgres:// or mysql://; for several tables of keys, repeat it as SERVICE=ADDRESS; "none" loads no keys (default: $WALTZ_KEYS_DB)`)
 	tlsFlags(cmd)
 	need(cmd, "from")
 	return cmd

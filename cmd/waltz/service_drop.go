@@ -109,7 +109,7 @@ func (out *serviceDropResult) drop(ctx context.Context, cmd *invocation, v *serv
 	out.Removed = !o.DryRun
 	out.Tables = relationNames(dropped.Relations)
 	out.Shared = jsonList(dropped.Shared)
-	out.FixedNames = jsonList(v.Names)
+	out.FixedNames = jsonList(v.ReadableNames())
 	out.Empty = dropped.Last && v.Place.Version > 0
 	return nil
 }

@@ -131,7 +131,7 @@ func showServices(ctx context.Context, cmd *invocation, args []string, verdict f
 func toServiceVersionJSON(v *servicedb.Version) serviceVersionJSON {
 	out := serviceVersionJSON{
 		Service: v.Service, Version: v.Version, Place: v.Place.Name, Active: v.Active, Served: v.Served,
-		FixedNames: jsonList(v.Names), Tables: relationNames(v.Relations), Partitions: []serviceMarkJSON{},
+		FixedNames: jsonList(v.ReadableNames()), Tables: relationNames(v.Relations), Partitions: []serviceMarkJSON{},
 	}
 	for _, m := range v.Marks {
 		out.LogID = m.LogID

@@ -33,8 +33,8 @@ The command stores which checks have found something wrong, if its user may writ
 waltz status is bad until those checks pass without --sample, or until the tables are
 built again. With --record=false, it only reads.
 
-A kind or an optional field is wrong if no event has it, while the log has another one that
-the file does not name, unless it is in source.rare.
+A kind or an optional field is wrong if no event has it, while the log has another one
+that the file does not name, unless it is in source.rare.
 
 Each materialized view is compared with its SELECT. If they differ, and ties or rounding
 may allow that, the view is NOT CHECKED. Then the exit code is 1, too, unless --skip names

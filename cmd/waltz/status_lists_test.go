@@ -74,6 +74,7 @@ func withoutStop() map[string][]string {
 			"check time zone", "check skipped kinds", "check routes", "check reports", "check functions", "check keys of personal data",
 			"check subjects", "check retention", "check unfinished checks", "check readable reports", "check discards since Open",
 			"check snapshots", "check privileges", "check reactions since Open", "check erasures since Open",
+			"check followed kinds",
 		},
 	}
 }

@@ -100,19 +100,14 @@ CREATE TABLE IF NOT EXISTS waltz_programs (
 -- +goose StatementEnd
 
 -- Default privileges may have opened Waltz's own tables to the roles of a provider's HTTP API.
+-- Some tools split a file at each semicolon that ends a line, so this statement has only one.
 -- +goose StatementBegin
-DO $$
-DECLARE
-  g record;
-BEGIN
+DO $$ DECLARE g record; BEGIN
   FOR g IN
     SELECT DISTINCT c.oid::regclass AS relation, a.grantee::regrole AS grantee FROM pg_class AS c, aclexplode(c.relacl) AS a
     WHERE c.relkind = 'r' AND starts_with(c.relname, 'waltz_') AND pg_table_is_visible(c.oid) AND pg_has_role(c.relowner, 'USAGE')
       AND a.grantee <> c.relowner AND pg_get_userbyid(a.grantee) IN ('anon', 'anonymous', 'authenticated', 'web_anon')
-  LOOP
-    EXECUTE format('REVOKE ALL ON %s FROM %s', g.relation, g.grantee);
-  END LOOP;
-END $$;
+  LOOP EXECUTE format('REVOKE ALL ON %s FROM %s', g.relation, g.grantee); END LOOP; END $$;
 -- +goose StatementEnd
 
 -- +goose Down

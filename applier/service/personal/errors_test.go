@@ -24,7 +24,7 @@ func TestTheErrorsOfReactionsLackOpenedValues(t *testing.T) {
 	t.Cleanup(func() { output.Close() })
 	o.Logger = slog.New(slog.NewTextHandler(output, nil))
 	refuse := func(name string, _ error) error {
-		return service.Invalid(fmt.Errorf("550 %s, %s and ?to=%s", name, strings.ToUpper(name), url.QueryEscape(name)))
+		return service.Invalid(fmt.Errorf("550 %s, %s, %s and ?to=%s", name, strings.ReplaceAll(name, "é", `\u00e9`), strings.ToUpper(name), url.QueryEscape(name)))
 	}
 	s, stop := start(t, o, append(events(),
 		service.Effect("effect", func(ctx context.Context, _ string, u user) (any, error) {
@@ -43,7 +43,7 @@ func TestTheErrorsOfReactionsLackOpenedValues(t *testing.T) {
 	require.NoError(t, err)
 	defer db.Close()
 
-	join(t, s, "ada@example.com")
+	join(t, s, "adé@example.com")
 
 	var stored [][]string
 	eventually(t, func() bool {
@@ -51,7 +51,7 @@ func TestTheErrorsOfReactionsLackOpenedValues(t *testing.T) {
 		return err == nil && len(stored) == 4
 	})
 	stop()
-	const want = "550 [personal data], [personal data] and ?to=[personal data]"
+	const want = `550 [personal data], [personal data], [personal data] and ?to=[personal data]`
 	for _, row := range stored {
 		require.Contains(t, row[0], want)
 	}

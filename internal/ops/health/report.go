@@ -157,7 +157,7 @@ func (v *View) fixedNames(ctx context.Context, db viewdb.DB) (names []plain.View
 	}
 	all, err := db.State().Names(ctx)
 	for _, n := range all {
-		if n.Service == v.Name && n.Shown == v.Version && n.Pending == 0 {
+		if n.Service == v.Name && n.Shown == v.Version && n.Pending == 0 && n.Name != viewstate.PlainMarker(v.Name) {
 			names = append(names, plain.View{Name: n.Name})
 		}
 	}

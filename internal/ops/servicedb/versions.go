@@ -197,6 +197,11 @@ func (s *Survey) Hides(version int) bool {
 	return slices.ContainsFunc(s.Skipped, func(p Skipped) bool { return p.Place.Version == 0 || p.Place.Version == version })
 }
 
+// ReadableNames returns the Names that SQL readers can use.
+func (v *Version) ReadableNames() []string {
+	return slices.DeleteFunc(slices.Clone(v.Names), func(name string) bool { return name == viewstate.PlainMarker(v.Service) })
+}
+
 // findActive sets Names, Active and Serving.
 func (s *Survey) findActive(ctx context.Context, names []viewstate.Name) {
 	active := map[string]*Version{}

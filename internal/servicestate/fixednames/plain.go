@@ -10,8 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
-// marker is a name without a view. Its row says that the other names are plain, which means that they have no prefix.
-func (n Names) marker() string { return "waltz_plain_names_" + n.Service }
+func (n Names) marker() string { return viewstate.PlainMarker(n.Service) }
 
 func (n Names) arePlain(own []viewstate.Name) bool { return slices.Contains(namesOf(own), n.marker()) }
 

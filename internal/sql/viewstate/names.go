@@ -15,6 +15,9 @@ type Name struct {
 	Pending int    // the Version of a switch that has not ended, or 0
 }
 
+// PlainMarker returns a name without a view. Its row says that the service's other names have no prefix.
+func PlainMarker(service string) string { return "waltz_plain_names_" + service }
+
 // Names returns the fixed names of all services, in alphabetical order.
 func (s Store) Names(ctx context.Context) ([]Name, error) {
 	var all []Name

@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
+	"html"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // Opened has the personal values that one attempt of a reaction has decrypted. An erasure does not reach the attempt's
@@ -76,8 +80,22 @@ func spellings(value string) []string {
 	inGo := strconv.Quote(value)
 	return []string{
 		value, strings.ToLower(value), strings.ToUpper(value), url.QueryEscape(value), url.PathEscape(value),
-		string(inJSON[1 : len(inJSON)-1]), inGo[1 : len(inGo)-1],
+		string(inJSON[1 : len(inJSON)-1]), inGo[1 : len(inGo)-1], html.EscapeString(value),
+		inASCII(inGo[1:len(inGo)-1], `\u%04x`), inASCII(inGo[1:len(inGo)-1], `\u%04X`),
 	}
+}
+
+// inASCII escapes all other characters, as the JSON encoders of Python, PHP and .NET do.
+func inASCII(text, format string) string {
+	var escaped []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if unit < utf8.RuneSelf {
+			escaped = append(escaped, byte(unit))
+		} else {
+			escaped = fmt.Appendf(escaped, format, unit)
+		}
+	}
+	return string(escaped)
 }
 
 type redacted struct {

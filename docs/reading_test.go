@@ -70,7 +70,7 @@ func TestTheChangelogGroupsItsStepsByWhoIsAffected(t *testing.T) {
 	known := []string{
 		"Everybody", "Services", "Several services or sites", "Personal data", "Transaction contexts and the applier",
 		"Sinks and reports", "Capture", "MySQL and MariaDB", "A log in PostgreSQL", "Clusters", "Backups and archives",
-		"Imports", "The Debian package", "The examples",
+		"Imports", "Gateways, appends and imports", "The Debian package", "The examples",
 	}
 	lists := strings.Split(readFile(t, "../CHANGELOG.md"), "\n### Do this\n")[1:]
 	require.NotEmpty(t, lists)

@@ -80,6 +80,8 @@ func TestNothingOfALostHistoryCommits(t *testing.T) {
 		require.Regexp(t, "lost its end|stale", err)
 	}
 	refused()
+	_, err = other.HighWaterMark(ctx, 0) // until the client has compared the histories, it takes the ID for the old one
+	require.NoError(t, err)
 	_, err = other.Append(ctx, 0, waltz.Transaction{Unseen: 2})
 	require.NoError(t, err, "a bare ID that has come from the new history")
 	refused()

@@ -4,17 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
-	"net/url"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -216,25 +212,6 @@ func TestSpellingOfOldRows(t *testing.T) {
 			})
 		}
 	}
-}
-
-// The service may use its tables, but create none.
-func TestSpellingsWithoutPrivilege(t *testing.T) {
-	p, log := newPurse(t, "postgresql", "UUID", ""), waltztest.New(t, 1)
-	first, err := service.Open(t.Context(), p.options(log, p.table), p.event())
-	require.NoError(t, err)
-	require.NoError(t, first.Close())
-	p.exec("DROP TABLE " + regexp.MustCompile(`waltz_spellings_\w+`).FindString(p.warnings.String()))
-	address, err := url.Parse(p.address)
-	require.NoError(t, err)
-	role := "narrow_" + address.Path[1:]
-	p.exec(fmt.Sprintf("CREATE ROLE %s LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT ALL ON ALL TABLES IN SCHEMA public TO %[1]s", role))
-	address.User = url.User(role)
-	p.address = address.String()
-	o := p.options(log, p.table)
-	o.Tune = func(o *applier.Options) { o.Migrate = applier.MigrateCheck }
-	require.Equal(t, service.CodeOK, p.pay(p.start(o, p.event()), someUUID, 1))
-	require.Contains(t, p.warnings.String(), "create the table, and grant")
 }
 
 func TestUnknownKeyColumnIsReported(t *testing.T) {

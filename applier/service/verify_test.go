@@ -122,7 +122,7 @@ func TestVerifyReplaysFollowedTablesFromThePartitionsOfTheSet(t *testing.T) {
 		totals.Upsert(w, "all", func(r *wallet) { r.Balance += f.Amount })
 	}, totals)
 	for p := range waltz.Partition(3) {
-		s.raw(p, "funded", `{"Amount":5,"Other":1}`)
+		s.raw(p, "funded", `{"Wallet":"a","Amount":5,"Other":1}`)
 	}
 	s.after([]service.Event{following})
 	require.EqualValues(t, 2, s.requireVerified(following).Kinds[0].Transactions)

@@ -119,7 +119,7 @@ func listedIn(t *testing.T, path, pattern string) (all []string) {
 }
 
 func TestEveryChangeByHandInTheManualHasACase(t *testing.T) {
-	covered := []string{"Correct one row", "Partitions", "Misspelled names"} // these are about events
+	covered := []string{"Correct one row", "Partitions", "Misspelled names", "Results that can be wrong"} // these are about events
 	for _, c := range handChanges {
 		covered = append(covered, c.sections...)
 	}

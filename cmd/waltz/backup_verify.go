@@ -31,8 +31,8 @@ func newBackupVerify() *command {
 		Long: `Read a whole backup, and check every object and transaction. It needs no log, and the
 backup may be in use. If an object is damaged or missing, the exit code is 1, and the
 numbers are those of what can still be restored. Incremental objects whose transactions
-are in packs are not needed, and do not count. The exit code is also 1 until the first copy
-is finished. If the command may write, it notes the damage in the backup,
+are in packs are not needed, and do not count. The exit code is also 1 until the first
+copy is finished. If the command may write, it notes the damage in the backup,
 so that waltz backup run repairs it, and waltz status shows it.
 
 Each sealed value of personal data must have its key in the backup, unless its person was

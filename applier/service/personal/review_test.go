@@ -106,6 +106,7 @@ func TestErasingForOldEventsNeedsAConfirmation(t *testing.T) {
 			unpublishKeys(t, log.Client())
 		}
 
+		require.NoError(t, service.Migrate(t.Context(), o, withPauses()...))
 		require.NotContains(t, planned(t, o, withPauses()...), "erase")
 		requireRefused(t, `"paused" .* would erase 2 more.*WALTZ_KEYS_ERASE_OLD=paused`, o, withPauses(byPausing())...)
 		require.Equal(t, 2, livingKeys(t, o))

@@ -36,7 +36,9 @@ func checkKeys(ctx context.Context, f *inspection) error {
 	if f.Extension.Review != nil {
 		return f.Extension.Review(ctx, r)
 	}
-	checkDroppedKeys(f, r.Catalog)
+	if !f.Migrating { // a migration has no review, even with personal.Keys
+		checkDroppedKeys(f, r.Catalog)
+	}
 	return nil
 }
 

@@ -156,6 +156,7 @@ func (d *drill) forgetHandler(own, other *site) {
 
 	d.callers.use(kind, unknown)
 	d.deploy(own, older)
+	d.deploy(other, other.release.with(kind, ignored)) // a view with values commits no kind that it does not know
 	d.callers.force(other.instances[0], kind, plain)
 	f := d.awaitProblem(own, fmt.Sprintf("only another release handles the kind %q", kind), "let the view forget that handler")
 	own.status.Repairs(f, "DB="+own.db)

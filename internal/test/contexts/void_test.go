@@ -82,11 +82,10 @@ func (d *drill) badEvent(own, other *site) {
 	d.stopSink()
 	d.stopBoth(own, other)
 
-	// The second command finds the record of the first.
-	for _, s := range []*site{own, other} {
-		d.voidAsPrinted(s)
-		d.start(s)
-	}
+	d.voidAsPrinted(own)
+	d.start(own)
+	other.status.Turns(runbook.ViewBehind, "which is void now. Start it again")
+	d.start(other)
 	d.startSink()
 }
 

@@ -38,8 +38,8 @@ several services, name both in the order of --db. With --log, the services can t
 traffic, and their OwnColumns are skipped. Then the result is also stored with the log,
 so waltz status reports the columns that differ and forgets those that agree, and plan
 admits their repair.
-The exit code is 1 if rows differ, if the comparison did not finish, or if it can't compare
-a table or a column that --skip does not name.`,
+The exit code is 1 if rows differ, if the comparison did not finish, or if it can't
+compare a table or a column that --skip does not name.`,
 		Example: "  waltz service compare --db postgres://app@localhost/ledger --db mysql://app@localhost/cards --log waltz://127.0.0.1:7171",
 		Args:    cobra.MaximumNArgs(2),
 	})

@@ -24,10 +24,10 @@ func newViewAccept() *command {
 		Short: "Accept the tables of a view or a service as they are, and end its alarms",
 		Long: `End the alarm of a missing lock or of an unsafe table, after you have corrected the
 program. For a service, copy the command from waltz status, because --db names the place
-of its version. The command also accepts tables that an earlier release of Waltz has filled,
-which may lack fields. Verify those instead, unless no verification can pass, as on a
-trimmed log. It repairs nothing. The view records who has accepted the tables, when and
-why, and waltz status shows that.`,
+of its version. The command also accepts tables that an earlier release of Waltz has
+filled, which may lack fields. Verify those instead, unless no verification can pass,
+as on a trimmed log. It repairs nothing. The view records who has accepted the tables,
+when and why, and waltz status shows that.`,
 		Example: `  waltz view accept stock --reason compared_by_hand --db postgres://app@localhost/stock`,
 		Args:    cobra.ExactArgs(1),
 	})

@@ -266,7 +266,7 @@ func (w *writtenTable) pairs(query string) map[string]string {
 	return all
 }
 
-func TestASinkWarnsOfAPolicyThatMayHideRows(t *testing.T) {
+func TestASinkRefusesARestrictivePolicy(t *testing.T) {
 	t.Parallel()
 	w := newWrittenTable(t, servers.PostgreSQL(t).NewDatabase(t))
 	w.table = "sales__v1"
@@ -278,8 +278,7 @@ func TestASinkWarnsOfAPolicyThatMayHideRows(t *testing.T) {
 	require.Empty(t, w.complaints)
 
 	w.byHand(inAllDialects("CREATE POLICY small ON {table} AS RESTRICTIVE USING (n < 100)"))
-	require.NoError(t, w.start(sink))
-	require.NotEmpty(t, w.complaints)
+	require.ErrorContains(t, w.start(sink), "exempt the user from restrictive policies")
 }
 
 func TestACapturedSinkStopsAtAUniqueIndex(t *testing.T) {

@@ -51,7 +51,7 @@ func (d *mirrorDecoder) checkSkipped(header int32, data []byte) error {
 var ErrFieldGone = errors.New("the change lacks this field, which earlier ones had: if the source has dropped or renamed the column, " +
 	"give it a type with ? and replace: { missing: null }, and add a column for its new name")
 
-// checkRenamed refuses a row of Debezium that has another field in the place of one. width is the number of its fields.
+// checkRenamed refuses a row of Debezium in which a new field has replaced an old one. width is the number of its fields.
 // A row from before a column was added has fewer fields, and may come late, as from another partition of Kafka.
 func (r *rowReader) checkRenamed(partition int32, width int) error {
 	if !r.in.sink.envelope.Debezium {

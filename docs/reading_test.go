@@ -20,7 +20,7 @@ func TestTheReadingBeforeProductionIsShort(t *testing.T) {
 		page := item[1]
 		words[page] = len(strings.Fields(readFile(t, page)))
 	}
-	tutorials := []string{"low-level/tutorial.md", "sinks/tutorial.md", "tutorial.md"}
+	tutorials := []string{"contexts/tutorial.md", "sinks/tutorial.md", "tutorial.md"}
 	for _, page := range append(tutorials, readme, "services/deploys.md", "production/checklist.md") {
 		require.Contains(t, words, page)
 	}

@@ -79,6 +79,6 @@
 // the append commits, so pass [Unguarded] to such a query. A change in several
 // partitions needs several transactions. examples/ledger shows one way to do it.
 //
-// [tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
+// [tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/contexts/tutorial.md
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package txcontext

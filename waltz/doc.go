@@ -45,7 +45,7 @@
 // flush of the disks. So to append more per second, append from more goroutines. If the
 // appends change the same thing, [Client.Start] lets each rest on the one before it.
 //
-// [transaction contexts]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
+// [transaction contexts]: https://github.com/waltz-log/waltz/blob/main/docs/contexts/tutorial.md
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 // [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 // [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext

@@ -1,5 +1,5 @@
 // Command stock keeps the stock of a warehouse, with transaction contexts and the applier. It is the program that
-// docs/low-level/tutorial.md explains. Its view is in SQLite. With the build tag postgres or mysql, the view is in
+// docs/contexts/tutorial.md explains. Its view is in SQLite. With the build tag postgres or mysql, the view is in
 // PostgreSQL, or in MariaDB or MySQL.
 package main
 

@@ -9,7 +9,7 @@ import (
 	"github.com/waltz-log/waltz/migrations"
 )
 
-// recipe is a row of the table "Change a view" in docs/low-level/deploys.md, with its rollback.
+// recipe is a row of the table "Change a view" in docs/contexts/deploys.md, with its rollback.
 type recipe struct {
 	name string
 	play func(*shop)

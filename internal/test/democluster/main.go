@@ -24,7 +24,7 @@ import (
 // stepMax limits each step of the demo. It is enough for a busy machine.
 const stepMax = 2 * time.Minute
 
-const nextSteps = `Write your own transaction context and handler:   docs/low-level/tutorial.md
+const nextSteps = `Write your own transaction context and handler:   docs/contexts/tutorial.md
 Build tables from a YAML file, without Go:        docs/sinks/tutorial.md
 Start a cluster that keeps running:               make cluster
 `

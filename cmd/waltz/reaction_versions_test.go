@@ -2,12 +2,16 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/test/poll"
 )
 
 // Version 1 follows the lost log, and has more transactions than version 2.
@@ -25,7 +29,18 @@ func TestReactionCommandsAfterARestore(t *testing.T) {
 	stop()
 
 	log := p.restore(backup)
-	second, stop := p.start(log, db, service.Options{Version: 2, HoldReactions: true})
+	o := service.Options{Version: 2, HoldReactions: true}
+	events := p.declare(log, db, &o)
+	opened, err := service.Open(t.Context(), o, events...)
+	require.NoError(t, err)
+	require.NoError(t, opened.Close())
+	assert.Contains(t, log.says(t, db, 1, "resume", "--yes"), "version 2 of pay follows this log, but has not caught up")
+
+	second, stop := p.run(o, events...)
+	poll.Eventually(t, func() bool {
+		found, err := servicedb.Find(t.Context(), db)
+		return err == nil && slices.ContainsFunc(found.Versions, func(v servicedb.Version) bool { return v.Version == 2 && v.Serving })
+	}, time.Minute, 20*time.Millisecond)
 	require.NoError(t, second.CatchUp(t.Context()))
 	task := []string{"--db", db, "--log", log.address, "--reaction", "approve", "--partition", fmt.Sprint(partition), "--id", fmt.Sprint(id)}
 	_, stderr, code := runHere(append([]string{"reaction", "dead-letter"}, task...))

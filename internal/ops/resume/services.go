@@ -89,6 +89,10 @@ func (s *surveyor) addService(ctx context.Context, serving *servicedb.Version, v
 		return err
 	}
 	if worst := viewfit.Worst(fits); worst.Verdict.Foreign() {
+		if later := s.successor(serving, versions); later != nil {
+			return fmt.Errorf("version %d of %s follows this log, but has not caught up with it: keep it running, and repeat this command once waltz service status shows it as active",
+				later.Version, later.Service)
+		}
 		return fmt.Errorf("the tables of %s don't fit the log: %w; see %s", serving.Service, worst.Err, runbook.ViewMisfit.URL())
 	}
 
@@ -99,6 +103,16 @@ func (s *surveyor) addService(ctx context.Context, serving *servicedb.Version, v
 	s.addInstances(serving.Service, slices.DeleteFunc(instances.Beats, func(b heartbeat.Beat) bool { return !b.Alive() }))
 
 	return s.onTasks(ctx, s.log, serving.Service, func(set *tasks.Set) error { return s.addReactions(ctx, set, serving.Service) })
+}
+
+// successor returns a version above the serving one that follows the log, or nil.
+func (s *surveyor) successor(serving *servicedb.Version, versions []servicedb.Version) *servicedb.Version {
+	for _, v := range slices.Backward(versions) {
+		if v.Version > serving.Version && len(v.Marks) > 0 && v.Marks[0].LogID == s.log.LogID() {
+			return &v
+		}
+	}
+	return nil
 }
 
 // onTasks opens the tasks of a service, calls do, and closes them.

@@ -78,7 +78,7 @@ func (e *execution) Judge(ctx context.Context, tx *waltz.Transaction, b *decisio
 		}
 	}
 	p := e.Partition
-	discards, err := e.g.discardsAt(ctx, p, b.Epoch)
+	discards, err := e.g.a.discardsAt(ctx, p, b.Epoch)
 	if err != nil {
 		return err
 	}

@@ -37,8 +37,7 @@ type guards struct {
 	ordinary atomic.Pointer[envelope.Ordinary] // nil until the first decision
 	tried    sync.Map                          // a *triedKind for each header
 
-	discards    []atomic.Pointer[discards] // for each partition of the log
-	connections *timely.Semaphore          // for the snapshots of contexts
+	connections *timely.Semaphore // for the snapshots of contexts
 }
 
 // openGuards returns nil for a service or a sink, which has guards of its own, and for a database without SQL.
@@ -55,7 +54,7 @@ func (a *engine) openGuards(ctx context.Context) (*guards, error) {
 	if err != nil {
 		return nil, fmt.Errorf("view %s: %w", a.o.Name, err)
 	}
-	g := &guards{a: a, tables: tables, discards: make([]atomic.Pointer[discards], a.log.Partitions())}
+	g := &guards{a: a, tables: tables}
 	if err := g.checkValueTables(dialect); err != nil {
 		return nil, fmt.Errorf("view %s: %w", a.o.Name, err)
 	}
@@ -175,21 +174,21 @@ type discards struct {
 }
 
 // discardsAt returns the discards of a snapshot. Each change of them raises the epoch.
-func (g *guards) discardsAt(ctx context.Context, p waltz.Partition, epoch int64) (*discards, error) {
-	part, err := g.a.partition(p)
+func (a *engine) discardsAt(ctx context.Context, p waltz.Partition, epoch int64) (*discards, error) {
+	part, err := a.partition(p)
 	if err != nil {
 		return nil, err
 	}
 	epochs := [2]int64{epoch, part.snapshotStatus().Epoch} // a view in memory may tell none
-	if known := g.discards[p].Load(); known != nil && known.epochs == epochs {
+	if known := part.discards.Load(); known != nil && known.epochs == epochs {
 		return known, nil
 	}
 
 	d := &discards{epochs: epochs, all: map[waltz.ID]bool{}, applied: waltz.None}
-	for q := (LetterQuery{Limit: 1000, Discarded: true}); ; {
-		letters, err := g.a.db.List(ctx, part.ref, q)
+	for q := (LetterQuery{Limit: 1000, OnlyDiscarded: true}); ; {
+		letters, err := a.db.List(ctx, part.ref, q)
 		if err != nil {
-			return nil, fmt.Errorf("view %s: read the void transactions: %w", g.a.o.Name, err)
+			return nil, fmt.Errorf("view %s: read the void transactions: %w", a.o.Name, err)
 		}
 		for _, l := range letters {
 			d.all[l.ID] = l.State == LetterDiscarded
@@ -199,16 +198,22 @@ func (g *guards) discardsAt(ctx context.Context, p waltz.Partition, epoch int64)
 			q.From = l.ID + 1
 		}
 		if len(letters) < q.Limit {
-			g.discards[p].Store(d)
+			part.discards.Store(d)
 			return d, nil
 		}
 	}
 }
 
+// IsVoid is for transaction contexts and services. It reports whether a transaction was declared void or discarded.
+// epoch is that of the caller's snapshot, or 0 without one.
+func (a *engine) IsVoid(ctx context.Context, p waltz.Partition, epoch int64, id waltz.ID) (bool, error) {
+	d, err := a.discardsAt(ctx, p, epoch)
+	return err == nil && d.all[id], err
+}
+
 // IsVoid implements [decision.Guard].
 func (g *guards) IsVoid(ctx context.Context, p waltz.Partition, epoch int64, id waltz.ID) (bool, error) {
-	d, err := g.discardsAt(ctx, p, epoch)
-	return err == nil && d.all[id], err
+	return g.a.IsVoid(ctx, p, epoch, id)
 }
 
 // testWaitMax limits how long a decision in a test waits for the tables, so that its witnesses can be checked.

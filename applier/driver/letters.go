@@ -65,6 +65,8 @@ type LetterQuery struct {
 	Limit     int      // the largest number of letters to return, at least 1
 	Data      bool     // return the data, too, and not only its length
 	Discarded bool     // include letters that were discarded
+
+	OnlyDiscarded bool // return those letters, and no others
 }
 
 // LetterState is what happens to a letter next.

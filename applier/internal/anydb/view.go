@@ -27,6 +27,7 @@ type Applier interface {
 	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
 	Letters(ctx context.Context, p waltz.Partition, q applier.LetterQuery) ([]applier.Letter, error)
 	Discard(ctx context.Context, p waltz.Partition, id waltz.ID, reason string) (bool, error)
+	IsVoid(ctx context.Context, p waltz.Partition, epoch int64, id waltz.ID) (bool, error)
 	ReportGap(ctx context.Context, p waltz.Partition) error
 }
 

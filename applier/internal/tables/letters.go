@@ -32,6 +32,9 @@ func (t *Tables) List(ctx context.Context, r driver.Ref, q driver.LetterQuery) (
 	if q.Discarded {
 		discarded = ""
 	}
+	if q.OnlyDiscarded {
+		discarded = " AND state = 'discarded'"
+	}
 	where := ofPartition + ` AND transaction_id >= ?` + discarded + ` ORDER BY transaction_id LIMIT ?`
 	return t.letters(ctx, t.DB, data, where, r.Name, r.Version, int(r.Partition), int64(q.From), q.Limit)
 }

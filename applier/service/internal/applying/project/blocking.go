@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -58,7 +59,8 @@ func (d *Decoder) rowLocks(c *waltz.Committed) []uint64 {
 	markers, _ := model.Markers(c)
 	others := []uint64{
 		d.Signature.Service.Hash(), d.Signature.Version.Hash(), model.CountLock(markers).Hash(),
-		model.EntriesMarker().Hash(), model.ByHandLock().Hash(), bookkeeping().Hash(), fingerprinted().Hash(), named().Hash(), uint64(txn.HashKey([]byte(c.Key))),
+		model.EntriesMarker().Hash(), model.ByHandLock().Hash(), uint64(txn.HashKey([]byte(c.Key))),
+		waltz.LockName(txn.BookkeepingLock).ID(0).Hash(), waltz.LockName(txn.FingerprintLock).ID(0).Hash(), waltz.LockName(txn.RequestIDLock).ID(0).Hash(),
 	}
 	for name := range d.Program.Subjects {
 		others = append(others, model.Marker(name).Hash())
@@ -74,33 +76,10 @@ var errUnknownKind = errors.New("the kind is neither declared nor ignored")
 func (d *Decoder) checkUnsigned(t *model.Transaction) {
 	c := &t.Committed
 	retried := c.Stamp == 0 // a dead letter has lost its locks
-	if len(d.Program.Subjects) == 0 || !retried && !d.mayLockRows(c) || d.hasIgnoredPrefix(c) {
+	if len(d.Program.Subjects) == 0 || !retried && !concern.TakesLocks(c) || d.hasIgnoredPrefix(c) {
 		return
 	}
 	d.blockUnknown(t)
-}
-
-func bookkeeping() waltz.LockID { return waltz.LockName(txn.BookkeepingLock).ID(0) }
-
-// fingerprinted marks the transactions of contexts with a key. They have one more lock, for their request.
-func fingerprinted() waltz.LockID { return waltz.LockName(txn.FingerprintLock).ID(0) }
-
-// named marks the transactions with a request ID of their caller. They have one more lock, too.
-func named() waltz.LockID { return waltz.LockName(txn.RequestIDLock).ID(0) }
-
-// mayLockRows reports whether an unsigned transaction has a lock that is not known to be Waltz's own.
-func (d *Decoder) mayLockRows(c *waltz.Committed) bool {
-	if c.Took(bookkeeping()) {
-		return false
-	}
-	unknown := len(d.rowLocks(c))
-	if trace, traced := c.TraceContext(); traced {
-		unknown -= len(trace.Locks())
-	}
-	if c.Took(fingerprinted()) || c.Took(named()) {
-		unknown--
-	}
-	return unknown > 0
 }
 
 // Some writers declare a name only after its first commit. nameWait is how long after a commit the name may take to
@@ -153,7 +132,7 @@ func (d *Decoder) Blocks(c *waltz.Committed) bool {
 			return true
 		}
 	}
-	return !d.Signature.OtherService(c) && d.mayLockRows(c) && !isCapture(d.kindName(c.Header)) && !d.hasIgnoredPrefix(c)
+	return !d.Signature.OtherService(c) && concern.TakesLocks(c) && !isCapture(d.kindName(c.Header)) && !d.hasIgnoredPrefix(c)
 }
 
 func (d *Decoder) blockUnknown(t *model.Transaction) {

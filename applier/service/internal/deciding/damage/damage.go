@@ -43,8 +43,6 @@ type facts struct {
 	epoch  int64
 	tables []string
 	voids  []viewstate.UnsettledVoid // that the tables have applied
-
-	hasDiscards bool // some transaction is void or discarded
 }
 
 // Open reads what is known.
@@ -70,11 +68,6 @@ func (g *Guard) read(ctx context.Context, epoch int64) (*facts, error) {
 		}
 		found.tables = record.Wrong
 
-		err = state.SumDiscards(ctx, viewstate.Service(g.Service), func(waltz.Partition, waltz.Header, int64, int64) { found.hasDiscards = true })
-		if err != nil {
-			return err
-		}
-
 		voids, err := state.UnsettledVoids(ctx, viewstate.Service(g.Service))
 		found.voids = slices.DeleteFunc(voids, func(u viewstate.UnsettledVoid) bool { return !u.Applied })
 		return err
@@ -96,19 +89,6 @@ func (g *Guard) CheckPartition(ctx context.Context, p waltz.Partition) error {
 		}
 	}
 	return nil
-}
-
-// IsVoid reports whether a transaction was declared void or discarded. Most services have none, and need no query.
-func (g *Guard) IsVoid(ctx context.Context, p waltz.Partition, id waltz.ID) (void bool, _ error) {
-	if err := g.refresh(ctx, p); err != nil || !g.known[p].Load().hasDiscards {
-		return false, err
-	}
-
-	err := g.WithState(func(state viewstate.Store) (err error) {
-		void, err = state.Discarded(ctx, viewstate.Service(g.Service), p, id)
-		return err
-	})
-	return void, err
 }
 
 func (g *Guard) refresh(ctx context.Context, p waltz.Partition) error {

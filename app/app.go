@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"flag"
-	"fmt"
 	"net/http"
 	"os"
 	"os/signal"
@@ -34,28 +33,11 @@ func Main(o service.Options, routes func(s *service.Service, mux *http.ServeMux)
 func MainWith(define func() (Definition, error), commands ...Command) {
 	membudget.LimitHeap()
 
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop) // a second signal ends the process at once
+
 	p := &program{define: define, commands: commands, flags: flag.CommandLine, getenv: os.Getenv, stdout: os.Stdout, stderr: os.Stderr}
-	os.Exit(p.main(untilSignal(), os.Args)) //nolint:forbidigo // this is the main function of a program
-}
-
-// errTerminated is the cause with which SIGTERM ends the program's context.
-var errTerminated = fmt.Errorf("%w by SIGTERM", context.Canceled)
-
-// untilSignal returns a context that ends at the first signal. A second signal ends the process at once.
-func untilSignal() context.Context {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-
-	ctx, cancel := context.WithCancelCause(context.Background())
-	go func() {
-		defer cancel(nil)
-		defer signal.Stop(signals)
-		if <-signals == syscall.SIGTERM {
-			cancel(errTerminated)
-		}
-	}()
-
-	return ctx
+	os.Exit(p.main(ctx, os.Args)) //nolint:forbidigo // this is the main function of a program
 }
 
 // Open is service.Open with [Options], for a program that has a server of its own. Call Run or Serve next.

@@ -73,7 +73,7 @@ func serving(t *testing.T, p *program, args ...string) (url string, signal func(
 	code, ended := -1, make(chan struct{})
 	go func() {
 		defer close(ended)
-		code = p.main(ctx, append([]string{"./notes", "--listen", address}, args...))
+		code = p.main(ctx, append([]string{"./notes", "--listen", address, "--stop-delay", "0"}, args...))
 	}()
 	t.Cleanup(func() { <-ended })
 	url = "http://" + address

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/httpstop"
+	"github.com/waltz-log/waltz/internal/base/httpserver"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/resume"
@@ -119,7 +119,7 @@ func newCommandLine(own *flag.FlagSet, commands []Command) (*commandLine, error)
 	set.StringVar(&c.output, "output", "text", "`format` of a command's result: text or json")
 	set.TextVar(&c.logLevel, "log-level", slog.LevelInfo, "`level` of the log output: debug, info, warn or error; or set WALTZ_LOG_LEVEL")
 	set.DurationVar(&c.timeout, "timeout", timeoutDefault, "`time` to wait for the log at the start, and for status, such as 10s; or set WALTZ_TIMEOUT")
-	set.DurationVar(&c.stopDelay, "stop-delay", httpstop.DelayDefault, "`time` to serve after SIGTERM, while /readyz fails; or set WALTZ_STOP_DELAY")
+	set.DurationVar(&c.stopDelay, "stop-delay", httpserver.DelayDefault, "`time` to serve after SIGTERM, while /readyz fails; or set WALTZ_STOP_DELAY")
 	set.DurationVar(&c.stopMax, "stop-max", 0, "`time` from a signal until requests and effects are canceled, such as 25s; or set WALTZ_STOP_MAX")
 	set.BoolVar(&c.holdReactions, "hold-reactions", false, "run no reactions in this instance; or set WALTZ_HOLD_REACTIONS=true")
 	set.BoolVar(&c.version, "version", false, "print the versions of the service and of Waltz")

@@ -5,42 +5,80 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waltz-log/waltz/admission"
 	"github.com/waltz-log/waltz/applier/metrics"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/base/h2c"
-	"github.com/waltz-log/waltz/internal/base/httpstop"
+	"github.com/waltz-log/waltz/internal/base/httpserver"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 )
 
-const (
-	headerMax = 10 * time.Second // for a caller to send the headers of a request; the front then gives the body its own time
-	idleMax   = 15 * time.Minute // longer than load balancers keep an idle connection
-	drainMin  = 10 * time.Second // for the requests that were accepted before the port was closed
-	closeMax  = 4 * time.Second  // after StopMax, for handing over and closing
-)
+// closeMax is the time after StopMax for handing over and closing.
+const closeMax = 4 * time.Second
 
 // serve runs the service until ctx ends, or until the log in its folder fails. Such a log does not recover, and
-// no other instance can open the folder before this process has closed it.
+// no other instance can open the folder before this process has closed it. It binds the ports first, so a port that is
+// in use changes nothing.
 func (p *program) serve(ctx context.Context) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	parts, ctx := errgroup.WithContext(ctx)
-	parts.Go(func() error { return p.folder.awaitFailure(ctx) })
+	listener, err := listen(ctx, "listen", p.line.listen)
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
 
-	served := make(chan error, 1)
-	go func() {
-		defer stop()
-		served <- p.listenAndServe(ctx)
-	}()
+	front := &front{bodyMax: cmp.Or(p.options.RequestMax, httpserver.HeaderMax), waiting: admission.New(admission.Options{AdmitAll: p.options.AdmitAll}), started: make(chan struct{})}
+	front.server = httpserver.New(front, p.options.Logger)
+	front.server.Addr = listener.Addr().String()
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(p.folder, &p.database)
+	stopMonitor, err := p.startMonitor(ctx, registry, front.ready)
+	if err != nil {
+		return err
+	}
+	defer stopMonitor()
+
+	stop := httpserver.Stop{Begin: time.Now, Delay: p.stopDelay(), RequestMax: p.options.RequestMax, Max: p.options.StopMax}
+	return p.together(ctx,
+		func(_, running context.Context) error { return p.folder.awaitFailure(running) },
+		func(ctx, running context.Context) error { return p.runService(ctx, running, front, registry) },
+		func(ctx, running context.Context) error { return front.server.Run(ctx, running, listener, stop) },
+	)
+}
+
+// stopDelay returns the delay for a balancer, or a negative value for none. The flag overrides the option.
+func (p *program) stopDelay() time.Duration {
+	switch {
+	case p.line.command == commandDev:
+		return -1
+	case p.line.givenBuiltIn("stop-delay"):
+		return cmp.Or(p.line.stopDelay, -1)
+	}
+	return p.options.StopDelay
+}
+
+// together runs the parts of the program, and returns the error of the first one in the list that has failed. A signal
+// ends only their ctx, because the service must outlive the last request. Both contexts end when any part has returned.
+func (p *program) together(ctx context.Context, parts ...func(ctx, running context.Context) error) error {
+	running, end := context.WithCancel(context.WithoutCancel(ctx))
+	defer end()
+	ctx, stop := context.WithCancel(ctx)
+	context.AfterFunc(running, stop)
+
+	errs := make([]error, len(parts))
+	ended := make(chan struct{}, len(parts))
+	for i, part := range parts {
+		go func() {
+			errs[i] = part(ctx, running)
+			end()
+			ended <- struct{}{}
+		}()
+	}
 	<-ctx.Done()
 
 	// The end of the process also ends a function that ignores its context.
@@ -48,68 +86,35 @@ func (p *program) serve(ctx context.Context) error {
 	if p.options.StopMax > 0 {
 		overdue = time.After(p.options.StopMax + closeMax)
 	}
-	select {
-	case err := <-served:
-		return cmp.Or(parts.Wait(), err)
-	case <-overdue:
-		return errors.New("the stop has exceeded its limit, because a call ignores its context or the database does not answer; nothing committed is lost")
+	for range parts {
+		select {
+		case <-ended:
+		case <-overdue:
+			return errors.New("the stop has exceeded its limit, because a call ignores its context or the database does not answer; nothing committed is lost")
+		}
 	}
+	return cmp.Or(errs...)
 }
 
-// listenAndServe binds the ports first, so a port that is in use changes nothing.
-func (p *program) listenAndServe(ctx context.Context) error {
-	listener, err := listen(ctx, "listen", p.line.listen)
-	if err != nil {
-		return err
-	}
-	defer listener.Close()
-
-	front := &front{bodyMax: cmp.Or(p.options.RequestMax, headerMax), waiting: admission.New(admission.Options{AdmitAll: p.options.AdmitAll}), started: make(chan struct{})}
-	monitor, err := startMonitor(ctx, p.line.metricsListen, front.ready, p.logger)
-	if err != nil {
-		return err
-	}
-	defer monitor.stop()
-	monitor.registry.MustRegister(p.folder, &p.database)
-
-	// A signal ends ctx. The service must outlive the server's last request, so only a failure ends running early.
-	running, stopRunning := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopRunning()
-	ctx, fail := context.WithCancel(ctx)
-	defer fail()
-	context.AfterFunc(running, fail)
-
-	var parts errgroup.Group
-	server := newServer(front, p.options.Logger)
-	parts.Go(func() error {
-		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			fail()
-			return fmt.Errorf("serve HTTP: %w", err)
+// runService starts the service unless ctx ends first, and runs it until running ends.
+func (p *program) runService(ctx, running context.Context, front *front, registry *prometheus.Registry) error {
+	if err := p.start(ctx, front); err != nil {
+		if ctx.Err() != nil {
+			err = nil // a signal has ended the start, or another part with an error of its own
 		}
-		return nil
-	})
-
-	err = p.start(ctx, front, monitor)
-	if err == nil {
-		defer p.exportStatus(front.service, monitor.registry)()
-		p.logger.Info("serving HTTP", "service", p.options.Name, "address", "http://"+listener.Addr().String())
-		parts.Go(func() error {
-			defer stopRunning()
-			return front.service.Run(running)
-		})
-		<-ctx.Done()
-		front.service.Drain()
-	} else if ctx.Err() != nil {
-		err = nil // a signal has ended the start
+		return err
 	}
 
-	p.stopServer(running, server, front, context.Cause(ctx))
-	stopRunning()
-	return errors.Join(err, parts.Wait())
+	s := front.service
+	registry.MustRegister(metrics.ForServices(s))
+	defer p.exportStatus(s, registry)()
+	context.AfterFunc(ctx, s.Drain)
+	p.logger.Info("serving HTTP", "service", p.options.Name, "address", "http://"+front.server.Addr)
+	return s.Run(running)
 }
 
 // start opens the service, and passes it to the front.
-func (p *program) start(ctx context.Context, front *front, monitor *monitor) error {
+func (p *program) start(ctx context.Context, front *front) error {
 	defer close(front.started)
 	if err := connlimit.Await(ctx, p.logger, func() error { return p.checkLog(ctx) }); err != nil {
 		return err
@@ -127,7 +132,6 @@ func (p *program) start(ctx context.Context, front *front, monitor *monitor) err
 	}
 	front.routes = s.Limit(mux)
 	front.service = s
-	monitor.registry.MustRegister(metrics.ForServices(s))
 	return nil
 }
 
@@ -146,30 +150,10 @@ func (p *program) open(ctx context.Context) (*service.Service, error) {
 	return s, err
 }
 
-// stopServer serves until a balancer has noticed the stop, closes the port, and finishes the accepted requests.
-func (p *program) stopServer(running context.Context, server *http.Server, front *front, cause error) {
-	front.stopping.Store(true)
-
-	times := httpstop.Times{Began: time.Now(), RequestsMax: max(drainMin, p.options.RequestMax), Max: p.options.StopMax}
-	if errors.Is(cause, errTerminated) && p.line.command != commandDev && front.inUse.Load() {
-		times.Delay = p.line.stopDelay
-	}
-	_ = httpstop.Stop(running, server, times) // the callers that it cuts off repeat their requests
-}
-
 func listen(ctx context.Context, flagName, address string) (net.Listener, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("%w: choose another host:port with --%s or %s", err, flagName, variable(flagName))
 	}
 	return listener, nil
-}
-
-func newServer(handler http.Handler, logger *slog.Logger) *http.Server {
-	server := &http.Server{
-		Handler: handler, ReadHeaderTimeout: headerMax, ReadTimeout: headerMax, IdleTimeout: idleMax,
-		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelError),
-	}
-	h2c.Accept(server)
-	return server
 }

@@ -37,8 +37,8 @@ var (
 // Outcome says what a caller needs to know about its request. [OutcomeOf] returns it.
 type Outcome int
 
-// The outcomes. Answers in package applier/serve turns the error of a run into an HTTP status. Don't answer
-// an unknown outcome with 503: proxies repeat such a request, and without a key it could commit twice.
+// The outcomes. Answers in package applier/serve turns the error of a run into an HTTP status. Answer an
+// unknown outcome with 503 only if the request has a key: proxies repeat such a request, so it could commit twice.
 const (
 	// Committed means that the transaction is in the log.
 	Committed Outcome = iota

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/timely"
 	"github.com/waltz-log/waltz/internal/decision"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -75,7 +76,8 @@ func (r *Runner[S]) Run(ctx context.Context, w Work[S], opts ...Option) (Result,
 	if err := one.identify(); err != nil {
 		return one.res, err
 	}
-	return one.do(ctx)
+	res, err := one.do(ctx)
+	return res, fingerprint.NoteKey(err, w.Key)
 }
 
 // Shutdown stops the runner. New contexts get [ErrClosed]. Shutdown returns nil when

@@ -3,13 +3,14 @@ package serve
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/dryrun"
+	"github.com/waltz-log/waltz/internal/base/httpserver"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -25,22 +26,24 @@ type Answers struct {
 
 // Write answers with a value as JSON. If err is not nil, it answers with {"error": …} as [Answers.Status] says.
 func (a Answers) Write(w http.ResponseWriter, value any, err error) {
-	if err == nil {
-		writeJSON(w, http.StatusOK, value)
-		return
-	}
-
-	status, text := a.Status(err)
-	if status == http.StatusServiceUnavailable {
-		w.Header().Set("Retry-After", "1")
+	status := http.StatusOK
+	if err != nil {
+		var text string
+		status, text = a.Status(err)
+		value = map[string]string{"error": text}
 	}
 	if status == http.StatusInternalServerError {
 		cmp.Or(a.Logger, slog.Default()).Error("request failed", "error", err)
 	}
-	writeJSON(w, status, map[string]string{"error": text})
+	if err := httpserver.WriteJSON(w, status, value); err != nil {
+		a.Write(w, nil, err)
+	}
 }
 
 // Status returns the HTTP status for the error of a run, a snapshot or a wait, and a text that any caller may see.
+//
+// If the outcome of a run is unknown, the status is 503 only if its Work has a Key, and otherwise 500, because clients
+// and proxies repeat a request after a 503. So that key must follow from the request, and not be made up for each attempt.
 func (a Answers) Status(err error) (status int, text string) {
 	const unavailable = http.StatusServiceUnavailable
 	if declined, is := errors.AsType[*txcontext.DeclinedError](err); is {
@@ -52,8 +55,7 @@ func (a Answers) Status(err error) (status int, text string) {
 	case has[*txcontext.NotAppliedError](err):
 		return http.StatusAccepted, "this was done, but reads do not show it yet"
 	case has[*waltz.UnknownError](err):
-		// Proxies and HTTP clients repeat a request after a 503, and without a key it might then commit twice.
-		return http.StatusInternalServerError, "it is not known whether this was done: send it again only if it has an Idempotency-Key"
+		return fingerprint.AnswerUnknown(err)
 	case errors.Is(err, txcontext.ErrKeyReused):
 		return http.StatusUnprocessableEntity, "this Idempotency-Key was used for another request: use a new key for each request"
 	case errors.Is(err, txcontext.ErrVoid):
@@ -103,10 +105,4 @@ func (a Answers) passes(err error) bool {
 func has[E error](err error) bool {
 	_, is := errors.AsType[E](err)
 	return is
-}
-
-func writeJSON(w http.ResponseWriter, status int, v any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // it fails only if the caller is gone
 }

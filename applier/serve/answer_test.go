@@ -1,6 +1,7 @@
 package serve_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -8,7 +9,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
@@ -55,6 +59,41 @@ func TestAnAnswerSaysWhatBecameOfTheRequest(t *testing.T) {
 		require.Equal(t, c.status == http.StatusServiceUnavailable, w.Header().Get("Retry-After") != "", c.text)
 	}
 	require.Contains(t, logged.String(), "a secret")
+}
+
+// emptyView has applied nothing.
+type emptyView struct{}
+
+func (emptyView) Snapshot(ctx context.Context, _ waltz.Partition, _ string, read func(context.Context, struct{}, txcontext.State) error) error {
+	return read(ctx, struct{}{}, txcontext.State{Mark: waltz.None, Done: waltz.None})
+}
+
+func (emptyView) WaitFor(context.Context, waltz.Partition, waltz.ID) error { return nil }
+
+func TestOnlyARequestWithAKeyIsRepeatedAfterAnUnknownOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := waltztest.New(t, 1)
+		runner, err := txcontext.NewRunner(log.Client(), emptyView{}, txcontext.Options{})
+		require.NoError(t, err)
+		defer runner.Close()
+		put := func(_ context.Context, _ struct{}, b *txcontext.Builder) error {
+			return waltz.NewKind[int]("counted").Put(b, 1)
+		}
+		answer := func(key string) string {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := runner.Run(ctx, txcontext.Work[struct{}]{Key: key, Request: 1, Execute: put})
+			w := httptest.NewRecorder()
+			serve.Answers{Logger: slog.New(slog.DiscardHandler)}.Write(w, nil, err)
+			return fmt.Sprintf("%d %q %s", w.Code, w.Header().Get("Retry-After"), w.Body)
+		}
+		require.Regexp(t, "^200", answer(""))
+		log.Delay(time.Hour)
+		defer log.Delay(0)
+
+		assert.Regexp(t, `^500 "" .*not known.*twice`, answer(""))
+		assert.Regexp(t, `^503 "1" .*not known.*same Idempotency-Key`, answer("k"))
+	})
 }
 
 func TestARequestBeyondALimitIsTheCallersMistake(t *testing.T) {

@@ -4,6 +4,7 @@ package serve_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"os"
@@ -38,8 +39,7 @@ func get(t *testing.T, l *memnet.Listener) {
 }
 
 func TestThePortStaysOpenUntilABalancerCanHaveNoticed(t *testing.T) {
-	terminated := causeOf(t, syscall.SIGTERM)
-	interrupted := causeOf(t, syscall.SIGINT)
+	terminated := causeOf(t, syscall.SIGTERM) // the first use of package signal must be outside of a bubble
 
 	for name, c := range map[string]struct {
 		options serve.Options
@@ -52,7 +52,7 @@ func TestThePortStaysOpenUntilABalancerCanHaveNoticed(t *testing.T) {
 		"a long delay":         {options: serve.Options{StopDelay: 15 * time.Second}, delay: 15 * time.Second},
 		"a short DrainMax":     {options: serve.Options{DrainMax: 4 * time.Second}, delay: 2 * time.Second},
 		"a negative delay":     {options: serve.Options{StopDelay: -1}},
-		"SIGINT":               {cause: interrupted},
+		"a cause like SIGINT":  {cause: errors.New("interrupt signal received"), delay: 3 * time.Second},
 		"nobody has connected": {cause: terminated, unused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -83,6 +83,37 @@ func TestThePortStaysOpenUntilABalancerCanHaveNoticed(t *testing.T) {
 				require.NoError(t, <-ended)
 				require.Equal(t, c.delay, time.Since(began))
 			})
+		})
+	}
+}
+
+func TestSIGINTStopsWithoutTheDelay(t *testing.T) {
+	for name, contextOf := range map[string]func(notified context.Context) context.Context{
+		"signal.NotifyContext": func(notified context.Context) context.Context { return notified },
+		"a context without a cause": func(notified context.Context) context.Context {
+			ctx, cancel := context.WithCancel(context.Background())
+			context.AfterFunc(notified, cancel)
+			return ctx
+		},
+		"a context that does not end": context.WithoutCancel,
+	} {
+		t.Run(name, func(t *testing.T) {
+			notified, stop := signal.NotifyContext(t.Context(), os.Interrupt)
+			defer stop()
+			l := memnet.Listen("instance")
+			o := serve.Options{Listener: l, Handler: http.NotFoundHandler(), StopDelay: time.Hour}
+			ended := make(chan error, 1)
+			go func() { ended <- serve.Run(contextOf(notified), o) }()
+			get(t, l)
+
+			require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGINT))
+
+			select {
+			case err := <-ended:
+				require.NoError(t, err)
+			case <-time.After(time.Minute):
+				require.Fail(t, "Run still serves")
+			}
 		})
 	}
 }

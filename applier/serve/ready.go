@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/httpserver"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -51,7 +52,7 @@ func (r *Readiness) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	writeJSON(w, http.StatusOK, map[string]bool{"ready": true})
+	_ = httpserver.WriteJSON(w, http.StatusOK, map[string]bool{"ready": true}) // that value can be encoded
 }
 
 // Check returns nil if the log answers, and the view follows it. Its errors have no values of rows.

@@ -8,15 +8,14 @@ package serve
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
-	"os"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/crosssite"
-	"github.com/waltz-log/waltz/internal/base/httpstop"
+	"github.com/waltz-log/waltz/internal/base/httpserver"
 )
 
 // Options say what [Run] runs. Handler and either Address or Listener are required.
@@ -39,58 +38,70 @@ type Options struct {
 	// RequestMax is the deadline of each request's context. Default 5s.
 	RequestMax time.Duration
 	// StopDelay is how long the port stays open after Draining, so that a load balancer can notice. It takes at most
-	// half of DrainMax. There is no delay if nobody has ever connected, or if signal.NotifyContext has ended the
-	// context for SIGINT. Default 3s. With a negative value, there is none.
+	// half of DrainMax. There is no delay if nobody has ever connected, or after SIGINT. Default 3s. With a negative
+	// value, there is none, and Run takes no signal.
 	StopDelay time.Duration
-	// DrainMax limits the shutdown, including StopDelay. Default 10s, or twice StopDelay if that is longer.
+	// DrainMax limits the shutdown, including StopDelay. Requests that are still running then are cut off, which is
+	// logged. Default 10s, or twice StopDelay if that is longer.
 	DrainMax time.Duration
 }
 
 // Run serves HTTP until ctx ends, or until a function of the background fails. When ctx ends, it keeps serving for
 // [Options.StopDelay]. Then it answers the requests that it has accepted, and finishes their decisions. It ends the
 // background last, because decisions may be waiting for the view.
+//
+// Run also ends at SIGINT, whatever ctx is, and then without the delay.
 func Run(ctx context.Context, o Options) error {
 	o.RequestMax = cmp.Or(o.RequestMax, 5*time.Second)
-	o.StopDelay = cmp.Or(o.StopDelay, httpstop.DelayDefault)
 	o.DrainMax = cmp.Or(o.DrainMax, max(10*time.Second, 2*o.StopDelay))
-	origins, err := crosssite.New(o.TrustedOrigins)
+	server, err := newServer(o)
 	if err != nil {
 		return err
 	}
-	o.Handler = sameSite(origins, o.Handler)
 	if o.Listener == nil {
-		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", o.Address)
+		o.Listener, err = new(net.ListenConfig).Listen(ctx, "tcp", o.Address)
 		if err != nil {
 			return err
 		}
-		o.Listener = listener
 	}
 
+	begin := sync.OnceValue(func() time.Time {
+		if o.Draining != nil {
+			o.Draining()
+		}
+		return time.Now()
+	})
+	stop := httpserver.Stop{Begin: begin, Delay: o.StopDelay, RequestMax: o.DrainMax, Max: o.DrainMax}
 	return While(context.WithoutCancel(ctx), func(running context.Context) error {
-		s := newServer(o)
-		failed := make(chan error, 1)
-		go func() { failed <- s.Serve(o.Listener) }()
-
-		select {
-		case err := <-failed:
-			return fmt.Errorf("serve HTTP: %w", err)
-		case <-running.Done():
-		case <-ctx.Done():
+		if err := server.Run(ctx, running, o.Listener, stop); err != nil || o.Shutdown == nil {
+			return err
 		}
-
-		if interrupted(ctx) { // somebody is waiting at a terminal
-			o.StopDelay = 0
-		}
-		err := s.drain(running, o)
-		<-failed //nolint:errcheck // the drain has ended the server
-		return err
+		ctx, cancel := context.WithDeadline(running, begin().Add(o.DrainMax))
+		defer cancel()
+		return o.Shutdown(ctx)
 	}, o.Background...)
 }
 
-// interrupted reports whether signal.NotifyContext has ended ctx for SIGINT. Only the text of the cause tells that.
-func interrupted(ctx context.Context) bool {
-	cause := context.Cause(ctx)
-	return cause != nil && strings.HasPrefix(cause.Error(), os.Interrupt.String()+" signal")
+// newServer returns a server that limits each request, and answers 403 to a browser's write from another site.
+func newServer(o Options) (*httpserver.Server, error) {
+	origins, err := crosssite.New(o.TrustedOrigins)
+	if err != nil {
+		return nil, err
+	}
+
+	server := httpserver.New(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := origins.Check(r); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), o.RequestMax)
+		defer cancel()
+		o.Handler.ServeHTTP(w, r.WithContext(ctx))
+	}), slog.Default())
+	server.MaxHeaderBytes = 16 << 10
+	server.ReadTimeout = httpserver.HeaderMax + o.RequestMax
+	server.WriteTimeout = server.ReadTimeout + o.RequestMax
+	return server, nil
 }
 
 // While calls work, and runs the functions of background until work returns. The first error ends everything.

@@ -2,6 +2,8 @@ package service_test
 
 import (
 	"context"
+	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
 func TestReadinessNamesTheState(t *testing.T) {
@@ -31,6 +34,39 @@ func TestReadinessNamesTheState(t *testing.T) {
 
 	require.NoError(t, r.stop())
 	require.EqualError(t, r.Check(t.Context()), "the instance is stopped")
+}
+
+func TestServeKeepsServingUntilABalancerCanHaveNoticed(t *testing.T) {
+	t.Parallel()
+	o := onSQLite(t, 1).Options
+	o.StopDelay = time.Hour
+	s, err := service.Open(t.Context(), o, bank...)
+	require.NoError(t, err)
+	address := dbtest.FreeAddress(t)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	served := make(chan error, 1)
+	go func() { served <- s.Serve(ctx, address, service.Respond(s, acceptFunds)) }()
+	fund := func() (*http.Response, error) {
+		return http.Post("http://"+address, "application/json", strings.NewReader(fundA))
+	}
+	soon(t, "it is ready", func() bool { return s.Check(t.Context()) == nil })
+	answer, err := fund()
+	require.NoError(t, err)
+	require.NoError(t, answer.Body.Close())
+
+	stop()
+	soon(t, "it is not ready", func() bool { return s.Check(t.Context()) != nil })
+
+	for range 2 { // the second request needs a new connection
+		answer, err := fund()
+		require.NoError(t, err)
+		require.NoError(t, answer.Body.Close())
+		require.Equal(t, http.StatusOK, answer.StatusCode)
+		require.True(t, answer.Close, "a proxy must not reuse the connection")
+	}
+	require.NoError(t, s.Close())
+	require.NoError(t, <-served, "a service that has ended waits for no balancer")
 }
 
 // The checks have passed, and a late duplicate has kept the index from being sealed.

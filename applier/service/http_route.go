@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/httpserver"
 	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -125,7 +126,7 @@ func (rt *route[T, R]) answer(s *Service, w http.ResponseWriter, r *http.Request
 		value, err = callLimited(s, r.WithContext(context.WithValue(r.Context(), admittedKey{}, true)), rt.show, result)
 	}
 	if err == nil {
-		err = writeJSON(w, rt.status, value)
+		err = httpserver.WriteJSON(w, rt.status, value)
 	}
 
 	switch {
@@ -144,7 +145,7 @@ func (rt *route[T, R]) failAfterCommit(s *Service, w http.ResponseWriter, r *htt
 
 	code, advice := CodeInternal, "don't send it again"
 	if r.Header.Get(keyHeader) != "" && s.CodeOf(cause) == CodeUnavailable {
-		code, advice = CodeUnknown, "send it again with the same Idempotency-Key"
+		code, advice = CodeUnavailable, "send it again with the same Idempotency-Key"
 	}
 	err := errors.New("this request was done, but its answer can't be read: " + advice)
 	writeError(s, w, code, err.Error(), err)

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deciding/damage"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/peers"
+	"github.com/waltz-log/waltz/internal/fingerprint"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -59,6 +60,10 @@ func httpStatus(code Code, err error) int {
 	if chosen, is := errors.AsType[*statusError](err); is && code == CodeInvalid {
 		return chosen.status
 	}
+	if code == CodeUnknown {
+		status, _ := fingerprint.AnswerUnknown(err)
+		return status
+	}
 	return code.HTTPStatus()
 }
 
@@ -101,7 +106,7 @@ var meanings = [...]struct {
 	CodeDeclined:    {"declined", http.StatusConflict, codes.FailedPrecondition, ""},
 	CodeKeyReused:   {"key_reused", http.StatusUnprocessableEntity, codes.AlreadyExists, ""},
 	CodeUnavailable: {"unavailable", http.StatusServiceUnavailable, codes.Unavailable, "the service is unavailable: try again, but repeat a change only if it has an Idempotency-Key"},
-	CodeUnknown:     {"unknown", http.StatusServiceUnavailable, codes.DeadlineExceeded, "it is not known whether this was done: send it again with the same Idempotency-Key to find out"},
+	CodeUnknown:     {"unknown", http.StatusInternalServerError, codes.DeadlineExceeded, ""},
 	CodeInternal:    {"internal", http.StatusInternalServerError, codes.Internal, "there is a mistake in the service, see its log"},
 	CodeMisdirected: {"misdirected", http.StatusMisdirectedRequest, codes.OutOfRange, ""},
 }
@@ -111,7 +116,8 @@ const overloadedText = "the service is overloaded: try again later, but repeat a
 // String returns the name of the code, as it is in metrics.
 func (c Code) String() string { return meanings[c].name }
 
-// HTTPStatus returns the status of the code in HTTP.
+// HTTPStatus returns the status of the code in HTTP. That of [CodeUnknown] is 500, because a code does not tell whether
+// the request has an idempotency key. [Service.Answer] knows that, and then answers 503.
 func (c Code) HTTPStatus() int { return meanings[c].http }
 
 // CodeOf says what the error of a decision or of a read means for the caller.
@@ -195,7 +201,11 @@ func (s *Service) Explain(err error) (Code, string) {
 		} else if in.witness.Err() == nil { // a loss is logged once
 			in.logger.Repeated("request failed, because the service is unavailable", "error", err)
 		}
-		if _, is := errors.AsType[*txcontext.IncompleteError](err); is && code == CodeUnavailable {
+		if code == CodeUnknown {
+			_, text := fingerprint.AnswerUnknown(err)
+			return code, text
+		}
+		if _, is := errors.AsType[*txcontext.IncompleteError](err); is {
 			return code, "this is unavailable until an operator has retried or discarded a dead letter"
 		}
 		if errors.Is(err, damage.ErrWrong) {
@@ -232,7 +242,7 @@ func reasonOf(err error) error {
 //	CodeDeclined     FailedPrecondition
 //	CodeKeyReused    AlreadyExists
 //	CodeUnavailable  Unavailable
-//	CodeUnknown      DeadlineExceeded
+//	CodeUnknown      Unavailable if the request has an idempotency key, and otherwise DeadlineExceeded
 //	CodeInternal     Internal
 //	CodeMisdirected  OutOfRange
 //
@@ -244,6 +254,8 @@ func (s *Service) GRPCError(err error) error {
 		return status.Error(codes.Unauthenticated, text)
 	case http.StatusForbidden:
 		return status.Error(codes.PermissionDenied, text)
+	case http.StatusServiceUnavailable:
+		return status.Error(codes.Unavailable, text)
 	}
 	return status.Error(meanings[code].grpc, text)
 }

@@ -155,7 +155,7 @@ func TestLimitsInAnotherServer(t *testing.T) {
 		s.log.Delay(time.Hour)
 		defer s.log.Delay(0)
 		began := time.Now()
-		require.Contains(t, send(service.Handle(r.Service, fundPath), "POST /wallets/a", `{"Amount":1}`), "503 ")
+		require.Contains(t, send(service.Handle(r.Service, fundPath), "POST /wallets/a", `{"Amount":1}`), "not known")
 		_, _, err := service.Do(context.Background(), r.Service, service.Request{}, func(*service.Decision) (funded, error) { return funded{"b", 1}, nil })
 		require.Equal(t, codes.DeadlineExceeded, status.Code(r.GRPCError(err)))
 		require.Equal(t, 4*time.Second, time.Since(began))

@@ -28,7 +28,9 @@ func statusOfGet(handler http.Handler, path string) int {
 }
 
 func TestOnlyRoutesThatTheProgramAskedForAreServed(t *testing.T) {
-	s, err := service.Open(t.Context(), options(waltztest.New(t, 1), file(t), createItems), nothing[order]("ordered"))
+	o := options(waltztest.New(t, 1), file(t), createItems)
+	o.StopDelay = -1
+	s, err := service.Open(t.Context(), o, nothing[order]("ordered"))
 	require.NoError(t, err)
 	ctx, stop := context.WithCancel(t.Context())
 	address := fmt.Sprint("127.0.0.1:", dbtest.FreePort(t))

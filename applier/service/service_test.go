@@ -628,6 +628,7 @@ func TestRequestsAreLimited(t *testing.T) {
 	log := waltztest.New(t, 1)
 	o := options(log, file(t), createItems)
 	o.RequestMax = 50 * time.Millisecond
+	o.StopDelay = -1
 	s, err := service.Open(t.Context(), o, nothing[order]("ordered"))
 	require.NoError(t, err)
 	log.Delay(time.Minute)
@@ -644,7 +645,7 @@ func TestRequestsAreLimited(t *testing.T) {
 			return false
 		}
 		defer answer.Body.Close()
-		return answer.StatusCode == http.StatusServiceUnavailable
+		return answer.StatusCode >= http.StatusInternalServerError // the time may run out before or during the append
 	}, time.Minute, time.Millisecond)
 	http.DefaultClient.CloseIdleConnections()
 	stop()

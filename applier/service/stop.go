@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// drainMax is how long requests and decisions that have begun may take after the context has ended.
+// drainMax is how long decisions that have begun may take after the context has ended.
 const drainMax = 10 * time.Second
 
 // stop is the orderly end of a service.

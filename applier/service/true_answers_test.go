@@ -6,10 +6,16 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/txcontext"
@@ -30,6 +36,41 @@ func TestNothingWasDoneIsSaidOnlyIfKnown(t *testing.T) {
 		require.NotContains(t, text+cause.Error(), "nothing was done", "the handler may have committed")
 		require.NotContains(t, send(route, "POST /", "", "Idempotency-Key", "k"), "nothing was done", "an earlier attempt may have committed")
 		require.Contains(t, send(route, "POST /", ""), "nothing was done")
+	}
+}
+
+func TestOnlyARequestWithAKeyIsRepeatedAfterAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		key, answer string
+		grpc        codes.Code
+	}{
+		{"", `^500 "" .*not known.*twice`, codes.DeadlineExceeded},
+		{"k", `^503 "1" .*not known.*same Idempotency-Key`, codes.Unavailable},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := onSQLite(t, 1)
+			r := s.start(bank...)
+			r.put(funded{"a", 1})
+			s.log.Delay(time.Hour)
+			defer s.log.Delay(0)
+			answer := func(h http.Handler) string {
+				request, w := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(fundA)), httptest.NewRecorder()
+				request.Header.Set("Idempotency-Key", c.key)
+				h.ServeHTTP(w, request)
+				return fmt.Sprintf("%d %q %s", w.Code, w.Header().Get("Retry-After"), w.Body)
+			}
+			own := http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+				_, err := r.Decide(request.Context(), c.key, func(d *service.Decision) error { return d.Put(funded{"b", 1}) })
+				r.Answer(w, nil, err)
+			})
+
+			assert.Regexp(t, c.answer, answer(service.Respond(r.Service, acceptFunds)))
+			assert.Regexp(t, c.answer, answer(r.Limit(own)))
+			_, _, err := service.Do(t.Context(), r.Service, service.Request{Key: c.key}, func(*service.Decision) (funded, error) { return funded{"c", 1}, nil })
+			assert.Equal(t, service.CodeUnknown, r.CodeOf(err))
+			assert.Equal(t, c.grpc, status.Code(r.GRPCError(err)))
+		})
 	}
 }
 

@@ -120,12 +120,15 @@ func (flags *devFlags) run(ctx context.Context, cmd *invocation, _ []string) (er
 	if err != nil {
 		return err
 	}
+	if l != nil {
+		defer l.Close()
+	}
 	w, err := embedded.Open(ctx, o)
 	if errors.Is(err, retention.ErrInvalid) {
 		err = usagef("%w", err)
 	}
 	if err != nil {
-		return errors.Join(err, closeListener(l))
+		return err
 	}
 	defer func() {
 		ended := drain(ctx, cmd, w.Close)
@@ -143,16 +146,16 @@ func (flags *devFlags) run(ctx context.Context, cmd *invocation, _ []string) (er
 	folder.showIn(&judged)
 	c, err := dialInside(ctx, cmd, w, judged.Observer.DialOption())
 	if err != nil {
-		return errors.Join(err, closeListener(l))
+		return err
 	}
 	collectors, stopHTTP := web.serveJudged(ctx, cmd, servedLog{c, "waltz://" + w.Addr().String()}, judged)
 	defer func() { err = errors.Join(err, stopHTTP(), c.Close()) }()
 	stopSinks, err := folder.start(ctx, w, o.Dir, web)
 	if err != nil {
-		return errors.Join(err, closeListener(l))
+		return err
 	}
 	defer func() { err = errors.Join(err, stopSinks()) }()
-	metrics, stop := serveMetricsOn(l, w.Server().Healthy, slices.Concat(tlsMetrics(id), w.Collectors(), collectors)...)
+	metrics, stop := serveMetricsOn(cmd, l, w.Server().Healthy, slices.Concat(tlsMetrics(id), w.Collectors(), collectors)...)
 	defer stop()
 	r := ready{"waltz://" + w.Addr().String(), w.Cluster().Partitions, w.Cluster().Key, o.Dir, metrics, web.url(), damaged(w), admin.DescribeRetention(w.Retention())}
 	if err := flags.printReady(cmd, r); err != nil {

@@ -9,7 +9,6 @@ import (
 	"net/http/pprof"
 	"os"
 	"runtime"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/base/httpserver"
 	"github.com/waltz-log/waltz/internal/rpc/guard"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -177,9 +177,6 @@ func (p *grpcProcess) stop() {
 	<-p.done
 }
 
-// headerMax is the longest time in which a reader of metrics must send its request.
-const headerMax = 5 * time.Second
-
 // serveMetrics serves metrics, health and profiles if the flags ask for it, and returns the
 // address of the metrics. healthy says what is wrong with the process.
 func serveMetrics(ctx context.Context, cmd *invocation, healthy func() error, metrics ...prometheus.Collector) (addr string, stop func(), err error) {
@@ -190,7 +187,7 @@ func serveMetrics(ctx context.Context, cmd *invocation, healthy func() error, me
 	if cmd.served != nil {
 		metrics = append(metrics, cmd.served)
 	}
-	addr, stop = serveMetricsOn(l, healthy, metrics...)
+	addr, stop = serveMetricsOn(cmd, l, healthy, metrics...)
 	return addr, stop, nil
 }
 
@@ -204,29 +201,16 @@ func listenMetrics(ctx context.Context, cmd *invocation) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for metrics on %s: %w", cmd.process.metricsListen, err)
 	}
-	if cmd.process.pprof { // a command without the flag serves none
-		return withProfiles{l}, nil
-	}
 	return l, nil
-}
-
-// withProfiles is a listener on which serveHTTP also serves /debug/pprof.
-type withProfiles struct{ net.Listener }
-
-func closeListener(l net.Listener) error {
-	if l == nil {
-		return nil
-	}
-	return l.Close()
 }
 
 // serveMetricsOn is serveMetrics on a listener from listenMetrics, which may be nil. stop closes
 // the listener.
-func serveMetricsOn(l net.Listener, healthy func() error, metrics ...prometheus.Collector) (addr string, stop func()) {
+func serveMetricsOn(cmd *invocation, l net.Listener, healthy func() error, metrics ...prometheus.Collector) (addr string, stop func()) {
 	if l == nil {
 		return "", func() {}
 	}
-	return "http://" + l.Addr().String() + "/metrics", serveHTTP(l, pages(healthy, metrics...))
+	return "http://" + l.Addr().String() + "/metrics", serveHTTP(cmd, l, pages(healthy, metrics...))
 }
 
 // pages returns the pages /metrics and /healthz. Supervisors such as Kubernetes ask
@@ -253,17 +237,11 @@ func probe(check func() error) http.HandlerFunc {
 }
 
 // serveHTTP serves pages on a listener until stop is called.
-func serveHTTP(l net.Listener, mux *http.ServeMux) (stop func()) {
-	if _, on := l.(withProfiles); on {
+func serveHTTP(cmd *invocation, l net.Listener, mux *http.ServeMux) (stop func()) {
+	if cmd.process.pprof { // a command without the flag serves none
 		mux.HandleFunc("/debug/pprof/", pprof.Index)
 		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
-	s := &http.Server{Handler: mux, ReadHeaderTimeout: headerMax}
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = s.Serve(l) }) // ends when it is closed
-	return func() {
-		_ = s.Close()
-		serving.Wait()
-	}
+	return httpserver.New(mux, cmd.logger).Start(l)
 }

@@ -104,7 +104,7 @@ func (flags *httpFlags) runSinkRun(ctx context.Context, cmd *invocation, args []
 	if l != nil {
 		mux := pages(running.Healthy, append(web.sinkCollectors(), running.Collector(), cmd.served)...)
 		mux.Handle("/readyz", probe(running.Ready))
-		defer serveHTTP(l, mux)()
+		defer serveHTTP(cmd, l, mux)()
 	}
 	connect := func(ctx context.Context, all ...*sinks.Sink) (*waltz.Client, error) {
 		return dialToRun(ctx, cmd, all...)

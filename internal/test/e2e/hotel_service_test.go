@@ -145,7 +145,7 @@ func (h *hotel) list(d *service.Decision, e hotelEvent) hotelEvent {
 
 // hotelWorker serves the hotel until it is stopped.
 func hotelWorker(ctx context.Context, j job) error {
-	o := service.Options{Name: "hotel", Log: j.Log, Database: sqlite.At(j.View), MemoryMax: j.MemoryMax}
+	o := service.Options{Name: "hotel", Log: j.Log, Database: sqlite.At(j.View), MemoryMax: j.MemoryMax, StopDelay: -1}
 	switch {
 	case strings.HasPrefix(j.View, "postgres"):
 		o.Database = postgres.At(j.View)

@@ -133,7 +133,7 @@ func runBank(args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	o := service.Options{Name: "bank", Log: *log, Database: postgres.At(*db)}
+	o := service.Options{Name: "bank", Log: *log, Database: postgres.At(*db), StopDelay: -1}
 	if strings.HasPrefix(*db, "mysql:") {
 		o.Database = mysql.At(*db)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -21,6 +22,11 @@ func get(ctx context.Context, url string) ([]byte, error) {
 type statusError struct {
 	error
 	code int
+}
+
+// unsettled reports whether the service is unavailable, or does not know the outcome. Without a key, the latter is a 500.
+func (e *statusError) unsettled() bool {
+	return e.code == http.StatusServiceUnavailable || strings.Contains(e.Error(), "it is not known whether this was done")
 }
 
 // call returns the body of the answer. Any status but 200 is an error.

@@ -82,7 +82,7 @@ func (b *buyers) send(ctx context.Context, instance *program, booking seatcheck.
 		c.ID = position.ID
 	case answered && status.code == http.StatusConflict:
 		c.Outcome = seatcheck.Refused
-	case err == nil || answered && status.code != http.StatusServiceUnavailable:
+	case err == nil || answered && !status.unsettled():
 		c.Outcome = seatcheck.Unexpected
 	default:
 		c.Answer = fmt.Sprintf("%s: %v", instance.name, err)

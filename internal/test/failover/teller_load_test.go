@@ -136,7 +136,7 @@ func outcomeOf(answer string, err error) outcome {
 		return declined
 	case status.code == http.StatusNotFound:
 		return missing
-	case status.code != http.StatusServiceUnavailable:
+	case !status.unsettled():
 		return unexpected
 	case strings.Contains(answer, "nothing was done"):
 		return notDone

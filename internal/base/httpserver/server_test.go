@@ -1,9 +1,10 @@
-package h2c_test
+package httpserver_test
 
 import (
 	"bytes"
 	"context"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -12,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/base/h2c"
+	"github.com/waltz-log/waltz/internal/base/httpserver"
 )
 
 func TestBodiesThatWaitDoNotStallTheirConnection(t *testing.T) {
@@ -25,7 +26,7 @@ func TestBodiesThatWaitDoNotStallTheirConnection(t *testing.T) {
 		}
 		io.Copy(io.Discard, r.Body)
 	}))
-	h2c.Accept(server.Config)
+	server.Config = &httpserver.New(server.Config.Handler, slog.Default()).Server
 	server.Start()
 	defer server.Close()
 
@@ -56,9 +57,7 @@ func TestBodiesThatWaitDoNotStallTheirConnection(t *testing.T) {
 
 // Package http may replace a value beyond its documented range with a much lower default.
 func TestTheWindowsAreWithinTheRangeOfPackageHTTP(t *testing.T) {
-	var server http.Server
-
-	h2c.Accept(&server)
+	server := httpserver.New(nil, slog.Default())
 
 	require.Less(t, server.HTTP2.MaxReceiveBufferPerConnection, 4<<20)
 	require.Less(t, server.HTTP2.MaxReceiveBufferPerStream, 4<<20)

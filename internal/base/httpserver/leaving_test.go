@@ -1,4 +1,4 @@
-package app
+package httpserver_test
 
 import (
 	"context"
@@ -8,17 +8,19 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/base/httpserver"
 )
 
 func TestACallerWhoLeavesIsNoticedOverUnencryptedHTTP2(t *testing.T) {
 	ctx, leave := context.WithCancel(t.Context())
 	noticed := make(chan int, 1)
 	server := httptest.NewUnstartedServer(nil)
-	server.Config = newServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	server.Config = &httpserver.New(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		leave()
 		<-r.Context().Done()
 		noticed <- r.ProtoMajor
-	}), slog.New(slog.DiscardHandler))
+	}), slog.New(slog.DiscardHandler)).Server
 	server.Start()
 	defer server.Close()
 

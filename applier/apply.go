@@ -207,11 +207,14 @@ func (w *worker) try(b *batch, p part, aside *setAside, decisive bool) (at int, 
 		Ref: w.ref, Old: p.old, New: p.new, Stamp: b.stampOf(p.new), Epoch: w.epoch, Owner: w.a.o.Instance,
 		Transactions: max(0, b.effects(p)-aside.items()), Skipped: aside.skipped, Release: w.row.Release,
 		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(), Expected: w.expect(w.quarantine.digest, p.old),
-		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp, Bookkeeping: w.recorder.Statement(b.skipsOf(p), b.uses.UpTo(p.new)),
+		OldStamp: w.row.Stamp, Seen: b.mark, SeenStamp: b.stamp, Bookkeeping: w.recorder.Statement(w.late, b.skipsOf(p), b.uses.UpTo(p.new)),
 		Work: func(context.Context, any) error { return nil }, Decisive: decisive,
 	}
 	if w.a.o.Mode == ModeLease {
 		s.Lease = w.a.o.LeaseDuration
+	}
+	if c := w.reading.coverage; c != nil {
+		s.Passed = c.Passed(int64(p.new-p.old), int64(s.Transactions))
 	}
 	if s.Transactions > 0 {
 		s.Release = w.a.o.Release

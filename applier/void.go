@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
@@ -35,7 +36,7 @@ type VoidSource interface {
 type voidSearch struct {
 	found void.Set // nil before the first search
 	from  waltz.ID
-	upTo  void.Mark
+	upTo  logscan.Mark
 }
 
 // longSearch is the number of transactions above which a search is logged.
@@ -78,7 +79,7 @@ func (w *worker) findVoids(ctx context.Context) error {
 		usable = err == nil // the log may have lost a record with its tail
 	}
 	if !usable {
-		*s = voidSearch{found: void.Set{}, from: mark, upTo: void.Mark{ID: mark}}
+		*s = voidSearch{found: void.Set{}, from: mark, upTo: logscan.Mark{ID: mark}}
 	}
 	if log == nil {
 		return nil
@@ -153,7 +154,7 @@ func (w *worker) addToSearch(b *batch) {
 	}
 	w.voids.from = w.row.HighWaterMark
 	if b.mark > w.voids.upTo.ID {
-		w.voids.upTo = void.Mark{ID: b.mark, Stamp: b.stamp}
+		w.voids.upTo = logscan.Mark{ID: b.mark, Stamp: b.stamp}
 	}
 }
 

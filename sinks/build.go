@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
@@ -102,7 +103,13 @@ type builder struct {
 }
 
 func (b *builder) build(ctx context.Context) error {
-	if err := whileRunning(ctx, b.view, b.catchUp); err != nil {
+	err := whileRunning(ctx, b.view, func(ctx context.Context) error {
+		if err := b.catchUp(ctx); err != nil {
+			return err
+		}
+		return b.sink.db.withRegistry(func(r *registry.Registry) error { return b.awaitSearch(ctx, r) })
+	})
+	if err != nil {
 		return err
 	}
 	if err := b.sink.db.patiently(ctx, func(r *registry.Registry) error { return b.sink.buildIndexes(ctx, r) }); err != nil {
@@ -185,6 +192,24 @@ func (b *builder) catchUp(ctx context.Context) error {
 			if b.options.Progress != nil {
 				b.options.Progress(b.begin, applied(b.view), total)
 			}
+		}
+	}
+}
+
+// searchWait is how long a build waits for the search for skipped kinds. The next build or run continues it.
+const searchWait = 30 * time.Second
+
+// awaitSearch gives the running view time to complete its record of skipped kinds.
+func (b *builder) awaitSearch(ctx context.Context, r *registry.Registry) error {
+	limited, cancel := context.WithTimeout(ctx, searchWait)
+	defer cancel()
+	for pauses := (retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}); ; {
+		record, err := b.sink.skipRecord(ctx, sqltable.Standard(r.DB), r.Dialect)
+		if err != nil || len(record.Incomplete()) == 0 {
+			return err
+		}
+		if pauses.Wait(limited) != nil {
+			return ctx.Err()
 		}
 	}
 }

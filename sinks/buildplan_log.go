@@ -111,7 +111,7 @@ func (p *buildPlanner) noteSkippedKinds(ctx context.Context) {
 	}
 	var names []string
 	for header, name := range declaredKinds(ctx, p.log) {
-		if !slices.Contains(covered.Kinds, header) && !covered.Prefixes.Match(name) && !strings.HasPrefix(name, "waltz.") {
+		if !slices.Contains(covered.Kinds, header) && !covered.Prefixes.Match(name) {
 			names = append(names, strconv.Quote(name))
 		}
 	}

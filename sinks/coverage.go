@@ -2,15 +2,13 @@ package sinks
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/xslices"
-	"github.com/waltz-log/waltz/internal/skipped"
+	"github.com/waltz-log/waltz/internal/concern"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
-	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -32,27 +30,14 @@ func (s *spec) coverage() *Coverage {
 	if ruled == nil {
 		return c
 	}
-	known := slices.Concat(ruled, compiled.Ignored)
-	unknown := func(header int32) bool { return !slices.Contains(known, header) }
-	c.Kinds = xslices.Integers[waltz.Header](known)
-	c.Prefixes = compiled.IgnoredPrefixes
-	c.ReadsOthers = compiled.Headers == nil || slices.ContainsFunc(compiled.Headers, unknown)
+	c.Ruled = xslices.Integers[waltz.Header](ruled)
+	c.Kinds = xslices.Integers[waltz.Header](slices.Concat(ruled, compiled.Ignored))
+	c.Prefixes = append(slices.Clip(compiled.IgnoredPrefixes), concern.OwnPrefix)
+	c.ReadsOthers = compiled.Headers == nil || slices.ContainsFunc(compiled.Headers, func(h int32) bool { return !slices.Contains(ruled, h) })
 	return c
 }
 
-// maySkip reports whether a gateway has to search the log for kinds that the sink has skipped.
-func (s *spec) maySkip() bool {
-	return !s.file.Source.Captured() && s.rules.Ruled() != nil
-}
-
-// storeCheckpoints spares gateways and the status most of that search. It returns when ctx ends, or at once.
-func (s *spec) storeCheckpoints(ctx context.Context, r *registry.Registry, log applier.Log, logger *slog.Logger) {
-	if !s.maySkip() {
-		return
-	}
-	recorder := skipped.Recorder{
-		View: viewstate.View{Name: s.rules.Name, Version: s.rules.Version}, Coverage: *s.coverage(), External: s.external(),
-		Log: unshared(log), State: viewstate.On(sqltable.Standard(r.DB), r.Dialect), Logger: logger,
-	}
-	recorder.Run(ctx)
+// skipRecord reads which kinds with locks the version has passed without a rule.
+func (s *spec) skipRecord(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect) (*viewstate.SkipRecord, error) {
+	return viewstate.On(c, d).SkipRecord(ctx, viewstate.View{Name: s.rules.Name, Version: s.rules.Version}, s.coverage())
 }

@@ -136,7 +136,6 @@ func (s *spec) maintainer(l tables.Layout, log applier.Log, w *waiter) *maintain
 	return &maintain.Maintainer{
 		Layout: l, Source: log, Log: w.log,
 		Waits: w.waits, Transient: s.db.transient, Frozen: s.frozen, Seen: &s.live.seen, Filling: &s.live.filling,
-		Checkpoints: func(ctx context.Context, r *registry.Registry) { s.storeCheckpoints(ctx, r, log, w.log) },
 	}
 }
 

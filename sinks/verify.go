@@ -11,10 +11,10 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/matview/verify"
-	"github.com/waltz-log/waltz/internal/skipped"
 	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -146,13 +146,6 @@ func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyO
 		return all, nil
 	}
 
-	o.Progress("searching the log for skipped kinds")
-	state := viewstate.On(sqltable.Standard(db), v.layout.Dialect)
-	view := viewstate.View{Name: s.rules.Name, Version: s.rules.Version}
-	if all[0].SkippedKinds, err = skipped.Kinds(ctx, applier.FromClient(client), state, view, *s.coverage()); err != nil {
-		return all, err
-	}
-
 	misspelled, err := s.misspelled(ctx, v.tally)
 	if len(misspelled) > 0 {
 		all = append(all, Verified{Check: "names of kinds and fields", Wrong: xslices.Map(misspelled, Mistake.String)})
@@ -257,6 +250,9 @@ func (v *verifier) complete(ctx context.Context) (Verified, error) {
 	} else if err != nil {
 		return out, err
 	}
+	if err := v.addSkippedKinds(ctx, &out); err != nil {
+		return out, err
+	}
 	for _, p := range v.set {
 		end, err := v.client.HighWaterMark(ctx, p)
 		if err != nil {
@@ -268,6 +264,18 @@ func (v *verifier) complete(ctx context.Context) (Verified, error) {
 		}
 	}
 	return out, nil
+}
+
+func (v *verifier) addSkippedKinds(ctx context.Context, out *Verified) error {
+	record, err := v.sink.skipRecord(ctx, sqltable.Standard(v.tx), v.layout.Dialect)
+	if err != nil {
+		return err
+	}
+	out.SkippedKinds = record.Uncovered(func() map[waltz.Header]string { return concern.KindNames(ctx, v.client) })
+	if gap := record.Gap(); gap != "" {
+		out.Note = strings.TrimPrefix(out.Note+"; not all skipped kinds are known: "+gap, "; ")
+	}
+	return nil
 }
 
 func (v *verifier) all(ctx context.Context) ([]Verified, error) {

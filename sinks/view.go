@@ -82,13 +82,13 @@ func (op opener) openPublished(ctx context.Context, rebuild bool) (tables.Applie
 			return w.retry(ctx, func() error { return m.Publish(ctx, r) })
 		})
 	})
-	if err != nil || !op.rules.Materializes() && !op.maySkip() {
+	if err != nil || !op.rules.Materializes() {
 		return v, err
 	}
 	return &maintained{v, op.db, m}, nil
 }
 
-// maintained is the view of a sink whose materialized views or checkpoints need work beside the batches.
+// maintained is the view of a sink whose materialized views need work beside the batches.
 type maintained struct {
 	tables.Applier
 	db         database
@@ -110,11 +110,15 @@ func (op opener) open(ctx context.Context, l tables.Layout, publish func() error
 	if err := op.admit(ctx, set); err != nil {
 		return nil, err
 	}
-	start, err := op.install(ctx, l, set)
+	version, err := op.install(ctx, l, set)
 	if err != nil {
 		return nil, err
 	}
-	v, err := op.applierFor(ctx, o, l, start) // first, because a materialized view is filled while the marks are locked
+	if c := op.coverage(); c.Ruled != nil && !op.file.Source.Captured() {
+		c.Created = version.Created.UnixMilli()
+		o.Internal.Coverage = c
+	}
+	v, err := op.applierFor(ctx, o, l, version.Start) // first, because a materialized view is filled while the marks are locked
 	if err != nil {
 		return nil, err
 	}
@@ -161,8 +165,8 @@ func (op opener) applierFor(ctx context.Context, o applier.Options, l tables.Lay
 	return tables.Begin(ctx, l, v, err, start)
 }
 
-// install creates the tables, and returns the high-water marks from which the sink began.
-func (op opener) install(ctx context.Context, l tables.Layout, set partset.Set) (start []int64, err error) {
+// install creates the tables, and returns their version.
+func (op opener) install(ctx context.Context, l tables.Layout, set partset.Set) (v registry.Version, err error) {
 	err = op.db.withRegistry(func(r *registry.Registry) error {
 		if err := viewhost.New(r, l).Installer().Install(ctx, func(ctx context.Context) ([]int64, error) { return op.start.marks(ctx, op.log, set) }); err != nil {
 			return err
@@ -170,11 +174,10 @@ func (op opener) install(ctx context.Context, l tables.Layout, set partset.Set) 
 		if err := l.RefuseHiddenRows(ctx, r.DB); err != nil {
 			return err
 		}
-		v, err := r.Find(ctx, op.rules.Name, op.rules.Version)
-		start = v.Start
+		v, err = r.Find(ctx, op.rules.Name, op.rules.Version)
 		return err
 	})
-	return start, err
+	return v, err
 }
 
 // kindNames returns names for the kinds in errors and dead letters: those of the file, and those that

@@ -221,6 +221,8 @@ type Change struct {
 	SeenStamp waltz.Stamp
 	// Bookkeeping is a statement without arguments that belongs to the step, or "".
 	Bookkeeping string
+	// Passed is added to the partition's [viewstate.Counted], unless it is 0. That must cost no round trip.
+	Passed int64
 	// Decisive says that the step's error decides what becomes of a transaction. So a handler must get the
 	// error of its statement from the call that it expects it from, because it may classify it.
 	Decisive bool

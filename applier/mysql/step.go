@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/merge"
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // compareAndSet is the first statement of every step. If the mark or the epoch is not
@@ -28,7 +29,14 @@ const raiseEpoch = "UPDATE waltz_high_water_marks m SET epoch = epoch + 1, stamp
 // new lease. Before that, the stamp is negative. So if something commits the step
 // before its end, the row shows that the view is damaged, and nobody applies anything
 // to it any more.
-const finish = "UPDATE waltz_high_water_marks SET stamp = -1 - stamp, lease_until = IF(? > 0, " + now + " + INTERVAL ? MICROSECOND, lease_until) WHERE number = ?"
+const finish = "UPDATE waltz_high_water_marks SET " + finished + " WHERE number = ?"
+
+const finished = "stamp = -1 - stamp, lease_until = IF(? > 0, " + now + " + INTERVAL ? MICROSECOND, lease_until)"
+
+// finishCounting is like finish, and also stores driver.Change.Passed, because a sink has no pipeline.
+const finishCounting = "UPDATE waltz_high_water_marks m LEFT JOIN waltz_view_kinds k\n" +
+	"	ON k.name = ? AND k.version = ? AND k.header = ? AND k.fact = '" + string(viewstate.Counted) + "'\n" +
+	"SET k.detail = CAST(k.detail AS SIGNED) + ?, " + finished + " WHERE m.number = ?"
 
 // Apply implements driver.Database.
 func (d *database) Apply(ctx context.Context, step *driver.Step[*Tx]) error {
@@ -98,7 +106,11 @@ func (d *database) perform(ctx context.Context, c *conn, step *driver.Step[*Tx])
 		return err
 	}
 	lease := step.Lease.Microseconds()
-	if _, err := c.send(ctx, finish, lease, lease, step.Number); err != nil {
+	query, args := finish, []any{lease, lease, step.Number}
+	if step.Passed > 0 {
+		query, args = finishCounting, append([]any{step.Name, step.Version, int(step.Partition), step.Passed}, args...)
+	}
+	if _, err := c.send(ctx, query, args...); err != nil {
 		return err
 	}
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // compareAndSet is the first statement of every step. If the mark or the epoch is not
@@ -19,6 +20,9 @@ WHERE high_water_mark = ? AND ? IN (0, stamp) AND ` + tables.Unchanged
 
 // extendLease is the last statement of a step with a lease.
 const extendLease = `UPDATE waltz_high_water_marks SET lease_until = ` + now + ` + ? WHERE number = ?`
+
+// countPassed stores driver.Change.Passed.
+const countPassed = `UPDATE waltz_view_kinds SET detail = detail + ? WHERE name = ? AND version = ? AND header = ? AND fact = '` + string(viewstate.Counted) + `'`
 
 // raiseEpoch is the first statement of a step that changes letters and not the mark.
 // The new epoch stops instances that still have an old list of the letters.
@@ -42,6 +46,11 @@ func perform(ctx context.Context, s *session, step *driver.Step[Tx]) error {
 	}
 	if step.Bookkeeping != "" {
 		if _, err := s.exec(step.Bookkeeping); err != nil {
+			return err
+		}
+	}
+	if step.Passed > 0 {
+		if _, err := s.exec(countPassed, step.Passed, step.Name, step.Version, int(step.Partition)); err != nil {
 			return err
 		}
 	}

@@ -96,8 +96,11 @@ var ownHeaders = []waltz.Header{
 // no fixed header: see [IsOwnName].
 func IsOwnHeader(h waltz.Header) bool { return slices.Contains(ownHeaders, h) }
 
+// OwnPrefix begins the names of Waltz's own kinds.
+const OwnPrefix = "waltz."
+
 // IsOwnName reports whether the name of a kind is that of Waltz's own records.
-func IsOwnName(kind string) bool { return strings.HasPrefix(kind, "waltz.") }
+func IsOwnName(kind string) bool { return strings.HasPrefix(kind, OwnPrefix) }
 
 // namesWait limits the wait for the names of kinds. A log works while its metadata is unreachable.
 const namesWait = time.Second

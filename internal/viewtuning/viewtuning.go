@@ -4,6 +4,8 @@ package viewtuning
 import (
 	"context"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Options are the field Internal of applier.Options. The zero value suits every program.
@@ -11,6 +13,11 @@ type Options struct {
 	// Hosted says that a service or a sink runs the applier. Such a host checks kinds and versions itself, and
 	// writes the heartbeats.
 	Hosted bool
+	// Coverage makes a hosted view record the kinds with locks that it has no rule for. A sink sets it, unless it has a
+	// rule for every kind.
+	Coverage *viewstate.Coverage
+	// SearchStep is the number of transactions after which the search for such kinds stores its progress. Default 1,000,000.
+	SearchStep int
 	// NoGuards lets a view use any table, and checks no decision. The replay of a verification needs that.
 	NoGuards bool
 	// Quarantines reports whether an *applier.TransactionError that data has caused is treated like one of

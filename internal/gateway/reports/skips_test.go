@@ -2,7 +2,9 @@ package reports_test
 
 import (
 	"fmt"
+	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -58,7 +60,10 @@ func TestASkippedKindWithLocksRefusesDecisions(t *testing.T) {
 			mistake, err := client.Fetch(t.Context(), 1, []waltz.ID{5})
 			require.NoError(t, err)
 			log.Append(1, void.Transaction(&mistake[0], "77", "a mistake", "a test"))
-			a.get(after(sold.Header, "", tea))
+			afterVoid := after(sold.Header, "", tea)
+			searched := func() bool { return a.do(afterVoid).Status != http.StatusServiceUnavailable }
+			require.Eventually(t, searched, time.Minute, 10*time.Millisecond, "the sink searches for a later one of that kind")
+			a.get(afterVoid)
 			a.refused(after(held, "", tea), "409 not-for-decisions", "transaction 1:9")
 		})
 	}

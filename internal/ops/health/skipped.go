@@ -4,19 +4,12 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
-	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
-	"github.com/waltz-log/waltz/internal/skipped"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/waltz"
 )
-
-// skippedWait limits the search of what a sink has passed since its last checkpoint.
-const skippedWait = time.Second
 
 // judgeSkipped names the kinds with locks that the active version of a sink neither applies nor ignores. Many sinks want
 // only some kinds. So only a kind that is newer than the version is a problem: the file's author could not know it.
@@ -24,7 +17,20 @@ func (in *inspector) judgeSkipped(ctx context.Context, v *View, db viewdb.DB) er
 	if v.kind != "sink" || v.Role != Active || v.captured || v.Foreign {
 		return nil
 	}
-	all := in.skippedKinds(ctx, v, db)
+	record, err := db.State().SkipRecord(ctx, v.stored(), v.coverage)
+	if err != nil {
+		return err
+	}
+	if gap := record.Gap(); gap != "" {
+		v.add(Note, "Not all kinds that it skips are known: "+gap+".", "")
+	}
+
+	all := record.Uncovered(func() map[waltz.Header]string {
+		if in.o.Client == nil {
+			return nil
+		}
+		return concern.KindNames(ctx, in.o.Client)
+	})
 	if len(all) == 0 {
 		return nil
 	}
@@ -47,22 +53,4 @@ func (in *inspector) judgeSkipped(ctx context.Context, v *View, db viewdb.DB) er
 		v.notice("", "It skips these kinds, which take locks: "+strings.Join(old, ", ")+". "+remedy)
 	}
 	return nil
-}
-
-// skippedKinds returns what can be found quickly. Errors are left out: other findings report a log or a database that
-// does not answer, and nobody needs a privilege on the checkpoints.
-func (in *inspector) skippedKinds(ctx context.Context, v *View, db viewdb.DB) []skipped.Transaction {
-	if v.coverage == nil || in.o.Client == nil {
-		partitions := xslices.Map(v.rows, func(r driver.Row) waltz.Partition { return r.Partition })
-		all, _ := skipped.StoredKinds(ctx, db.State(), v.stored(), partitions)
-		return all
-	}
-
-	limited, cancel := context.WithTimeout(ctx, skippedWait)
-	defer cancel()
-	all, err := skipped.Kinds(limited, applier.FromClient(in.o.Client), db.State(), v.stored(), *v.coverage)
-	if err != nil && limited.Err() != nil {
-		v.add(Note, "The search for kinds that it skips has not reached its high-water mark. This searches the whole log:", in.source.Command("verify"))
-	}
-	return all
 }

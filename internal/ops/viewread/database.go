@@ -116,6 +116,17 @@ func (db *database) pulse(ctx context.Context) (string, error) {
 	return at.pulse(ctx, viewstate.On(sqltable.Standard(pool), db.dialect))
 }
 
+// skipRecord returns that of a sink's version. It spares the round trips of a snapshot.
+func (db *database) skipRecord(ctx context.Context, version int, c *viewstate.Coverage) (*viewstate.SkipRecord, error) {
+	ctx, cancel := context.WithTimeout(ctx, db.timeout)
+	defer cancel()
+	_, pool, err := db.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return viewstate.On(sqltable.Standard(pool), db.dialect).SkipRecord(ctx, viewstate.View{Name: db.source.Name, Version: version}, c)
+}
+
 // attemptsMax is how often a read begins. A promotion, the drop that follows it, and a lost connection can each cost one.
 const attemptsMax = 4
 

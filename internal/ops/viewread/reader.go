@@ -57,7 +57,7 @@ func Open(s Source, o Options) (*Reader, error) {
 	r.ctx, r.stop = context.WithCancelCause(context.Background())
 	r.flights = &flights{ctx: r.ctx, next: map[string]*flight{}}
 	r.fit = &fit{log: o.Log, verified: map[txn.Partition]verdict{}}
-	r.skips = &skips{source: s, log: o.Log, db: r.db, life: r.ctx, turn: make(chan struct{}, 1)}
+	r.skips = &skips{source: s, log: o.Log, db: r.db}
 	r.voids = &voids{db: r.db}
 	r.verified = &verified{db: r.db}
 	r.watching.Go(func() { r.watcher.run(r.ctx) })
@@ -69,7 +69,6 @@ func (r *Reader) Close() error {
 	r.stop(ErrClosed)
 	r.watching.Wait()
 	r.flights.wait()
-	r.skips.close()
 	return errors.Join(r.db.close(), r.watcher.db.close())
 }
 

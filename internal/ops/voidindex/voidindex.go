@@ -10,6 +10,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/waltz"
@@ -34,14 +35,14 @@ type partition struct {
 
 // history is what is known of a partition. If the log loses its tail, a new history replaces it.
 type history struct {
-	end      void.Mark
+	end      logscan.Mark
 	clear    waltz.ID              // no transaction up to it is a record
 	searched map[waltz.ID]waltz.ID // the last transaction that was searched, by the first one of its block
 	found    void.Set              // is replaced and never changed
 }
 
 func newHistory() *history {
-	return &history{end: void.Mark{ID: waltz.None}, clear: waltz.None, searched: map[waltz.ID]waltz.ID{}, found: void.Set{}}
+	return &history{end: logscan.Mark{ID: waltz.None}, clear: waltz.None, searched: map[waltz.ID]waltz.ID{}, found: void.Set{}}
 }
 
 // New returns an index that has searched nothing yet.
@@ -97,7 +98,7 @@ func (x *Index) findEnd(ctx context.Context, p waltz.Partition) error {
 		return err
 	}
 
-	end := void.Mark{ID: bounds.HighWaterMark, Stamp: bounds.Stamp}
+	end := logscan.Mark{ID: bounds.HighWaterMark, Stamp: bounds.Stamp}
 	kept, err := x.survives(ctx, p, part.history.end, end)
 	if err != nil {
 		return err
@@ -116,7 +117,7 @@ func (x *Index) findEnd(ctx context.Context, p waltz.Partition) error {
 }
 
 // survives reports whether a partition is known to have an earlier end among its transactions.
-func (x *Index) survives(ctx context.Context, p waltz.Partition, earlier, end void.Mark) (bool, error) {
+func (x *Index) survives(ctx context.Context, p waltz.Partition, earlier, end logscan.Mark) (bool, error) {
 	if earlier.ID > end.ID {
 		return false, nil
 	}
@@ -144,7 +145,7 @@ func (x *Index) search(ctx context.Context, p waltz.Partition, h *history, block
 	}
 
 	fresh := void.Set{}
-	reached, err := void.Search(ctx, x.client, fresh, p, void.Mark{ID: after}, last)
+	reached, err := void.Search(ctx, x.client, fresh, p, logscan.Mark{ID: after}, last)
 	h.searched[block] = min(reached.ID, last)
 	for r := range fresh.All() {
 		if r.At <= last { // the log could lose a later record, and keep the end

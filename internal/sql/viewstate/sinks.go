@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -140,14 +139,6 @@ func (s Store) EachSinkVersion(ctx context.Context, sink string, found func(Sink
 		row.decode(fingerprint, paused)
 		found(SinkVersion{Version: row.Version, Shown: shown != 0, Paused: row.Paused, Materialized: row.Stamp != ""})
 	})
-}
-
-// Coverage says which kinds of transactions a sink file accounts for. The database has only the fingerprint.
-type Coverage struct {
-	Fingerprint string       // of the file's rules
-	Kinds       []txn.Header // have a rule, or are ignored; nil means all
-	ReadsOthers bool         // the marks may count transactions of other kinds as applied
-	Prefixes    txn.Prefixes // the kinds whose names begin so are ignored, too
 }
 
 // Publication is what a version of a sink shows to readers.

@@ -19,7 +19,7 @@ import (
 )
 
 // ViewKindsTable is the table in which a view with handlers remembers its kinds. A service keeps only its
-// alarms there, and sinks don't use it.
+// alarms there, and a sink its [SkipRecord].
 const ViewKindsTable = "waltz_view_kinds"
 
 // Fact is something that a view remembers about a kind.
@@ -152,11 +152,11 @@ func (s Store) HasViewKinds(ctx context.Context) (bool, error) {
 	return sqlcatalog.On(s.conn, s.dialect).Readable(ctx, ViewKindsTable)
 }
 
-// HasViewWithHandlers reports whether any view has stored a fact. It reports false if the table can't be used.
+// HasViewWithHandlers reports whether any view but a sink has stored a fact. It reports false if the table can't be used.
 func (s Store) HasViewWithHandlers(ctx context.Context) (bool, error) {
 	return ifReadable(ctx, sqlcatalog.On(s.conn, s.dialect), ViewKindsTable, func(ctx context.Context) (bool, error) {
 		var facts int64
-		err := s.each(ctx, ViewKindsTable, `SELECT count(*) FROM waltz_view_kinds`, nil, []any{&facts}, nil)
+		err := s.each(ctx, ViewKindsTable, `SELECT count(*) FROM waltz_view_kinds WHERE fact NOT LIKE 'sink:%'`, nil, []any{&facts}, nil)
 		return facts > 0, err
 	})
 }

@@ -28,16 +28,17 @@ func CodeVoidUntil(record txn.ID) string { return fmt.Sprint(voidUntilPrefix, in
 // IsVoid reports whether the code of a discarded letter is that of a void transaction.
 func IsVoid(code string) bool { return strings.HasPrefix(code, CodeVoid) }
 
-// SkippedAsVoid reports whether a view has met the record of a void transaction, and its tables lack the transaction.
-// It reports false if the user may not read the letters.
-func (s Store) SkippedAsVoid(ctx context.Context, v View, p txn.Partition, id txn.ID) (bool, error) {
-	const query = `SELECT error_code FROM waltz_dead_letters
-		WHERE name = ? AND version = ? AND {partition} = ? AND transaction_id = ? AND state = 'discarded'`
+// skippedAsVoid returns the void transactions whose records a view has met, and which its tables lack. It returns
+// none if the user may not read the letters.
+func (s Store) skippedAsVoid(ctx context.Context, v View) (map[txn.Partition][]txn.ID, error) {
+	const query = `SELECT {partition}, transaction_id FROM waltz_dead_letters WHERE name = ? AND version = ? AND state = 'discarded' AND error_code = ?`
 
-	return ifReadable(ctx, sqlcatalog.On(s.conn, s.dialect), LettersTable, func(ctx context.Context) (bool, error) {
-		var code string
-		err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version, int64(p), int64(id)}, []any{&code}, nil)
-		return code == CodeVoid, err
+	return ifReadable(ctx, sqlcatalog.On(s.conn, s.dialect), LettersTable, func(ctx context.Context) (map[txn.Partition][]txn.ID, error) {
+		all := map[txn.Partition][]txn.ID{}
+		var p txn.Partition
+		var id txn.ID
+		err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version, CodeVoid}, []any{&p, &id}, func() { all[p] = append(all[p], id) })
+		return all, err
 	})
 }
 

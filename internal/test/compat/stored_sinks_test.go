@@ -135,12 +135,12 @@ func writeSinkKinds(f *fixture) {
 	f.declareVoid(f.append("paid", amount(9)))
 	f.waltz("sink", "rebuild", file)
 	f.waltz("dead", "discard", "--db", db, "--view", "payments", "--partition", "0", "--id", poison, "--reason", "test")
-	if f.writer.edition == 2 {
+	if f.writer.edition == 2 && !f.writer.since(checkout.name) {
 		f.storeCheckpoint(file, db)
 	}
 }
 
-// storeCheckpoint runs the sink payments until it has stored a checkpoint. A sink of edition 2 does that at its start.
+// storeCheckpoint runs the sink payments until it has stored a checkpoint. One of 0.8.0 or 0.9.0 does that at its start.
 func (f *fixture) storeCheckpoint(file, db string) {
 	sink := start(f.t, f.runs.waltz(f.t), "sink", "run", file)
 	checkpoints := "SELECT state FROM " + viewstate.CheckpointsTable("payments")
@@ -164,8 +164,16 @@ func openSinkKinds(f *fixture) {
 
 	address := dbtest.FreeAddress(f.t)
 	server := start(f.t, f.runs.waltz(f.t), "gateway", "--log", f.log, "--http-listen", address, "--sink", file, "--report", "all", "--timeout", "1m")
-	gateway := &instance{daemon: server, t: f.t, address: address}
-	gateway.serves(f.t, "http://"+address+"/v1/reports/payments/amounts")
-	refusal := gateway.send(http.StatusConflict, "GET", "/v1/reports/payments/amounts?where.amount=1&for=decision", "", "")
+	url := "http://" + address + "/v1/reports/payments/amounts?where.amount=1&for=decision"
+	var status int
+	var refusal string
+	server.until(f.t, func(ctx context.Context) (err error) {
+		status, refusal, err = request(ctx, "GET", url, "", "")
+		if status == http.StatusServiceUnavailable { // the sink is searching the log
+			return errors.New(refusal)
+		}
+		return err
+	})
+	require.Equal(f.t, http.StatusConflict, status, refusal)
 	require.Contains(f.t, refusal, "transaction 0:1 of that kind takes locks")
 }

@@ -45,8 +45,6 @@ type Maintainer struct {
 	Seen *atomic.Pointer[fill.States]
 	// Filling is set during the first fill of a version, which holds up its batches. It may be nil.
 	Filling *atomic.Bool
-	// Checkpoints stores the checkpoints for gateways until ctx ends. It may be nil.
-	Checkpoints func(context.Context, *registry.Registry)
 
 	pending  bool     // the file's SQL views are yet to be published
 	known    baseline // what the registry had after the last change
@@ -78,9 +76,6 @@ func (m *Maintainer) Run(ctx context.Context, r *registry.Registry, a tables.App
 		failed = loop.Run(running)
 		stop()
 	})
-	if m.Checkpoints != nil {
-		maintenance.Go(func() { m.Checkpoints(running, r) })
-	}
 	err := a.Run(running)
 	stop()
 	maintenance.Wait()

@@ -48,7 +48,7 @@ func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
 		if err := r.Briefly(ctx, v.TableNames(), removal, guards...); err != nil {
 			return err
 		}
-		r.forgetVerdicts(ctx, sink, version)
+		r.forgetFindings(ctx, sink, version)
 		if len(foreign) > 0 {
 			r.Log.Warn("indexes that were made by hand are gone with the old tables: to keep such an index, list it under indexes in the file",
 				"sink", sink, "version", version, "indexes", strings.Join(foreign, ", "))
@@ -94,15 +94,18 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 		if err := p.Publish(ctx); err != nil {
 			return err
 		}
-		r.forgetVerdicts(ctx, sink, versions...)
+		r.forgetFindings(ctx, sink, versions...)
 		return nil
 	})
 }
 
-// forgetVerdicts must follow the removal of the tables, because a drop may give way to readers.
-func (r *Registry) forgetVerdicts(ctx context.Context, sink string, versions ...int) {
+// forgetFindings deletes verdicts and skipped kinds. It must follow the removal of the tables, because a drop may give way
+// to readers.
+func (r *Registry) forgetFindings(ctx context.Context, sink string, versions ...int) {
 	for _, version := range versions {
-		verdicts.Forget(ctx, sqltable.Standard(r.DB), r.Dialect, viewstate.View{Name: sink, Version: version})
+		view := viewstate.View{Name: sink, Version: version}
+		verdicts.Forget(ctx, sqltable.Standard(r.DB), r.Dialect, view)
+		_ = viewstate.On(sqltable.Standard(r.DB), r.Dialect).DeleteKindFacts(ctx, view) // a later version ignores what stays
 	}
 }
 

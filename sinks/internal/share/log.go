@@ -137,8 +137,8 @@ func (f *feed) join(ctx context.Context) error {
 			_ = h.feed.Close()
 		}
 		o := f.o
-		o.From, o.Stamp, o.Headers = f.mark+1, f.stamp, f.log.headers
-		shared, err := f.log.Log.Subscribe(context.WithoutCancel(ctx), o) // it outlives this follower
+		o.From, o.Stamp, o.Headers, o.OmitNone = f.mark+1, f.stamp, f.log.headers, true // any follower may ask for that
+		shared, err := f.log.Log.Subscribe(context.WithoutCancel(ctx), o)               // it outlives this follower
 		if err != nil {
 			h.feed = nil
 			return err
@@ -246,7 +246,7 @@ func (f *feed) part(p piece) waltz.Batch {
 		case c.ID <= f.mark:
 		case wanted:
 			b.Transactions = append(b.Transactions, c)
-		case c.Key != "":
+		case c.Key != "" || f.o.OmitNone:
 			c.Data, c.Skipped = nil, true
 			b.Transactions = append(b.Transactions, c)
 		}

@@ -1,16 +1,17 @@
 package unseen
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/concern"
-	"github.com/waltz-log/waltz/internal/skipped"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -30,29 +31,17 @@ func (t *Tally) readPartition(ctx context.Context, p waltz.Partition) error {
 	if t.hasSeenAll() {
 		return nil
 	}
-	mark := waltz.ID(t.Start[p])
 	end, err := t.Log.HighWaterMark(ctx, p)
-	if err != nil || end <= mark {
-		return err
-	}
-
-	feed, err := t.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: mark + 1, Headers: xslices.Integers[waltz.Header](t.Sink.Headers)})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = feed.Close() }() // it has only read
 
-	for mark < end && !t.hasSeenAll() {
-		batch, err := feed.Next(ctx, 0)
-		if err != nil {
-			return err
-		}
-		for i := range batch.Transactions {
-			t.Observe(&batch.Transactions[i])
-		}
-		mark = batch.HighWaterMark
-	}
-	return nil
+	o := waltz.SubscribeOptions{Partition: p, From: waltz.ID(t.Start[p]) + 1, Headers: xslices.Integers[waltz.Header](t.Sink.Headers)}
+	_, err = logscan.Read(ctx, t.Log, o, end, func(c *waltz.Committed) bool {
+		t.Observe(c)
+		return !t.hasSeenAll()
+	})
+	return err
 }
 
 // judgeKinds contradicts a kind that no writer has declared and no event has, if the file does not account for a
@@ -68,7 +57,7 @@ func (t *Tally) judgeKinds(ctx context.Context) (all []Contradiction, _ error) {
 
 	var others []string
 	for header, name := range t.Kinds {
-		if !slices.Contains(t.named, header) && !t.Coverage.Prefixes.Match(name) && !concern.IsOwnName(name) {
+		if t.isUnnamed(header) {
 			others = append(others, name)
 		}
 	}
@@ -91,29 +80,28 @@ func (t *Tally) lockingKind(ctx context.Context) (string, error) {
 	if t.Coverage.Kinds == nil || slices.Max(t.Start) != int64(waltz.None) {
 		return "", nil
 	}
-	search := skipped.Search{
-		Log: t.Log, Coverage: t.Coverage,
-		Checkpoint: func(context.Context, waltz.Partition) (*viewstate.Checkpoint, error) { return nil, nil },
-		IsVoid:     func(context.Context, waltz.Partition, waltz.ID) (bool, error) { return false, nil },
-	}
-	search.Coverage.Kinds = t.named
-	defer search.Close()
 
-	for _, p := range t.Set {
-		var end viewstate.StampedMark
-		var err error
-		end.Partition = p
-		if end.HighWaterMark, err = t.Log.HighWaterMark(ctx, p); err != nil {
-			return "", err
+	found := ""
+	visit := func(c *waltz.Committed) bool {
+		if t.isUnnamed(c.Header) && concern.TakesLocks(c) {
+			found = cmp.Or(t.Kinds[c.Header], strconv.Itoa(int(c.Header)))
 		}
-
-		found, err := search.First(ctx, &end)
+		return found == ""
+	}
+	for _, p := range t.Set {
+		end, err := t.Log.HighWaterMark(ctx, p)
 		if err != nil {
 			return "", err
 		}
-		if found != nil {
-			return found.Kind, nil
+		_, err = logscan.ReadKept(ctx, t.Log, waltz.SubscribeOptions{Partition: p, HeadersOnly: true}, end, visit)
+		if err != nil || found != "" {
+			return found, err
 		}
 	}
 	return "", nil
+}
+
+// isUnnamed reports whether the file neither reads nor ignores a kind of the application.
+func (t *Tally) isUnnamed(h waltz.Header) bool {
+	return !slices.Contains(t.named, h) && !concern.IsOwnHeader(h) && !t.Coverage.Prefixes.Match(t.Kinds[h])
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/shape"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/concern"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/waltz"
@@ -112,29 +113,18 @@ const othersMax = 20
 
 func (r *recentFields) read(ctx context.Context, log *waltz.Client, p waltz.Partition, k *model.Kind) error {
 	end, err := log.HighWaterMark(ctx, p)
-	if err != nil || end == waltz.None {
-		return err
-	}
-	mark := max(waltz.None, end-recentMax)
-	feed, err := log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: mark + 1, Headers: []waltz.Header{k.Header}})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = feed.Close() }() // it has only read
 
-	for mark < end {
-		batch, err := feed.Next(ctx, 0)
-		if err != nil {
-			return err
+	o := waltz.SubscribeOptions{Partition: p, From: max(0, end-recentMax+1), Headers: []waltz.Header{k.Header}}
+	_, err = logscan.Read(ctx, log, o, end, func(c *waltz.Committed) bool {
+		if c.Header == k.Header {
+			r.add(k, c.Data)
 		}
-		for _, t := range batch.Transactions {
-			if t.Header == k.Header {
-				r.add(k, t.Data)
-			}
-		}
-		mark = batch.HighWaterMark
-	}
-	return nil
+		return true
+	})
+	return err
 }
 
 func (r *recentFields) add(k *model.Kind, data []byte) {

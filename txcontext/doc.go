@@ -28,8 +28,11 @@
 // until the transaction is committed, the function declines or fails, or no time or
 // attempts are left.
 //
-// The package's example is a whole program with a runner and an applier. The [tutorial] explains
-// both step by step.
+// A context that reads a [value] instead of a query names no lock, and decides in memory.
+//
+// The package's example is a whole program with a runner and an applier. The other examples show an
+// idempotency key, the ID of a new row, a decline, a query without a lock, reading your own write, and
+// metrics. The [tutorial] builds a program step by step.
 //
 // # What one attempt does
 //
@@ -79,6 +82,7 @@
 // the append commits, so pass [Unguarded] to such a query. A change in several
 // partitions needs several transactions. examples/ledger shows one way to do it.
 //
+// [value]: https://pkg.go.dev/github.com/waltz-log/waltz/applier#Value
 // [tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/contexts/tutorial.md
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package txcontext

@@ -75,10 +75,11 @@ linters:
       - path: examples/payments/books/kinds\.go
         linters: [revive]
         text: comment on exported type
-      # The README's program only defers its calls of Close, to stay short.
-      - path: examples/credit/main\.go
+      # The programs of the README and the tutorial only defer their calls of Close, to stay short.
+      # A view also logs the error that Run returns.
+      - path: examples/(credit|stock)/main\.go
         linters: [errcheck]
-        text: Close
+        text: Close|view\.Run
       - path: (cmd|examples|bench|scripts|internal/test/compat)/
         linters: [forbidigo]
       - path: _test\.go

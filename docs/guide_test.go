@@ -6,6 +6,7 @@ package docs
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"fmt"
 	"maps"
 	"net"
@@ -81,14 +82,15 @@ func pages(t *testing.T) []string {
 //	<!-- from FILE -->         the block is a region of FILE, as it is
 //	<!-- as NAME until URL --> the shell block runs until it is stopped, and URL answers
 //	<!-- stop NAME -->         no block: Ctrl-C for that
-//	<!-- save FILE -->         no block: the page's complete program is saved as FILE
+//	<!-- save FILE -->         no block: the listing before it is saved as FILE
 //	<!-- take TEXT from RE --> no block: from here on, TEXT stands for what RE's group matches in the last output
 //	<!-- charged NAME... -->   no block: the provider of examples/billing has charged just these customers, each once
 //	<!-- fails -->             the shell block ends with an error
 //	<!-- run in FOLDER -->     this shell block and those after it start in FOLDER
-//	<!-- on DATABASE -->       the SQL block is run there as who may do everything
+//	<!-- on DATABASE -->       the SQL block is run on postgres or mysql as who may do everything,
+//	                           or at the address that the page has exported in a variable of that name
 //
-// A text block is what the shell block before it prints, with its errors if it fails;
+// A text block is what the shell block before it prints, with its errors if it fails, or what the SQL block selects;
 // … stands for anything. A shell block that is one export also applies to the blocks after it.
 type event struct {
 	page      string
@@ -151,11 +153,12 @@ func TestCommands(t *testing.T) {
 	testCommands(t, []string{readme})
 }
 
-// So does every command of the other pages.
+// So does every command of the other pages, except for those that have their own test.
 func TestCommandsOfLongPages(t *testing.T) {
 	testrun.Long(t)
 	install(t, "./cmd/waltz", "./examples/ledger")
-	testCommands(t, slices.DeleteFunc(pages(t), func(page string) bool { return page == readme }))
+	testedAlone := []string{readme, contextsTutorial, contextsDatabases}
+	testCommands(t, slices.DeleteFunc(pages(t), func(page string) bool { return slices.Contains(testedAlone, page) }))
 }
 
 func testCommands(t *testing.T, pages []string) {
@@ -224,6 +227,7 @@ type reader struct {
 	replaced []string // what the page says, and what stands for it here, in turns
 	running  map[string]*exec.Cmd
 	printed  string
+	listing  string              // the last one
 	logged   string              // by the processes that were stopped
 	urls     map[string]string   // of databases, by kind
 	env      []string            // on top of the usual environment
@@ -325,8 +329,10 @@ func (r *reader) follow(e event) {
 		r.stop(e.directive[1])
 	case len(e.directive) == 2 && e.directive[0] == "on":
 		r.query(e, text, e.directive[1])
+	case len(e.directive) == 2 && e.directive[0] == "from":
+		r.listing = e.text
 	case len(e.directive) == 2 && e.directive[0] == "save":
-		r.save(e.page, e.directive[1])
+		require.NoError(r, os.WriteFile(filepath.Join(r.dir(), e.directive[1]), []byte(r.listing), 0o600))
 	case len(e.directive) == 4 && e.directive[0] == "take":
 		found := regexp.MustCompile(e.directive[3]).FindStringSubmatch(r.printed)
 		require.Len(r, found, 2, "%s:\n%s", e, r.printed)
@@ -346,14 +352,6 @@ func (r *reader) charges() []string {
 		byKey[call[1]] = call[2]
 	}
 	return slices.Collect(maps.Values(byKey))
-}
-
-// save writes a page's complete program to a file.
-func (r *reader) save(page, name string) {
-	all := events(r.T, page)
-	at := slices.IndexFunc(all, func(e event) bool { return e.language == "go" && strings.Contains(e.text, "\npackage main\n") })
-	require.NotEqual(r, -1, at, "%s has no complete program", page)
-	require.NoError(r, os.WriteFile(filepath.Join(r.dir(), name), []byte(all[at].text), 0o600))
 }
 
 // columns are the spaces between the columns of a table. Their number depends on the values.
@@ -512,19 +510,50 @@ func (r *reader) stop(name string) {
 	}
 }
 
-func (r *reader) query(e event, text, kind string) {
+// query runs the statements of an SQL block.
+func (r *reader) query(e event, text, database string) {
+	address := r.urls[database]
+	for _, variable := range r.env {
+		if value, found := strings.CutPrefix(variable, database+"="); found {
+			address = value
+		}
+	}
 	open := postgres.OpenDB
-	if kind == "mysql" {
+	if strings.HasPrefix(address, "mysql:") {
 		open = mysql.OpenDB
 	}
-	db, err := open(r.urls[kind])
+	db, err := open(address)
 	require.NoError(r, err)
 	defer db.Close()
-	for _, statement := range strings.Split(text, ";\n") {
-		if strings.TrimSpace(statement) == "" {
-			continue
+
+	for statement := range strings.SplitSeq(text, ";\n") {
+		if strings.HasPrefix(statement, "SELECT") {
+			r.printed = r.selected(db, statement)
+		} else if strings.TrimSpace(statement) != "" {
+			_, err := db.ExecContext(r.Context(), statement)
+			require.NoError(r, err, "%s: %s", e, statement)
 		}
-		_, err := db.ExecContext(r.Context(), statement)
-		require.NoError(r, err, "%s: %s", e, statement)
 	}
+}
+
+// selected returns the result of a query: a line with the names of its columns, and one for each row.
+func (r *reader) selected(db *sql.DB, query string) string {
+	rows, err := db.QueryContext(r.Context(), query)
+	require.NoError(r, err, query)
+	defer rows.Close()
+	names, err := rows.Columns()
+	require.NoError(r, err)
+
+	lines := []string{strings.Join(names, " | ")}
+	cells := make([]string, len(names))
+	var targets []any
+	for i := range cells {
+		targets = append(targets, &cells[i])
+	}
+	for rows.Next() {
+		require.NoError(r, rows.Scan(targets...))
+		lines = append(lines, strings.Join(cells, " | "))
+	}
+	require.NoError(r, rows.Err())
+	return strings.Join(lines, "\n")
 }

@@ -15,7 +15,6 @@ if [ "${1:-}" = -examples ]; then
 	for platform in "${@:2}"; do
 		echo "compiling the examples for $platform"
 		build ./examples/... ./waltz/waltztest
-		for database in postgres mysql; do build -tags $database -o /dev/null ./examples/stock; done
 	done
 	exit
 fi

@@ -19,7 +19,7 @@ only_in_long=(
 only_in_all=(
 	# Their tests mostly need servers, or run whole programs or simulations.
 	./internal/capture/... ./sinks/internal/{binding,captured,crosscheck,publish,sourcetypes,translate} ./internal/matview/ivm
-	./pglog ./internal/pglog/... ./metadata/zk ./internal/sql/pgdial ./internal/sqldb
+	./pglog ./internal/pglog/... ./metadata/zk ./internal/sql/pgdial ./internal/sqldb ./examples/stock
 	./internal/test/{compat/...,dbtest,e2e/...,fairness,forwarding,nginxtest,publishing,sim/...}
 	./cmd/waltz/... ./internal/gateway/... ./internal/ops/... ./scripts/... ./applier/internal/sim
 

@@ -20,7 +20,7 @@ var imported = waltz.NewKind[Charge]("charge.imported")
 
 // importCharges commits one event for each old row. It can be killed, and run again.
 func importCharges(ctx context.Context, runner *txcontext.Runner[sqlite.Snapshot], db *sql.DB) error {
-	rows, err := db.QueryContext(ctx, "SELECT id, card, dollars FROM old_charges ORDER BY id")
+	rows, err := db.QueryContext(ctx, "SELECT id, card, dollars FROM charges ORDER BY id")
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,6 @@ func importCharges(ctx context.Context, runner *txcontext.Runner[sqlite.Snapshot
 			Key:     fmt.Sprint("import charge ", id),
 			Request: c,
 			Execute: func(_ context.Context, _ sqlite.Snapshot, b *txcontext.Builder) error {
-				b.Append(cardLock.ID(uint64(c.Card)))
 				return imported.Put(b, c)
 			},
 		})
@@ -48,17 +47,14 @@ func importCharges(ctx context.Context, runner *txcontext.Runner[sqlite.Snapshot
 }
 
 func startCredit(t *testing.T, log *waltztest.Log, file string) *waltztest.Scenario[sqlite.Snapshot] {
-	view, err := sqlite.Open(t.Context(), log.Client(), file, applier.Options{Name: "credit"}, applier.On(charged, insert), applier.On(imported, insert))
+	view, err := sqlite.Open(t.Context(), log.Client(), file, applier.Options{Name: "credit"}, debts.On(charged, addCharge), debts.On(imported, addCharge))
 	require.NoError(t, err)
 	return waltztest.NewScenario(log, view)
 }
 
 func TestImportedRowsCountAndSurviveARebuild(t *testing.T) {
-	const (
-		existing  = "CREATE TABLE charges (id INTEGER PRIMARY KEY, card, dollars); INSERT INTO charges VALUES (1, 7, 50), (2, 7, 30);"
-		migration = "ALTER TABLE charges RENAME TO old_charges;" + createCharges
-	)
-	log, file := waltztest.New(t, 1), newDatabase(t, existing+migration)
+	const existing = "CREATE TABLE charges (id INTEGER PRIMARY KEY, card, dollars); INSERT INTO charges VALUES (1, 7, 50), (2, 7, 30);"
+	log, file := waltztest.New(t, 1), newDatabase(t, existing+createDebts)
 	db, err := sqlite.OpenDB(file)
 	require.NoError(t, err)
 	defer db.Close()
@@ -70,11 +66,11 @@ func TestImportedRowsCountAndSurviveARebuild(t *testing.T) {
 
 	require.Len(t, log.All(0), 2)
 	require.EqualError(t, s.Declines(Charge{Card: 7, Dollars: 21}.decide), "over the limit")
-	rebuilt := startCredit(t, log, newDatabase(t, createCharges))
+	rebuilt := startCredit(t, log, newDatabase(t, createDebts))
 	rebuilt.Commits(Charge{Card: 7, Dollars: 20}.decide, charged)
 	require.EqualError(t, rebuilt.Declines(Charge{Card: 7, Dollars: 1}.decide), "over the limit")
 
-	_, err = db.ExecContext(t.Context(), "UPDATE old_charges SET dollars = 31 WHERE id = 2")
+	_, err = db.ExecContext(t.Context(), "UPDATE charges SET dollars = 31 WHERE id = 2")
 	require.NoError(t, err)
 	require.ErrorIs(t, importCharges(t.Context(), s.Runner, db), txcontext.ErrKeyReused)
 }

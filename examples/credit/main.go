@@ -21,34 +21,32 @@ type Charge struct{ Card, Dollars int64 }
 
 var charged = waltz.NewKind[Charge]("charged")
 
-const cardLock waltz.LockName = "card"
+// debts is a value: the column dollars of the table debts, for each card.
+var debts = sqlite.NewValue[int64, int64]("debts", "dollars")
 
-// decide is the transaction context. If another charge takes the card's lock first, it runs again.
-func (c Charge) decide(ctx context.Context, view sqlite.Snapshot, b *txcontext.Builder) error {
-	var owed int64
-	row := view.QueryRowContext(ctx, "SELECT coalesce(sum(dollars), 0) FROM charges WHERE card = ?", c.Card)
-	if err := row.Scan(&owed); err != nil {
+// decide is the transaction context.
+func (c Charge) decide(ctx context.Context, _ sqlite.Snapshot, b *txcontext.Builder) error {
+	debt, err := debts.Get(ctx, c.Card) // takes the card's lock
+	if err != nil {
 		return err
 	}
-	if owed+c.Dollars > 100 {
+	if debt+c.Dollars > 100 {
 		return txcontext.Decline(errors.New("over the limit"))
 	}
-	b.Write(cardLock.ID(uint64(c.Card)))
 	return charged.Put(b, c)
 }
 
-// insert is the handler. The applier commits its row together with the position in the log.
-func insert(ctx context.Context, tx sqlite.Tx, r waltz.Record[Charge]) error {
-	_, err := tx.ExecContext(ctx, "INSERT INTO charges VALUES (?, ?)", r.Value.Card, r.Value.Dollars)
-	return err
+// addCharge is the handler.
+func addCharge(changes *applier.Changes[int64, int64], c Charge) {
+	changes.Update(c.Card, func(debt int64) int64 { return debt + c.Dollars })
 }
 
 func main() {
-	ctx, stop := context.WithCancel(context.Background())
+	ctx := context.Background()
 	db, err := sqlite.OpenDB("credit.db")
 	exitOn(err)
 	defer db.Close()
-	_, err = db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS charges (card INTEGER, dollars INTEGER)")
+	_, err = db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS debts (card INTEGER PRIMARY KEY, dollars INTEGER)")
 	exitOn(err)
 
 	dir, err := os.Getwd()
@@ -57,15 +55,10 @@ func main() {
 	exitOn(err)
 	defer client.Close()
 
-	options := applier.Options{Name: "credit"}
-	view, err := sqlite.Open(ctx, client, "credit.db", options, applier.On(charged, insert))
+	view, err := sqlite.Open(ctx, client, "credit.db", applier.Options{Name: "credit"}, debts.On(charged, addCharge))
 	exitOn(err)
 	defer view.Close()
-
-	var applying sync.WaitGroup
-	applying.Go(func() { exitOn(view.Run(ctx)) })
-	defer applying.Wait()
-	defer stop()
+	go view.Run(ctx) // applies the log until Close
 
 	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
 	exitOn(err)

@@ -55,6 +55,6 @@ func owed() (dollars int) {
 	exitOn(err)
 	defer db.Close()
 
-	exitOn(db.QueryRow("SELECT sum(dollars) FROM charges").Scan(&dollars))
+	exitOn(db.QueryRow("SELECT dollars FROM debts WHERE card = 7").Scan(&dollars))
 	return dollars
 }

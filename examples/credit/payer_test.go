@@ -53,7 +53,7 @@ func TestTheProviderIsCalledAfterTheCommitUntilItAnswers(t *testing.T) {
 	calls := make(chan call, 10)
 	var reachable atomic.Bool
 	log := waltztest.New(t, 1)
-	s := startCredit(t, log, newDatabase(t, createCharges))
+	s := startCredit(t, log, newDatabase(t, createDebts))
 	startPayer(t, log, func(_ context.Context, key string, card, dollars int64) error {
 		calls <- call{key, Charge{card, dollars}}
 		if !reachable.Swap(true) {
@@ -62,7 +62,7 @@ func TestTheProviderIsCalledAfterTheCommitUntilItAnswers(t *testing.T) {
 		return nil
 	})
 
-	s.Given(imported, Charge{Card: 7, Dollars: 50}, cardLock.ID(7))
+	s.Given(imported, Charge{Card: 7, Dollars: 50})
 	charge := s.Commits(Charge{Card: 7, Dollars: 40}.decide, charged)
 
 	first, second := <-calls, <-calls

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -17,34 +16,23 @@ import (
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
-func send(t *testing.T, h http.Handler, method, path, key, body string) (status int, answer map[string]any) {
-	t.Helper()
-	r := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(body))
+// post sends a request of the type R, and returns the answer's status and body.
+func (i *instance) post[R decider](t *testing.T, key, body string) string {
+	r := httptest.NewRequestWithContext(t.Context(), "POST", "/", strings.NewReader(body))
 	r.Header.Set("Idempotency-Key", key)
 	w := httptest.NewRecorder()
-	h.ServeHTTP(w, r)
-	require.NoError(t, json.Unmarshal(w.Body.Bytes(), &answer), w.Body.String())
-	return w.Code, answer
+	handle[R](i.runner, serve.Answers{}).ServeHTTP(w, r)
+	return fmt.Sprint(w.Code, " ", strings.TrimSpace(w.Body.String()))
 }
 
-func TestHTTP(t *testing.T) {
+func TestAKeyBelongsToOneRequest(t *testing.T) {
 	s := start(t, waltztest.New(t, 1), newDatabase(t), applier.Options{}, handlers()...)
-	h := routes(s.Stock, s.view)
+	const three = `{"Item":17,"Quantity":3}`
 
-	status, answer := send(t, h, "POST", "/deliveries", "d-1", `{"item":17,"quantity":10}`)
-	require.Equal(t, http.StatusOK, status, answer)
-	status, answer = send(t, h, "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"c17"}`)
-	require.Equal(t, http.StatusOK, status, answer)
-	id := answer["id"]
-	status, answer = send(t, h, "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"c17"}`)
-	require.Equal(t, http.StatusOK, status)
-	require.Equal(t, map[string]any{"id": id, "already_done": true}, answer)
-	status, answer = send(t, h, "GET", fmt.Sprintf("/items/17?at_least=%v", id), "", "")
-	require.Equal(t, http.StatusOK, status)
-	require.EqualValues(t, 7, answer["quantity"])
-	status, answer = send(t, h, "POST", "/orders", "o-2", `{"item":17,"quantity":8,"customer":"c18"}`)
-	require.Equal(t, http.StatusConflict, status)
-	require.Equal(t, map[string]any{"error": "not enough in stock"}, answer)
+	require.Equal(t, `200 {"id":0,"repeat":false}`, s.post[Delivery](t, "d-1", three))
+	require.Equal(t, `200 {"id":0,"repeat":true}`, s.post[Delivery](t, "d-1", three))
+	require.Regexp(t, `^422 `, s.post[Delivery](t, "d-1", `{"Item":17,"Quantity":4}`))
+	require.Regexp(t, `^422 `, s.post[Order](t, "d-1", three))
 }
 
 // A declined order does not use up its key. If the same request arrives again when there
@@ -52,21 +40,14 @@ func TestHTTP(t *testing.T) {
 func TestDeclinedOrderArrivesAgain(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	order := func() (int, map[string]any) {
-		return send(t, routes(s.Stock, s.view), "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"c17"}`)
-	}
-	status, _ := order()
-	require.Equal(t, http.StatusConflict, status)
+	order := func() string { return s.post[Order](t, "o-1", `{"Item":17,"Quantity":3}`) }
+	require.Equal(t, `409 {"error":"not enough in stock"}`, order())
 	require.Empty(t, log.All(0))
-	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
+	_, err := s.run(t.Context(), Delivery{Item: 17, Quantity: 10})
 	require.NoError(t, err)
 
-	status, bought := order()
-	require.Equal(t, http.StatusOK, status)
-	require.NotContains(t, bought, "already_done")
-	status, again := order() // now the key is used
-	require.Equal(t, http.StatusOK, status)
-	require.Equal(t, map[string]any{"id": bought["id"], "already_done": true}, again)
+	require.Equal(t, `200 {"id":1,"repeat":false}`, order())
+	require.Equal(t, `200 {"id":1,"repeat":true}`, order())
 	require.Len(t, log.All(0), 2)
 }
 
@@ -89,7 +70,7 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	sent.SetLimit(100)
 	for range 1001 {
 		sent.Go(func() error {
-			_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 1})
+			_, err := s.run(t.Context(), Delivery{Item: 17, Quantity: 1})
 			return err
 		})
 	}
@@ -101,7 +82,7 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 
 	// A new view must have everything, however short the log is.
 	log = waltztest.New(t, 1)
-	_, err := start(t, log, newDatabase(t), applier.Options{}, handlers()...).Receive(t.Context(), "", Delivery{Item: 17, Quantity: 1})
+	_, err := start(t, log, newDatabase(t), applier.Options{}, handlers()...).run(t.Context(), Delivery{Item: 17, Quantity: 1})
 	require.NoError(t, err)
 	log.SuspendFeed()
 	s = start(t, log, newDatabase(t), applier.Options{}, handlers()...)
@@ -112,35 +93,17 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	require.Eventually(t, ready, 10*time.Second, 10*time.Millisecond)
 }
 
-func TestAnotherOrderWithAUsedKeyIsRefused(t *testing.T) {
-	s := start(t, waltztest.New(t, 1), newDatabase(t), applier.Options{}, handlers()...)
-	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
-	require.NoError(t, err)
-	order := func(customer string) int {
-		status, _ := send(t, routes(s.Stock, s.view), "POST", "/orders", "o-1", `{"item":17,"quantity":1,"customer":"`+customer+`"}`)
-		return status
-	}
-
-	require.Equal(t, http.StatusOK, order("c17"))
-	require.Equal(t, http.StatusOK, order("c17"))
-	require.Equal(t, http.StatusUnprocessableEntity, order("c18"))
-}
-
 func TestARequestThatMakesNoSenseIsNotCommitted(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
-	require.NoError(t, err)
 
-	for _, bad := range []struct{ path, key, body string }{
-		{"/orders", "\xff", `{"item":17,"quantity":1,"customer":"c17"}`},
-		{"/deliveries", "", `{"item":17,"quantity":9223372036854775807}`},
+	for _, bad := range []struct{ key, body string }{
+		{"\xff", `{"Item":17,"Quantity":1}`},
+		{"", `{"Item":17,"Quantity":-1}`},
+		{"", `{"Item":17,"Quantity":9223372036854775807}`},
+		{"", `{"Article":17,"Quantity":1}`},
 	} {
-		r := httptest.NewRequestWithContext(t.Context(), "POST", bad.path, strings.NewReader(bad.body))
-		r.Header.Set("Idempotency-Key", bad.key)
-		w := httptest.NewRecorder()
-		routes(s.Stock, s.view).ServeHTTP(w, r)
-		require.Equal(t, http.StatusBadRequest, w.Code, bad.body)
+		require.Regexp(t, `^400 `, s.post[Delivery](t, bad.key, bad.body), bad.body)
 	}
-	require.Len(t, log.All(0), 1)
+	require.Empty(t, log.All(0))
 }

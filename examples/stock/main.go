@@ -1,66 +1,69 @@
-// Command stock keeps the stock of a warehouse, with transaction contexts and the applier. It is the program that
-// docs/contexts/tutorial.md explains. Its view is in SQLite. With the build tag postgres or mysql, the view is in
-// PostgreSQL, or in MariaDB or MySQL.
+// Command stock runs a warehouse that never sells more than it has.
 package main
 
 import (
 	"context"
-	"errors"
+	"embed"
+	"encoding/json/v2"
 	"flag"
 	"fmt"
+	"log"
+	"net/http"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/serve"
 	"github.com/waltz-log/waltz/applier/verify"
-	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/metadata/zk"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/pglog"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func main() {
-	log := flag.String("log", "", "the log: postgres://user@host/db, file:///absolute/folder, waltz://host:port or zk://host:port/path")
-	db := flag.String("db", "", "the database of the view")
-	listen := flag.String("listen", "127.0.0.1:8080", "address for HTTP requests")
-	onlyMigrate := flag.Bool("migrate", false, "create or update the tables, and exit")
-	scratch := flag.String("verify", "", "replay the log in this empty database, compare the tables, record the verdict, and exit")
-	flag.Parse()
+//go:embed migrations
+var files embed.FS
 
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, *log, *db, *listen, *scratch, *onlyMigrate); err != nil {
-		fmt.Fprintln(os.Stderr, "stock:", err)
-		os.Exit(1)
+var schema = migrations.Program{Dialect: migrations.Postgres, Files: files, Folder: "migrations"}
+
+func main() {
+	if err := run(); err != nil {
+		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool) (err error) {
-	pool, err := openDB(db)
+func run() error {
+	listen := flag.String("listen", "127.0.0.1:8080", "the address for HTTP")
+	migrate := flag.Bool("migrate", false, "only run the migrations")
+	scratch := flag.String("verify", "", "only verify the tables, in this empty database")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	address := os.Getenv("WALTZ_DB")
+	db, err := postgres.OpenDB(address)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
-	if onlyMigrate {
-		return schema.Up(ctx, pool)
+	defer db.Close()
+	if *migrate {
+		return schema.Up(ctx, db)
 	}
-	if err := schema.Check(ctx, pool); err != nil {
+	if err := schema.Check(ctx, db); err != nil {
 		return err
 	}
 
-	schemes := []waltz.Scheme{embedded.Scheme, pglog.Scheme, zk.Scheme, zk.TLSScheme(log)}
-	client, err := waltz.Dial(ctx, log, waltz.Options{Schemes: schemes})
+	client, err := waltz.Dial(ctx, os.Getenv("WALTZ_LOG"), waltz.Options{Schemes: []waltz.Scheme{pglog.Scheme}})
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, client.Close()) }()
+	defer client.Close()
 
-	options := applier.Options{Name: "stock", Migrate: applier.MigrateCheck}
-	if scratch != "" {
-		result, err := verifyView(ctx, client, db, options, verify.Options{Scratch: scratch, Migrate: schema.Up}, handlers()...)
+	options := applier.Options{Name: "stock"}
+	if *scratch != "" {
+		result, err := postgres.Verify(ctx, client, address, options, verify.Options{Scratch: *scratch, Migrate: schema.Up}, handlers()...)
 		if err != nil {
 			return err
 		}
@@ -68,24 +71,42 @@ func run(ctx context.Context, log, db, listen, scratch string, onlyMigrate bool)
 		return result.Err()
 	}
 
-	view, err := openView(ctx, client, db, options, handlers()...)
+	view, err := postgres.Open(ctx, client, address, options, handlers()...)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, view.Close()) }()
-	metrics := newMetrics(view)
-	runner, err := txcontext.NewRunner(client, view, txcontext.Options{Hooks: metrics.hooks()})
+	defer view.Close()
+	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, runner.Close()) }()
 
+	answers := serve.Answers{Fault: view.Database().Fault}
 	ready := &serve.Readiness{Log: client, View: view}
-	mux := routes(&Stock{runner, client}, view)
+	mux := http.NewServeMux()
+	mux.Handle("POST /deliveries", handle[Delivery](runner, answers))
+	mux.Handle("POST /orders", handle[Order](runner, answers))
 	mux.Handle("GET /readyz", ready)
-	mux.Handle("GET /metrics", metrics)
 	return serve.Run(ctx, serve.Options{
-		Address: listen, Handler: mux, Background: []func(context.Context) error{view.Run},
+		Address: *listen, Handler: mux, Background: []func(context.Context) error{view.Run},
 		Shutdown: runner.Shutdown, Draining: ready.Drain,
 	})
+}
+
+type decider interface {
+	decide(context.Context, *postgres.Snapshot, *txcontext.Builder) error
+}
+
+func handle[R decider](runner *txcontext.Runner[*postgres.Snapshot], answers serve.Answers) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var request R
+		if err := json.UnmarshalRead(http.MaxBytesReader(w, r.Body, 1024), &request, json.RejectUnknownMembers(true)); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		result, err := runner.Run(r.Context(), txcontext.Work[*postgres.Snapshot]{
+			Key: r.Header.Get("Idempotency-Key"), Request: request, Execute: request.decide,
+		})
+		answers.Write(w, map[string]any{"id": result.ID, "repeat": result.AlreadyDone}, err)
+	}
 }

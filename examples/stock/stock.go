@@ -4,67 +4,59 @@ import (
 	"context"
 	"errors"
 
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Delivery says that goods came in. It is the data of a transaction.
-type Delivery struct {
-	Item     int64 `json:"item"`
-	Quantity int64 `json:"quantity"`
-}
+// Delivery says that goods have come in.
+type Delivery struct{ Item, Quantity uint32 }
 
-// Order says that goods were sold. It is the data of a transaction.
-type Order struct {
-	Item     int64  `json:"item"`
-	Quantity int64  `json:"quantity"`
-	Customer string `json:"customer"` // an ID and not a name, because the log keeps it forever
-}
+// Order says that goods were sold.
+type Order struct{ Item, Quantity uint32 }
 
-// The kinds of transactions that this service writes. The log keeps transactions forever, so a name must never
-// get another meaning.
 var (
 	received = waltz.NewKind[Delivery]("stock.received")
 	ordered  = waltz.NewKind[Order]("stock.ordered")
 )
 
-// ErrSoldOut is the reason why an order is declined.
-var ErrSoldOut = errors.New("not enough in stock")
+var quantities = postgres.NewValue[uint32, int64]("items", "quantity")
 
-// Stock is the service, without HTTP.
-type Stock struct {
-	runner *txcontext.Runner[Snapshot]
-	log    *waltz.Client
+var errSoldOut = errors.New("not enough in stock")
+
+func (d Delivery) decide(_ context.Context, _ *postgres.Snapshot, b *txcontext.Builder) error {
+	return received.Put(b, d)
 }
 
-// Receive adds goods. It does not look at the quantity, so two deliveries never conflict
-// with each other.
-func (s *Stock) Receive(ctx context.Context, key string, d Delivery, opts ...txcontext.Option) (txcontext.Result, error) {
-	return s.runner.Run(ctx, txcontext.Work[Snapshot]{
-		Partition: quantities.Partition(s.log, d.Item),
-		Key:       key,
-		Request:   d,
-		Execute: func(_ context.Context, _ Snapshot, b *txcontext.Builder) error {
-			return received.Put(b, d)
-		},
-	}, opts...)
+func (o Order) decide(ctx context.Context, _ *postgres.Snapshot, b *txcontext.Builder) error {
+	quantity, err := quantities.Get(ctx, o.Item)
+	if err != nil {
+		return err
+	}
+	if quantity < int64(o.Quantity) {
+		return txcontext.Decline(errSoldOut)
+	}
+	return ordered.Put(b, o)
 }
 
-// Order sells goods if there are enough of them.
-func (s *Stock) Order(ctx context.Context, key string, o Order, opts ...txcontext.Option) (txcontext.Result, error) {
-	return s.runner.Run(ctx, txcontext.Work[Snapshot]{
-		Partition: quantities.Partition(s.log, o.Item),
-		Key:       key,
-		Request:   o,
-		Execute: func(ctx context.Context, _ Snapshot, b *txcontext.Builder) error {
-			quantity, err := quantities.Get(ctx, o.Item)
-			if err != nil {
-				return err
-			}
-			if quantity < o.Quantity {
-				return txcontext.Decline(ErrSoldOut)
-			}
-			return ordered.Put(b, o)
-		},
-	}, opts...)
+func addDelivery(c *applier.Changes[uint32, int64], d Delivery) {
+	c.Update(d.Item, func(old int64) int64 { return old + int64(d.Quantity) })
+}
+
+func takeOrder(c *applier.Changes[uint32, int64], o Order) {
+	c.Update(o.Item, func(old int64) int64 { return old - int64(o.Quantity) })
+}
+
+func recordOrder(ctx context.Context, tx *postgres.Tx, r waltz.Record[Order]) error {
+	_, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ($1, $2, $3)", r.ID, r.Value.Item, r.Value.Quantity)
+	return err
+}
+
+func handlers() []postgres.Handler {
+	return []postgres.Handler{
+		quantities.On(received, addDelivery),
+		quantities.On(ordered, takeOrder),
+		applier.On(ordered, recordOrder),
+	}
 }

@@ -3,7 +3,8 @@ package main
 import (
 	"context"
 	"errors"
-	"strconv"
+	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,41 +13,54 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
-// instance is the service as it runs in one process.
+var servers dbtest.Servers
+
+func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
+
+func newDatabase(t *testing.T) string { return servers.PostgreSQL(t).NewDatabase(t) }
+
+// instance is the program as it runs in one process.
 type instance struct {
-	*Stock
-	view  *View
-	ended chan error // gets the error that view.Run returns
+	runner *txcontext.Runner[*postgres.Snapshot]
+	log    *waltz.Client
+	view   *postgres.View
+	ended  chan error // gets the error that view.Run returns
 }
 
 // start runs an instance on a log and a database until the test ends.
-func start(t *testing.T, log *waltztest.Log, address string, o applier.Options, handlers ...Handler) *instance {
+func start(t *testing.T, log *waltztest.Log, address string, o applier.Options, handlers ...postgres.Handler) *instance {
 	t.Helper()
-	db, err := openDB(address)
+	db, err := postgres.OpenDB(address)
 	require.NoError(t, err)
 	require.NoError(t, schema.Up(t.Context(), db))
 	require.NoError(t, db.Close())
-	o.Name, o.Migrate = "stock", applier.MigrateCheck
+	o.Name = "stock"
 	client := log.Client()
-	view, err := openView(t.Context(), client, address, o, handlers...)
+	view, err := postgres.Open(t.Context(), client, address, o, handlers...)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, view.Close()) }) // this also ends view.Run
 	runner, err := txcontext.NewRunner(client, view, txcontext.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, runner.Close()) })
-	i := &instance{&Stock{runner, client}, view, make(chan error, 1)}
+	i := &instance{runner, client, view, make(chan error, 1)}
 	go func() { i.ended <- view.Run(context.Background()) }()
 	return i
 }
 
-func (i *instance) quantity(t *testing.T, item int64) (quantity int64) {
+func (i *instance) run(ctx context.Context, request decider, opts ...txcontext.Option) (txcontext.Result, error) {
+	return i.runner.Run(ctx, txcontext.Work[*postgres.Snapshot]{Execute: request.decide}, opts...)
+}
+
+func (i *instance) quantity(t *testing.T, item uint32) (quantity int64) {
 	t.Helper()
-	err := i.view.Snapshot(t.Context(), quantities.Partition(i.log, item), "", func(ctx context.Context, _ Snapshot, _ txcontext.State) (err error) {
+	err := i.view.Snapshot(t.Context(), 0, "", func(ctx context.Context, _ *postgres.Snapshot, _ txcontext.State) (err error) {
 		quantity, err = quantities.Get(ctx, item)
 		return err
 	})
@@ -56,13 +70,13 @@ func (i *instance) quantity(t *testing.T, item int64) (quantity int64) {
 
 func TestOrder(t *testing.T) {
 	s := start(t, waltztest.New(t, 1), newDatabase(t), applier.Options{}, handlers()...)
-	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
+	_, err := s.run(t.Context(), Delivery{Item: 17, Quantity: 10})
 	require.NoError(t, err)
-	_, err = s.Order(t.Context(), "", Order{17, 3, "c17"}, txcontext.WaitApplied())
+	_, err = s.run(t.Context(), Order{Item: 17, Quantity: 3}, txcontext.WaitApplied())
 	require.NoError(t, err)
 	require.Equal(t, int64(7), s.quantity(t, 17))
-	_, err = s.Order(t.Context(), "", Order{17, 8, "c18"})
-	require.ErrorIs(t, err, ErrSoldOut)
+	_, err = s.run(t.Context(), Order{Item: 17, Quantity: 8})
+	require.ErrorIs(t, err, errSoldOut)
 }
 
 // Two instances sell the last piece to twenty customers. Only one customer gets it.
@@ -72,18 +86,18 @@ func TestTheLastOneIsSoldOnce(t *testing.T) {
 		start(t, log, address, applier.Options{}, handlers()...),
 		start(t, log, address, applier.Options{}, handlers()...),
 	}
-	_, err := instances[0].Receive(t.Context(), "", Delivery{Item: 17, Quantity: 1})
+	_, err := instances[0].run(t.Context(), Delivery{Item: 17, Quantity: 1})
 	require.NoError(t, err)
 
 	var customers sync.WaitGroup
 	var sold, soldOut atomic.Int32
 	for n := range 20 {
 		customers.Go(func() {
-			_, err := instances[n%2].Order(t.Context(), "", Order{17, 1, "somebody"})
+			_, err := instances[n%2].run(t.Context(), Order{Item: 17, Quantity: 1})
 			switch {
 			case err == nil:
 				sold.Add(1)
-			case errors.Is(err, ErrSoldOut):
+			case errors.Is(err, errSoldOut):
 				soldOut.Add(1)
 			}
 		})
@@ -97,23 +111,12 @@ func TestTheLastOneIsSoldOnce(t *testing.T) {
 func TestLostLock(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10}, txcontext.WaitApplied())
+	_, err := s.run(t.Context(), Delivery{Item: 17, Quantity: 10}, txcontext.WaitApplied())
 	require.NoError(t, err)
 	log.ForceLockConflict(1)
-	res, err := s.Order(t.Context(), "", Order{17, 3, "c17"})
+	res, err := s.run(t.Context(), Order{Item: 17, Quantity: 3})
 	require.NoError(t, err)
 	require.Equal(t, 2, res.Attempts)
-}
-
-// A request that is repeated with the same key is done once.
-func TestKey(t *testing.T) {
-	s := start(t, waltztest.New(t, 1), newDatabase(t), applier.Options{}, handlers()...)
-	first, err := s.Receive(t.Context(), "delivery:4711", Delivery{Item: 17, Quantity: 10})
-	require.NoError(t, err)
-	second, err := s.Receive(t.Context(), "delivery:4711", Delivery{Item: 17, Quantity: 10})
-	require.NoError(t, err)
-	require.True(t, second.AlreadyDone)
-	require.Equal(t, first.ID, second.ID)
 }
 
 // The caller does not notice that a connection broke.
@@ -121,7 +124,7 @@ func TestLostAnswer(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
 	log.FailNextAppend(waltztest.ErrAnswerLost)
-	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
+	_, err := s.run(t.Context(), Delivery{Item: 17, Quantity: 10})
 	require.NoError(t, err)
 	require.Len(t, log.All(0), 1)
 }
@@ -134,7 +137,7 @@ func TestUnknown(t *testing.T) {
 	log.Delay(3 * time.Second)
 	hurry, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	_, err := s.Receive(hurry, "", Delivery{Item: 17, Quantity: 10})
+	_, err := s.run(hurry, Delivery{Item: 17, Quantity: 10})
 	var unknown *waltz.UnknownError
 	require.ErrorAs(t, err, &unknown)
 	id, err := s.log.Resolve(t.Context(), unknown)
@@ -146,12 +149,12 @@ func TestUnknown(t *testing.T) {
 func TestViewIsBehind(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10}, txcontext.WaitApplied())
+	_, err := s.run(t.Context(), Delivery{Item: 17, Quantity: 10}, txcontext.WaitApplied())
 	require.NoError(t, err)
 	log.SuspendFeed()
 	hurry, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	res, err := s.Receive(hurry, "", Delivery{Item: 17, Quantity: 5}, txcontext.WaitApplied())
+	res, err := s.run(hurry, Delivery{Item: 17, Quantity: 5}, txcontext.WaitApplied())
 	var notApplied *txcontext.NotAppliedError
 	require.ErrorAs(t, err, &notApplied)
 	require.Equal(t, int64(10), s.quantity(t, 17))
@@ -172,9 +175,9 @@ func sellBlindly(t *testing.T, log *waltztest.Log, o Order) waltz.ID {
 func TestStop(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
-	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
+	_, err := s.run(t.Context(), Delivery{Item: 17, Quantity: 10})
 	require.NoError(t, err)
-	id := sellBlindly(t, log, Order{17, 11, "a bug"})
+	id := sellBlindly(t, log, Order{Item: 17, Quantity: 11})
 	var stopped *applier.TransactionError
 	require.ErrorAs(t, <-s.ended, &stopped)
 	require.Equal(t, id, stopped.ID)
@@ -182,10 +185,10 @@ func TestStop(t *testing.T) {
 
 // quarantineHandlers returns handlers that also name the items that a transaction changes. The policy
 // QuarantineKey needs the names.
-func quarantineHandlers() []Handler {
-	delivered := func(r waltz.Record[Delivery]) []string { return []string{strconv.FormatInt(r.Value.Item, 10)} }
-	sold := func(r waltz.Record[Order]) []string { return []string{strconv.FormatInt(r.Value.Item, 10)} }
-	return []Handler{
+func quarantineHandlers() []postgres.Handler {
+	delivered := func(r waltz.Record[Delivery]) []string { return []string{fmt.Sprint(r.Value.Item)} }
+	sold := func(r waltz.Record[Order]) []string { return []string{fmt.Sprint(r.Value.Item)} }
+	return []postgres.Handler{
 		applier.Keyed(quantities.On(received, addDelivery), delivered),
 		applier.Keyed(quantities.On(ordered, takeOrder), sold),
 		applier.Keyed(applier.On(ordered, recordOrder), sold),
@@ -197,18 +200,18 @@ func quarantineHandlers() []Handler {
 func TestQuarantinedItemIsNotOversold(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{Policy: applier.PolicyQuarantineKey}, quarantineHandlers()...)
-	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10}, txcontext.WaitApplied())
+	_, err := s.run(t.Context(), Delivery{Item: 17, Quantity: 10}, txcontext.WaitApplied())
 	require.NoError(t, err)
-	poison := sellBlindly(t, log, Order{17, 11, "a bug"})
+	poison := sellBlindly(t, log, Order{Item: 17, Quantity: 11})
 	require.NoError(t, s.view.WaitFor(t.Context(), 0, poison))
 
-	_, err = s.Order(t.Context(), "", Order{17, 10, "c17"})
+	_, err = s.run(t.Context(), Order{Item: 17, Quantity: 10})
 	var incomplete *txcontext.IncompleteError
 	require.ErrorAs(t, err, &incomplete)
 	discarded, err := s.view.Discard(t.Context(), 0, poison, "sold by a bug, never sent")
 	require.NoError(t, err)
 	require.True(t, discarded)
-	_, err = s.Order(t.Context(), "", Order{17, 10, "c17"})
+	_, err = s.run(t.Context(), Order{Item: 17, Quantity: 10})
 	require.NoError(t, err)
 }
 
@@ -216,13 +219,13 @@ func TestQuarantinedItemIsNotOversold(t *testing.T) {
 func TestQuarantine(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := start(t, log, newDatabase(t), applier.Options{Policy: applier.PolicyQuarantineKey}, quarantineHandlers()...)
-	for _, item := range []int64{17, 18} {
-		_, err := s.Receive(t.Context(), "", Delivery{Item: item, Quantity: 10})
+	for _, item := range []uint32{17, 18} {
+		_, err := s.run(t.Context(), Delivery{Item: item, Quantity: 10})
 		require.NoError(t, err)
 	}
-	sellBlindly(t, log, Order{17, 11, "a bug"})
-	sellBlindly(t, log, Order{17, 1, "held behind it"})
-	last := sellBlindly(t, log, Order{18, 4, "c17"})
+	sellBlindly(t, log, Order{Item: 17, Quantity: 11})
+	sellBlindly(t, log, Order{Item: 17, Quantity: 1}) // this one is held behind it
+	last := sellBlindly(t, log, Order{Item: 18, Quantity: 4})
 	require.NoError(t, s.view.WaitFor(t.Context(), 0, last))
 	require.Equal(t, int64(10), s.quantity(t, 17))
 	require.Equal(t, int64(6), s.quantity(t, 18))

@@ -36,9 +36,9 @@ func TestNoPackageKeepsState(t *testing.T) {
 }
 
 // processWide has the exceptions. The parts of a process must share their connections, and the names of their
-// views, without knowing each other. The example stock must compile without the file that sets its old handlers.
+// views, without knowing each other.
 // The caches of jsontype, shape and fingerprint have the results of pure functions, and a literal of waltz.Kind has no place for them.
-var processWide = map[string]bool{"jsontype.checked": true, "shape.lossless": true, "fingerprint.flatTypes": true, "main.oldHandlers": true, "pgdial.connectors": true, "pgdial.loginRoutes": true, "pgdial.passwordHooks": true, "connlimit.Refusals": true, "mysql.accounts": true, "mysql.routes": true, "opened.views": true}
+var processWide = map[string]bool{"jsontype.checked": true, "shape.lossless": true, "fingerprint.flatTypes": true, "pgdial.connectors": true, "pgdial.loginRoutes": true, "pgdial.passwordHooks": true, "connlimit.Refusals": true, "mysql.accounts": true, "mysql.routes": true, "opened.views": true}
 
 // checkDeclared reports package-level variables of types whose values are made to be
 // changed.

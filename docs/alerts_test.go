@@ -2,7 +2,9 @@ package docs
 
 import (
 	"fmt"
-	"regexp"
+	"maps"
+	"path"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,8 +14,11 @@ import (
 
 const alertsIntroduction = `# Alerts
 
-Look up what an alert means, and follow its link to the runbook. [Monitoring](../operating/monitoring.md#alerts) says how to load the alerts.
-This page is generated from [the rules](../../packaging/prometheus/waltz.rules.yaml) by ` + "`make docs-reference`" + `.
+Look up the runbook of an alert. [The rules](../../packaging/prometheus/waltz.rules.yaml) have each alert's condition and summary, and [Monitoring](../operating/monitoring.md#alerts) says how to load them.
+This page is generated from the rules by ` + "`make docs-reference`" + `.
+
+| runbook | critical | warning |
+| --- | --- | --- |
 `
 
 type alertRule struct {
@@ -24,35 +29,45 @@ type alertRule struct {
 
 func TestReferenceOfAlerts(t *testing.T) {
 	var rules struct {
-		Groups []struct {
-			Name  string
-			Rules []alertRule
-		}
+		Groups []struct{ Rules []alertRule }
 	}
 	source := readFile(t, "../packaging/prometheus/waltz.rules.yaml")
 	require.NoError(t, yaml.Unmarshal([]byte(source), &rules))
 
-	page := alertsIntroduction
+	byRunbook := map[string][]alertRule{}
 	for _, group := range rules.Groups {
-		page += "\n## `" + group.Name + "`\n\n| alert | severity | meaning |\n| --- | --- | --- |\n"
 		for _, rule := range group.Rules {
 			if rule.Alert != "" { // the others are recording rules
-				page += alertRow(t, rule)
+				runbook := runbookOf(t, rule)
+				byRunbook[runbook] = append(byRunbook[runbook], rule)
 			}
 		}
 	}
 
-	require.Equal(t, strings.Count(source, "- alert: "), strings.Count(page, "\n| ["))
+	page := alertsIntroduction
+	for _, runbook := range slices.Sorted(maps.Keys(byRunbook)) {
+		alerts := byRunbook[runbook]
+		name := strings.TrimSuffix(path.Base(runbook), ".md")
+		page += fmt.Sprintf("| [%s](../%s) | %s | %s |\n", name, runbook, alertNames(alerts, "critical"), alertNames(alerts, "warning"))
+	}
+
+	require.Equal(t, strings.Count(source, "- alert: "), strings.Count(page, "`Waltz"))
 	requireCurrent(t, "reference/alerts.md", page)
 }
 
-var alertVariable = regexp.MustCompile(`\{\{ \$(?:labels\.)?(\w+) \}\}`)
-
-func alertRow(t *testing.T, rule alertRule) string {
+// runbookOf returns the page of an alert. If a label chooses the runbook, that is the list of all runbooks.
+func runbookOf(t *testing.T, rule alertRule) string {
 	_, runbook, found := strings.Cut(rule.Annotations["runbook_url"], "/docs/")
 	require.True(t, found, "%s has no runbook in the manual", rule.Alert)
-	runbook = alertVariable.ReplaceAllString(runbook, "README") // if a label chooses the runbook, link to their list
+	return strings.ReplaceAll(runbook, "{{ $labels.runbook }}", "README")
+}
 
-	meaning := alertVariable.ReplaceAllString(rule.Annotations["summary"], "*$1*")
-	return fmt.Sprintf("| [`%s`](../%s) | %s | %s |\n", rule.Alert, runbook, rule.Labels["severity"], meaning)
+func alertNames(alerts []alertRule, severity string) string {
+	var names []string
+	for _, rule := range alerts {
+		if rule.Labels["severity"] == severity {
+			names = append(names, "`"+rule.Alert+"`")
+		}
+	}
+	return strings.Join(names, ", ")
 }

@@ -33,6 +33,11 @@ A flag is listed once for each of its meanings. Each command links to the meanin
 
 `
 
+// destinationLink stands for the paragraph on folders and S3 that many commands have.
+const destinationLink = `
+See [Destinations](../operating/backup.md#destinations) for addresses and credentials.
+`
+
 func TestReferenceOfCommands(t *testing.T) {
 	const file = "docs/reference/commands.md"
 	ofService, flagsOfService := cutFlags(t, helpOfAService(t))
@@ -153,7 +158,8 @@ func (c commandHelp) heading() string {
 
 // description returns what a command does, with its arguments and examples.
 func (c commandHelp) description() string {
-	description := textAsMarkdown(c.text)
+	addresses := strings.NewReplacer(textAsMarkdown(destinationHelp), destinationLink, textAsMarkdown(archiveHelp), destinationLink)
+	description := addresses.Replace(textAsMarkdown(c.text))
 	if len(c.subcommands) > 0 {
 		return description // its examples are those of its subcommands
 	}

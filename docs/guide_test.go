@@ -136,12 +136,11 @@ func TestListings(t *testing.T) {
 	}
 }
 
-// sequels has, for a page, the one that continues with its files and processes. Like untested and
-// the addresses of a reader, it also serves the pages of the last release, so keep what those need.
+// sequels has, for a page, the one that continues with its files and processes.
 var sequels = map[string]string{
-	"sinks/tutorial.md":                "sinks/versions.md",
-	"production/running.md":            "production/backup-and-restore.md",
-	"production/backup-and-restore.md": "runbooks/log-lost.md",
+	"sinks/tutorial.md":     "sinks/versions.md",
+	"production/running.md": "operating/backup.md",
+	"operating/backup.md":   "runbooks/log-lost.md",
 }
 
 // Every command of the README does what it says.
@@ -159,6 +158,12 @@ func TestCommandsOfLongPages(t *testing.T) {
 }
 
 func testCommands(t *testing.T, pages []string) {
+	testWithSequels(t, pages, sequels)
+}
+
+// testWithSequels also runs the pages of the last release, so keep the addresses of a reader and the
+// entries of untested that those need.
+func testWithSequels(t *testing.T, pages []string, sequels map[string]string) {
 	for _, page := range pages {
 		all := events(t, page)
 		for sequel := sequels[page]; sequel != ""; sequel = sequels[sequel] {

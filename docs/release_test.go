@@ -44,8 +44,14 @@ func TestTheLastReleasesProgramsWork(t *testing.T) {
 	t.Run("listings", func(t *testing.T) { compileTests(t, listedTests) })
 	t.Run("commands", func(t *testing.T) {
 		install(t, "./cmd/waltz", "./examples/ledger")
-		testCommands(t, pages(t))
+		testWithSequels(t, pages(t), sequelsOfTheLastRelease)
 	})
+}
+
+var sequelsOfTheLastRelease = map[string]string{
+	"sinks/tutorial.md":                "sinks/versions.md",
+	"production/running.md":            "production/backup-and-restore.md",
+	"production/backup-and-restore.md": "runbooks/log-lost.md",
 }
 
 // copyLibrary copies the checkout without its pages, its examples and what make writes, and returns the folder.

@@ -1,5 +1,15 @@
 // Package keys keeps the wrapped keys of personal data in a backup, and loads them into a table again.
-// It never sees a master secret. The manual has the format, under "Keys in a backup".
+// It never sees a master secret. Each of these folders is a shard:
+//
+//	keys/vault/        the root key
+//	keys/person.XXX/   the rows with that prefix
+//	keys/table.ID/...  the same folders for a further table of keys, with the ID of its root key
+//	keys/tables/       a list of those IDs
+//	keys/lacking/      a list of up to 1,000 keys that the backup lacks, each as REALM.PERSON.ID
+//	keys/accepted/     a list of the keys whose loss was accepted, and of such tables as vault.ID
+//
+// An object is the JSON of a shard, in format 1. Its name is NANOSECONDS.CHECKSUM, with the XXH3-64 of its folder
+// and its JSON. Readers merge a folder's objects, and a tombstone, which is the text "erased", wins.
 //
 // An erasure must remove a key, so the keys are not in the backup's chain, but in small shards that are rewritten.
 // A store can't replace an object conditionally. So a shard is the union of the objects in its folder: a writer

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -43,17 +44,26 @@ type site struct {
 
 var manualStatement = regexp.MustCompile("(?m)^    (CREATE|GRANT) [^`\n]*$")
 
+// statementsBelow returns the statements for PostgreSQL in a section of a page.
+func statementsBelow(t *testing.T, page, heading string) []string {
+	text, err := os.ReadFile(root + "docs/" + page)
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+
+	statements := manualStatement.FindAllString(section, -1)
+	require.NotEmpty(t, statements, "%s: %s", page, heading)
+	return statements
+}
+
 func newSite(t *testing.T) *site {
 	testrun.Long(t)
 	s := &site{T: t, server: dbtest.PostgreSQL(t), passwordFile: filepath.Join(t.TempDir(), "password")}
 	s.build("./cmd/waltz") // before any load competes with the compiler
 	s.asProvider("CREATE ROLE administrator LOGIN CREATEROLE CREATEDB")
 
-	for _, step := range []struct{ page, database string }{{"production/running.md", "postgres"}, {"operating/providers.md", "billing"}} {
-		page, err := os.ReadFile(root + "docs/" + step.page)
-		require.NoError(t, err)
-		s.execute(s.server.URL(step.database)+"&user=administrator", manualStatement.FindAllString(string(page), -1)...)
-	}
+	s.execute(s.server.URL("postgres")+"&user=administrator", statementsBelow(t, "production/running.md", "The database")...)
+	s.execute(s.server.URL("billing")+"&user=administrator", statementsBelow(t, "operating/postgresql.md", "Providers")...)
 
 	const logins = "host all billing all scram-sha-256\nhost all,replication all all trust\n"
 	s.write(filepath.Join(s.server.Folder(), "data/pg_hba.conf"), logins)

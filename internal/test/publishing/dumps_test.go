@@ -225,11 +225,11 @@ func (s *site) manualsCommands() string {
 	return commandsBelow(s.T, heading)
 }
 
-// commandsBelow returns the commands of a section of the manual's page on dumps. The first line makes the dump.
+// commandsBelow returns the commands of a section on dumps in the manual. The first line makes the dump.
 func commandsBelow(t *testing.T, heading string) string {
-	page, err := os.ReadFile("../../../docs/reference/dumps.md")
+	page, err := os.ReadFile("../../../docs/runbooks/database.md")
 	require.NoError(t, err)
-	_, section, found := strings.Cut(string(page), "\n## "+heading+"\n")
+	_, section, found := strings.Cut(string(page), "\n### "+heading+"\n")
 	require.True(t, found, heading)
 	return regexp.MustCompile(`(?m)(^    .*\n)+`).FindString(section)
 }

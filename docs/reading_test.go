@@ -28,41 +28,32 @@ func TestTheReadingBeforeProductionIsShort(t *testing.T) {
 	for _, n := range words {
 		sum += n
 	}
-	require.LessOrEqual(t, sum, wordsMax, "move rare cases to docs/reference: %v", words)
+	require.LessOrEqual(t, sum, wordsMax, "move rare cases to pages without a number: %v", words)
 }
 
-// Each version in the changelog has the same three lists.
-func TestTheChangelogHasThreeListsForEachVersion(t *testing.T) {
-	versions := strings.Split(readFile(t, "../CHANGELOG.md"), "\n## ")[1:]
-	require.NotEmpty(t, versions)
-	heading := regexp.MustCompile(`(?m)^#{1,3} .*`)
-	for _, text := range versions {
-		number, lists, _ := strings.Cut(text, "\n")
-		require.Equal(t, []string{"### Do this", "### Corrected results", "### New"}, heading.FindAllString(lists, -1), number)
-	}
+const changelogFile = "../CHANGELOG.md"
+
+// Users read the whole changelog before an upgrade.
+func TestTheChangelogIsShort(t *testing.T) {
+	const wordsMax = 2_500
+	words := len(strings.Fields(readFile(t, changelogFile)))
+	require.LessOrEqual(t, words, wordsMax, "keep the steps, and move their explanations to the manual")
 }
 
-// The first section belongs to this build, and only that one may lack a date.
-func TestTheChangelogDatesEachRelease(t *testing.T) {
-	headings := regexp.MustCompile(`(?m)^## .*`).FindAllString(readFile(t, "../CHANGELOG.md"), -1)
+// The changelog has three lists for this build's version, and one list for all earlier releases.
+func TestTheChangelogHasThisVersionAndEarlierReleases(t *testing.T) {
+	headings := regexp.MustCompile(`(?m)^#{2,3} .*`).FindAllString(readFile(t, changelogFile), -1)
 	require.NotEmpty(t, headings)
 
 	number := regexp.QuoteMeta(strings.TrimSuffix(version.Number, "-dev"))
 	require.Regexp(t, `^## `+number+` \((unreleased|\d{4}-\d\d-\d\d)\)$`, headings[0])
-	for _, heading := range headings[1:] {
-		require.Regexp(t, `^## \d+\.\d+\.\d+ \(\d{4}-\d\d-\d\d\)$`, heading)
-	}
+	require.Equal(t, []string{"### Do this", "### Corrected results", "### New", "## Earlier releases"}, headings[1:])
 }
 
 // These lines also become the notes of the release on GitHub.
-func TestTheChangelogBeginsEachVersionWithASummary(t *testing.T) {
-	versions := strings.Split(readFile(t, "../CHANGELOG.md"), "\n## ")[1:]
-	require.NotEmpty(t, versions)
-
-	for _, text := range versions {
-		opening, _, _ := strings.Cut(text, "\n### ")
-		require.Regexp(t, `(?s)\n\*\*What it brings:\*\* .+\n\*\*Who must act:\*\* .+\n\*\*Rollback:\*\* .+`, opening)
-	}
+func TestTheChangelogBeginsWithASummary(t *testing.T) {
+	opening, _, _ := strings.Cut(readFile(t, changelogFile), "\n### ")
+	require.Regexp(t, `(?s)\n## .+\n\*\*What it brings:\*\* .+\n\*\*Who must act:\*\* .+\n\*\*Rollback:\*\* .+`, opening)
 }
 
 // Readers skip the steps that don't affect them, so each step stands under one of these groups.
@@ -72,16 +63,14 @@ func TestTheChangelogGroupsItsStepsByWhoIsAffected(t *testing.T) {
 		"Sinks and reports", "Capture", "MySQL and MariaDB", "A log in PostgreSQL", "Clusters", "Backups and archives",
 		"Imports", "Gateways, appends and imports", "The Debian package", "The examples",
 	}
-	lists := strings.Split(readFile(t, "../CHANGELOG.md"), "\n### Do this\n")[1:]
-	require.NotEmpty(t, lists)
+	_, steps, found := strings.Cut(readFile(t, changelogFile), "\n### Do this\n")
+	require.True(t, found)
+	steps, _, _ = strings.Cut(steps, "\n### ")
 
-	for _, text := range lists {
-		steps, _, _ := strings.Cut(text, "\n### ")
-		groups := strings.Split(steps, "\n#### ")
-		require.Empty(t, strings.TrimSpace(groups[0]), "put each step under a group")
-		for _, group := range groups[1:] {
-			name, _, _ := strings.Cut(group, "\n")
-			require.Contains(t, known, name)
-		}
+	groups := strings.Split(steps, "\n#### ")
+	require.Empty(t, strings.TrimSpace(groups[0]), "put each step under a group")
+	for _, group := range groups[1:] {
+		name, _, _ := strings.Cut(group, "\n")
+		require.Contains(t, known, name)
 	}
 }

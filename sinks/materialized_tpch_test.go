@@ -74,7 +74,7 @@ func BenchmarkTPCH(b *testing.B) {
 	files, err := filepath.Glob(filepath.Join(os.Getenv("WALTZ_BENCH_TPCH"), "*.sql"))
 	require.NoError(b, err)
 	if address == "" || len(files) == 0 {
-		b.Fatal("set WALTZ_BENCH_DB and WALTZ_BENCH_TPCH: see docs/performance.md")
+		b.Fatal("set WALTZ_BENCH_DB and WALTZ_BENCH_TPCH: see bench/README.md")
 	}
 	require.NoError(b, bench.WithTables(b.Context(), address, nil, func(address string) error {
 		return sqldb.With(address, func(pool *sql.DB) error {

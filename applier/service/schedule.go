@@ -14,7 +14,7 @@ import (
 //
 // A new schedule begins when a new [Then] would. Instants that were missed while no
 // instance ran are made up, the oldest first. [Decision.Now] is when an instant was found to be due,
-// so decide can skip a late one with [Unchanged]. docs/reference/reactions.md has the rules for daylight
+// so decide can skip a late one with [Unchanged]. docs/services/time.md has the rules for daylight
 // saving time and for a changed expression.
 //
 // The first row that decide uses chooses the partition, so it must follow from the instant alone.

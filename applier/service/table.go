@@ -28,8 +28,8 @@ type AnyTable interface{ untyped() *model.Table }
 // NewTable declares a table. [Apply] says which transactions change it, and Open creates it.
 //
 // A key is a text, an integer, a UUID, or a struct of these. Keys are equal only if all their bytes are, on every
-// database. R is a struct with a field for each column. docs/services/tables.md has the tags, and
-// docs/reference/tables.md the types and limits.
+// database. R is a struct with a field for each column. docs/services/tables.md has the tags,
+// the types and the limits.
 //
 // The name is also that of the rows' locks. So services that decide on the same things give their tables the
 // same name and key, and may keep different columns.

@@ -20,7 +20,7 @@ type Unique[K comparable, R, V any] struct{ of lookup[K, R, V] }
 // change its results: for another function, choose another name. A value is a string, a number, a bool, a
 // time, a UUID, or a struct of these. Strings are equal only if all their bytes are.
 //
-// docs/reference/tables.md has the locks and limits, and docs/services/deploys.md how to add an index to a live service.
+// docs/services/tables.md has the limits, and docs/services/deploys.md says how to add an index to a live service.
 func NewUnique[K comparable, R, V any](t *Table[K, R], name string, value func(key K, row R) (V, bool)) *Unique[K, R, V] {
 	compute := func(key K, row R) (V, struct{}, bool) {
 		v, has := value(key, row)

@@ -1,3 +1,3 @@
 // Package longlog tests and measures what grows with a service's history: rebuilds, plans and verifications.
-// Its benchmarks give the figures in docs/performance.md.
+// Its benchmarks give the figures in bench/README.md.
 package longlog

@@ -1,3 +1,3 @@
 // Package overload measures two instances of a service behind real HTTP, at loads above their capacity.
-// Its benchmark gives the table and the plot in docs/performance.md.
+// Its benchmark gives the table and the plot in bench/README.md.
 package overload

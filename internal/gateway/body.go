@@ -84,10 +84,7 @@ func (g *gateway) readBody(c *call, memory *share.Hold, size int64) ([]byte, err
 		}
 		left = time.Until(deadline)
 	}
-	if len(b) > 0 && b[0] >= 0x80 { // a byte order mark
-		return textfile.Plain(b), nil
-	}
-	return b, nil
+	return textfile.Decode(b), nil
 }
 
 // fill reads until b has no capacity left.

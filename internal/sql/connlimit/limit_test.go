@@ -116,7 +116,7 @@ func TestPasswordFilesAsPeopleSaveThem(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	for text, want := range map[string]string{
 		"se cret": "se cret", "secret\n\n": "secret", "\uFEFFsecret\r\n": "secret", "\xff\xfes\x00\r\x00\n\x00": "s",
-		"": "", "secret\nmore": "", strings.Repeat("secret", passwordBytesMax): "",
+		"": "", "secret\nmore": "", "secret\rmore": "", "secret\xe9": "", "s\x00e\x00": "", strings.Repeat("secret", passwordBytesMax): "",
 	} {
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 

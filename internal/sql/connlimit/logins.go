@@ -41,8 +41,12 @@ func ReadPassword(file string) (string, error) {
 	defer f.Close()
 
 	data, err := io.ReadAll(io.LimitReader(f, passwordBytesMax))
-	password := strings.Trim(string(textfile.Plain(data)), "\r\n")
-	if err != nil || len(data) == passwordBytesMax || password == "" || strings.Contains(password, "\n") {
+	text := textfile.Decode(data)
+	if line, err := textfile.Check(text); err != nil {
+		return "", fmt.Errorf("parameter %s: %s:%d: %w", PasswordParameter, file, line, err)
+	}
+	password := strings.Trim(string(text), "\r\n")
+	if err != nil || len(data) == passwordBytesMax || password == "" || strings.ContainsAny(password, "\r\n") {
 		return "", fmt.Errorf("parameter %s: %s must be a readable file below 64 KiB, with the password as its only line", PasswordParameter, file)
 	}
 	return password, nil

@@ -216,6 +216,11 @@ var arrows = []arrow{
 		why: "only metadata/zk talks to ZooKeeper",
 	},
 	{
+		from: []string{"*/..."}, except: []string{"internal/text/textfile", "examples/..."},
+		to:  []string{"golang.org/x/text/encoding/..."},
+		why: "only textfile turns bytes into text, so that all files are read alike",
+	},
+	{
 		from: []string{"*/..."}, except: []string{"migrations/...", "internal/pglog/logdb", "examples/..."},
 		to:  []string{"github.com/pressly/goose/..."},
 		why: "only migrations, and an application's own, know the migration library",

@@ -6,13 +6,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
-	"github.com/goccy/go-yaml/token"
 
 	"github.com/waltz-log/waltz/internal/text/textfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -26,8 +24,12 @@ func parse(text []byte, l *mistake.List) (ast.Node, bool) {
 		return nil, false
 	}
 	text = textfile.Plain(text)
+	if line, err := textfile.Check(text); err != nil {
+		l.Add(mistake.Place{Line: line}, CodeSyntax, "%v", err)
+		return nil, false
+	}
 	tokens := lexer.Tokenize(string(text))
-	if !withinLimits(tokens, l) || !utf8.Valid(text) && !onlyProseIsLost(tokens, l) || oddSpaces(tokens, l) {
+	if !withinLimits(tokens, l) || oddSpaces(tokens, l) {
 		return nil, false
 	}
 	file, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
@@ -55,47 +57,14 @@ func parse(text []byte, l *mistake.List) (ast.Node, bool) {
 	return withoutAliases(docs[0].Body, l)
 }
 
-// Empty reports whether a file has nothing but comments.
+// Empty reports whether a file has nothing but comments, all of which are text.
 func Empty(text []byte) bool {
 	for line := range strings.Lines(string(textfile.Plain(text))) {
-		if line = strings.TrimSpace(line); line != "" && line != "---" && line[0] != '#' {
+		if line = strings.TrimSpace(line); line != "" && line != "---" && line[0] != '#' || textfile.CheckLine([]byte(line)) != nil {
 			return false
 		}
 	}
 	return len(text) <= bytesMax
-}
-
-// proseKeys are the keys whose values only people read.
-var proseKeys = []string{"comment", "name"}
-
-// onlyProseIsLost reports the first characters that are not UTF-8. If they are only in comments, that is
-// a warning, and it returns true.
-func onlyProseIsLost(tokens token.Tokens, l *mistake.List) bool {
-	lost := slices.DeleteFunc(slices.Clone(tokens), func(t *token.Token) bool { return !strings.ContainsRune(t.Value, utf8.RuneError) })
-	for _, t := range lost {
-		if !isProse(t) {
-			l.Add(placeOf(t), CodeSyntax, textfile.NotUTF8)
-			return false
-		}
-	}
-	if len(lost) > 0 {
-		l.Warn(placeOf(lost[0]), CodeSyntax, textfile.NotUTF8)
-	}
-	return true
-}
-
-func isProse(t *token.Token) bool {
-	if t.Type == token.CommentType {
-		return true
-	}
-	if before := t.PreviousType(); before == token.LiteralType || before == token.FoldedType {
-		t = t.Prev
-	}
-	if t.PreviousType() != token.MappingValueType || t.Prev.Prev == nil {
-		return false
-	}
-	// With quotes inside, it is the expression of a column that has such a name.
-	return slices.Contains(proseKeys, t.Prev.Prev.Value) && !strings.ContainsAny(t.Value, `"'`)
 }
 
 // hints say what to do about messages of the YAML parser.

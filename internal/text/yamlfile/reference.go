@@ -35,7 +35,11 @@ func Resolve(named string) (string, error) {
 		if len(text) > bytesMax {
 			return "", fmt.Errorf("%s has more than %d MiB", name, bytesMax>>20)
 		}
-		return strings.TrimRight(string(textfile.Plain(text)), "\n"), err
+		text = textfile.Plain(text)
+		if line, err := textfile.Check(text); err != nil {
+			return "", fmt.Errorf("%s:%d: %w", name, line, err)
+		}
+		return strings.TrimRight(string(text), "\n"), err
 	}
 	return "", fmt.Errorf("unknown reference ${%s}: want ${env:NAME}, ${env:NAME:-default} or ${file:/path}", named)
 }

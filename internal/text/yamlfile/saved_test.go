@@ -43,8 +43,6 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 		"CR":              func(s string) string { return strings.ReplaceAll(s, "\n", "\r") },
 		"UTF-16":          func(s string) string { return encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), s) },
 		"UTF-16 BE":       func(s string) string { return encoded(t, unicode.UTF16(unicode.BigEndian, unicode.UseBOM), s) },
-		"UTF-16, no mark": func(s string) string { return encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), s) },
-		"UTF-32":          func(s string) string { return encoded(t, utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), s) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, l := asJSON(t, save("# one\ncity: Köln\nsql: |\n  a\n  b\n"))
@@ -66,15 +64,24 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 	}
 }
 
-func TestLatin1IsRefusedUnlessOnlyPeopleReadIt(t *testing.T) {
-	for text, refused := range map[string]bool{
-		"a: 1\nwhen: d.a != \"Köln\"\n": true, "a: 1\nKöln: 1\n": true, "a: 1\nname: '\"Köln\"'\n": true, "a: 1\ncomment: x\nb: [ö]": true,
-		"a: 1\n# Größe\n": false, "a: 1\nb: 2 # Größe\n": false, "a: 1\ncomment: Größe\n": false, "comment: |\n  Größe\n": false,
+func TestOtherEncodingsAreRefusedWithoutTheirSecrets(t *testing.T) {
+	for e, want := range map[encoding.Encoding]string{
+		charmap.ISO8859_1: "this is not UTF-8",
+		unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM): "this line has a NUL",
+		utf32.UTF32(utf32.LittleEndian, utf32.UseBOM):          "this line has a NUL",
 	} {
-		_, l := asJSON(t, encoded(t, charmap.ISO8859_1, text))
-		require.Len(t, l.All(), 1, text)
-		require.Contains(t, l.All()[0].Text, "save the file as UTF-8")
-		require.Equal(t, refused, l.Err() != nil, text)
+		for _, text := range []string{"# Größe\n", "comment: Größe\n", "db: postgres://jörg:QZQZ@host/db\n"} {
+			saved := encoded(t, e, text)
+			_, l := asJSON(t, saved)
+			require.ErrorContains(t, l.Err(), "f:1:1: SINK001 "+want)
+			require.NotContains(t, l.Err().Error(), "Q")
+			require.False(t, yamlfile.Empty([]byte(saved)))
+
+			secret := filepath.Join(t.TempDir(), "secret")
+			require.NoError(t, os.WriteFile(secret, []byte(saved), 0o600))
+			_, err := yamlfile.Resolve("file:" + secret)
+			require.ErrorContains(t, err, "secret:1: "+want)
+		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // Decoder turns JSON into records. It skips fields that no expression reads. It is not for
@@ -58,7 +59,7 @@ func (d *Decoder) begin(data []byte) ([]byte, error) {
 	if bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) {
 		return nil, errors.New("the data is in UTF-16, and JSON must be in UTF-8")
 	}
-	data = bytes.TrimPrefix(data, []byte("\ufeff")) // some editors write a byte order mark
+	data = textfile.WithoutMark(data)
 	*d.buf = *bytes.NewBuffer(data)
 	d.json.Reset(d.buf)
 	return data, nil

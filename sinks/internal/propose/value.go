@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"slices"
+
+	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // depthMax is the number of levels of records and lists that are looked at.
@@ -34,7 +36,7 @@ type value struct {
 
 // parseObject reads data that is one JSON object. It is as strict as a sink is.
 func parseObject(data []byte) (*value, bool) {
-	d := jsontext.NewDecoder(bytes.NewBuffer(bytes.TrimPrefix(data, []byte("\ufeff"))))
+	d := jsontext.NewDecoder(bytes.NewBuffer(textfile.WithoutMark(data)))
 	v, err := parse(d)
 	if err != nil || v.form != object {
 		return nil, false

@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/textfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/waltz"
@@ -138,7 +139,7 @@ func (t *Tally) Observe(c *waltz.Committed) {
 
 	for _, r := range t.records {
 		if r.headers == nil || slices.Contains(r.headers, header) {
-			t.data = *bytes.NewBuffer(bytes.TrimPrefix(c.Data, []byte("\ufeff")))
+			t.data = *bytes.NewBuffer(textfile.WithoutMark(c.Data))
 			t.json.Reset(&t.data)
 			_ = r.observe(t.json, "", c.Time) // the rules report data that is no JSON
 		}

@@ -59,7 +59,7 @@ func (s *Settings) loadFile(name string) []error {
 	var wrong []error
 	for _, m := range l.All() {
 		if m.Warning {
-			continue // it is about a comment
+			continue // the file can be used all the same
 		}
 		wrong = append(wrong, errors.New(m.String()))
 	}

@@ -8,7 +8,7 @@ import (
 
 func TestFilesAsEditorsSaveThem(t *testing.T) {
 	for _, text := range []string{
-		"\ufeffpartitions: 4\n", "# one\rpartitions: 4\r", "partitions: 4 # Gr\xf6\xdfe\n", "db: &n 4\npartitions: *n\n", "<<: { partitions: 4 }",
+		"\ufeffpartitions: 4\n", "# one\rpartitions: 4\r", "db: &n 4\npartitions: *n\n", "<<: { partitions: 4 }",
 	} {
 		f := flags()
 		require.NoError(t, f.Parse([]string{"--config", write(t, text)}))
@@ -18,7 +18,8 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 	}
 	for text, says := range map[string]string{
 		"# one\r\n# two\r\nnonsense: 4\r\n": `:3:1: unknown key "nonsense"`,
-		"db: /var/K\xf6ln\n":                ":1:5: this is not UTF-8",
+		"db: /var/K\xf6ln\n":                ":1:1: this is not UTF-8",
+		"partitions: 4\n# Gr\xf6\xdfe\n":    ":2:1: this is not UTF-8",
 	} {
 		f := flags()
 		require.NoError(t, f.Parse([]string{"--config", write(t, text)}))

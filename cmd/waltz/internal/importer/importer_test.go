@@ -143,6 +143,19 @@ func TestImportsOfEarlierReleasesAreContinued(t *testing.T) {
 	must(t, 0, c, lines, Options{})
 }
 
+// Release 0.9.0 has skipped the title without a flag, and has given the two rows this ID.
+func TestATitledFileOfAnEarlierReleaseIsContinued(t *testing.T) {
+	t.Parallel()
+	c, lines := newLog(t, 1), []string{"Sales", "id; city", `1; "Porto, PT"`, "2; Faro"}
+	second := rowfile.Options{HeaderLine: 2}
+	must(t, 1, c, lines[:3], Options{ID: "a65c8c86bc3ffe53f34c77647b3d7fb1", Rows: second}) // it was killed
+
+	_, err := run(t, c, lines, Options{})
+	require.ErrorContains(t, err, `"Sales", is a title`)
+	must(t, 1, c, lines, Options{Rows: second})
+	require.Equal(t, []string{`{"id":"1","city":"Porto, PT"}`, `{"id":"2","city":"Faro"}`}, data(t, c, 0))
+}
+
 // What a log has of an import must be found by all later releases.
 func TestTheLocksOfARowNeverChange(t *testing.T) {
 	t.Parallel()

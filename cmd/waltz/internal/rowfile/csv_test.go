@@ -4,7 +4,10 @@ import (
 	"bufio"
 	"encoding/csv"
 	"errors"
+	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +28,7 @@ func TestRowsAreSplitAsByEncodingCSV(t *testing.T) {
 		simple := csv.NewReader(strings.NewReader(text))
 		simple.FieldsPerRecord, simple.TrimLeadingSpace = -1, spaced
 		want, wantErr := simple.ReadAll()
-		s := splitter{lineReader: lineReader{from: bufio.NewReader(strings.NewReader(text)), lineMax: 100}, separator: []byte(","), spaced: spaced, quotes: true}
+		s := splitter{lineReader: lineReader{from: bufio.NewReader(strings.NewReader(text)), lineMax: 100}, separator: []byte(","), spaced: spaced, quotes: true, strict: true}
 		var got [][]string
 		err := s.next()
 		for ; err == nil; err = s.next() {
@@ -70,31 +73,88 @@ func TestQuotesMayBeData(t *testing.T) {
 	require.Equal(t, []string{`{"\"a":"\"x","b":"y"}`}, read(t, "\"a,b\n\"x,y\n", Options{Quotes: QuotesNone}).data)
 }
 
-func TestPunctuationIsNoSeparator(t *testing.T) {
-	const tabs = "name, first\tcity, land\nLee, Ana\tPorto, PT\n"
-	require.Equal(t, []string{`{"name, first":"Lee, Ana","city, land":"Porto, PT"}`}, read(t, tabs, Options{}).data)
-	h, err := findHeader([]byte(tabs+"one, short, row\n"), Options{tsv: true})
-	require.NoError(t, err)
-	require.Equal(t, '\t', h.separator)
-	require.ErrorContains(t, read(t, strings.ReplaceAll(tabs, "\t", ";"), Options{}).rows[0].Ambiguous, "--separator")
+func TestTheHeaderLineGivesTheSeparator(t *testing.T) {
+	for text, want := range map[string]string{
+		"name;city\nLee, Ana;Porto, PT\n":      `{"name":"Lee, Ana","city":"Porto, PT"}`,
+		"\"name, first\";city\nLee, Ana;a|b\n": `{"name, first":"Lee, Ana","city":"a|b"}`,
+		"id;\"net,\r\nin kg\"\r\n1;2\r\n":      `{"id":"1","net,\nin kg":"2"}`,
+		"a 5\"\tb 7\"\nx\ty\n":                 `{"a 5\"":"x","b 7\"":"y"}`,
+		"note\n\"late; refund\"\n":             `{"note":"late; refund"}`,
+		",text\na,hello\n":                     `{"column_1":"a","text":"hello"}`,
+	} {
+		got := read(t, text, Options{})
+		require.NoError(t, got.refusal(), text)
+		require.Equal(t, []string{want}, got.data)
+	}
 
-	for _, text := range []string{"Note\nok\ncall back; urgent\nlate; refund\n", "tags\nred\nred|big\nblue|small\n"} {
-		require.ErrorContains(t, read(t, text, Options{}).rows[0].Ambiguous, "give --header-line 1 or --header-line 3")
-		require.Len(t, read(t, text, Options{HeaderLine: 1}).data, 3)
-		require.NoError(t, read(t, text, Options{HeaderLine: 3}).rows[0].Ambiguous)
+	const twoKinds = "name, first\tcity\nLee, Ana\tPorto\n"
+	for _, o := range []Options{{}, {HeaderLine: 1}, {Columns: columns(t, "city")}} {
+		require.ErrorContains(t, read(t, twoKinds, o).err, `line 1: the separator may be ',' or '\t': name it with --separator`)
 	}
-	for _, text := range []string{"Guests\nname;city\nAna;Porto\n", "sales\nid; city\n1; Porto\n", "guests\n\nname; city\nAna; Porto\n"} {
-		require.NoError(t, read(t, text, Options{}).rows[0].Ambiguous, text)
-	}
+	require.Equal(t, []string{`{"name, first":"Lee, Ana","city":"Porto"}`}, read(t, twoKinds, Options{Separator: '\t'}).data)
+
+	name := filepath.Join(t.TempDir(), "names.tsv")
+	require.NoError(t, os.WriteFile(name, []byte("Last, First\nLee, Ana\n"), 0o600))
+	require.ErrorContains(t, readFile(t, name, nil, Options{}).err, "name it with --separator")
 }
 
-func TestTitlesUnitsAndTombstones(t *testing.T) {
-	for text, o := range map[string]Options{"Sales,March\nid,kg\n1,2\n": {HeaderLine: 2}, "id,kg\n,kilograms\n1,2\n": {SkipRows: 1}} {
-		require.Contains(t, read(t, text, Options{}).warnings[0], "--header-line 2. If it has units, give --skip-rows 1")
-		got := read(t, text, o)
-		require.Equal(t, []string{`{"id":"1","kg":"2"}`}, got.data)
-		require.Empty(t, got.warnings)
+func TestATitleNeedsAFlag(t *testing.T) {
+	const body = "id;kg\n1;2\n3;4\n5;6\n"
+	want := read(t, body, Options{})
+	for _, title := range []string{
+		"Sales\n", "Sales\nMarch\n\n", "Sales;\n;\n", ";Sales;\n", "Sales, March\n", "March, 2026;;\n", "Sales;March\n", "Exported;2026-03-01\n",
+		"Author;Ana\nShop;Porto\n", "Sales;;Stock\n", "Sales of \"Ana\"\n", "Paid\n",
+	} {
+		first, _, _ := strings.Cut(title, "\n")
+		require.ErrorContains(t, read(t, title+body, Options{}).refusal(), fmt.Sprintf("If line 1, %q, is a title, give --header-line", first))
+		require.Empty(t, followed(t, title+body), title)
+
+		for _, o := range []Options{{HeaderLine: strings.Count(title, "\n") + 1}, {Columns: columns(t, "ID")}} {
+			got := read(t, title+body, o)
+			require.NoError(t, got.refusal(), title)
+			require.Equal(t, want.content, got.content, title)
+			require.Equal(t, `{"id":"1","kg":"2"}`, strings.ToLower(got.data[0]), title)
+		}
 	}
+	require.ErrorContains(t, read(t, "KG\n"+body, Options{Columns: columns(t, "kg")}).err, `"KG", is a title`)
+	require.ErrorContains(t, read(t, "Guests\n\nname\nAna\n", Options{}).refusal(), `"Guests", is a title`)
+}
+
+// followed returns the data of the rows that a follower would append.
+func followed(t *testing.T, text string) (data []string) {
+	f := &File{live: io.NopCloser(strings.NewReader(text))}
+	for row, err := range f.Rows(Options{Growing: true}, fourPartitions{}, func(string) {}) {
+		if err != nil || row.Ambiguous != nil {
+			break
+		}
+		data = append(data, string(row.Data))
+	}
+	require.NoError(t, f.Close())
+	return data
+}
+
+func TestOneColumnWithSeparatorsNeedsAFlag(t *testing.T) {
+	const text = "Recipients\r\nsales;support\r\nbilling;legal\r\n"
+	got := read(t, text, Options{})
+	require.Empty(t, got.data)
+	require.ErrorContains(t, got.err, "line 2 has a separator: if line 1 is the header, give --header-line 1")
+	require.Equal(t, []string{`{"Recipients":"sales;support"}`, `{"Recipients":"billing;legal"}`}, read(t, text, Options{HeaderLine: 1}).data)
+}
+
+func TestUnitsNeedAFlag(t *testing.T) {
+	const text = "id,kg\n,kilograms\n1,2\n"
+	require.ErrorContains(t, read(t, text, Options{}).refusal(), `line 2 has "kilograms" above numbers or dates. If it has units, give --skip-rows 1`)
+	got := read(t, text, Options{SkipRows: 1})
+	require.NoError(t, got.refusal())
+	require.Equal(t, []string{`{"id":"1","kg":"2"}`}, got.data)
+
+	got = read(t, text, Options{HeaderLine: 1})
+	require.NoError(t, got.refusal())
+	require.Len(t, got.data, 2)
+	require.Contains(t, got.warnings[0], "give --skip-rows 1")
+}
+
+func TestTombstonesAreSkipped(t *testing.T) {
 	got := read(t, "null\n{\"a\":1}\nnull\n", Options{})
 	require.NoError(t, got.err)
 	require.Equal(t, []string{`{"a":1}`}, got.data)
@@ -124,7 +184,7 @@ func (*stalling) Close() error { return nil }
 func TestOnlyWholeRowsAreReadAtEveryCut(t *testing.T) {
 	wide := utf.UTF16(utf.LittleEndian, utf.IgnoreBOM).NewEncoder().String
 	for _, parts := range [][]string{
-		{"\ufeffSales\nid;note\r\n", "1;Köln\r\n", "2;\"a\r\n\"\"😀\"\r\n", "3;250\r\n"},
+		{"\ufeffid;note\r\n", "1;Köln\r\n", "2;\"a\r\n\"\"😀\"\r\n", "3;250\r\n"},
 		{"\ufeffnull\n", "{\"a\":\"😀\"}\n", "{\"a\":25}\n"},
 	} {
 		want := read(t, strings.Join(parts, ""), Options{}).data
@@ -146,7 +206,10 @@ func TestOnlyWholeRowsAreReadAtEveryCut(t *testing.T) {
 						rows++
 					}
 				}
-				require.Equal(t, whole, from.had, "%q", text[:cut])
+				require.GreaterOrEqual(t, rows, whole, "%q", text[:cut])
+				if slices.Contains(ends, cut) || text[0] != 0xff { // half a character of UTF-16 holds back the text before it
+					require.Equal(t, whole, from.had, "%q", text[:cut])
+				}
 			}
 		}
 	}

@@ -30,7 +30,7 @@ type File struct {
 	live io.ReadCloser // set if the file is followed
 }
 
-const bufferBytes = textfile.BufferBytes
+const bufferBytes = 256 << 10
 
 // Open opens a file. The name "-" stands for stdin. What can be read only once, such as a pipe, is
 // copied into a temporary file.
@@ -101,12 +101,12 @@ var foreign = map[string]string{
 }
 
 // text returns the text of the file from its beginning, and whether it is compressed.
-func (f *File) text() (_ *bufio.Reader, compressed bool, _ error) {
+func (f *File) text() (_ io.Reader, compressed bool, _ error) {
 	var from io.Reader = f.live
 	if f.live == nil {
 		from = io.NewSectionReader(f.file, 0, f.size)
 	}
-	raw := bufio.NewReader(from)
+	raw := bufio.NewReaderSize(from, bufferBytes)
 	head, err := raw.Peek(4)
 	if err != nil && !errors.Is(err, io.EOF) { // a shorter file is neither of these
 		return nil, false, err
@@ -133,11 +133,25 @@ const (
 	Exported  = "export" // what [Export] writes
 )
 
-// format finds out the format of the file, from its name and from the beginning of its text.
-func (f *File) format(text *bufio.Reader) string {
-	// An error comes again when the rows are read.
-	head, _ := textfile.PeekUntil(text, func(head []byte) bool { return bytes.ContainsRune(afterTombstones(head), '\n') })
-	head = afterTombstones(head)
+// firstLine returns the first line that is neither empty nor a tombstone, or as much of it as the
+// buffer holds. It consumes nothing, and waits for no more than that line.
+func firstLine(text *bufio.Reader) ([]byte, error) {
+	var head []byte
+	var err error // it comes again when the rows are read
+	for err == nil && !bytes.ContainsAny(bytes.TrimRight(afterTombstones(head), "\r"), "\r\n") {
+		head, err = text.Peek(max(len(head)+1, text.Buffered()))
+	}
+
+	// Without this check, a whole file would pass for its header. A NUL gets its own message.
+	line, _, _ := bytes.Cut(afterTombstones(head), []byte("\n"))
+	if bytes.ContainsRune(bytes.TrimRight(line, "\r\x00"), '\r') {
+		return nil, errors.New("the first row ends with a lone CR, as on an old Mac: save the file with LF or CR LF as line ends")
+	}
+	return line, nil
+}
+
+// format finds out the format of the file, from its name and from its first line.
+func (f *File) format(head []byte) string {
 	switch ext := f.extension(); {
 	case exportedRow.Match(head[:min(len(head), 200)]):
 		return Exported

@@ -3,151 +3,130 @@ package rowfile
 import (
 	"bytes"
 	"cmp"
-	"encoding/csv"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // header is the row of a CSV file that has the names of the columns.
 type header struct {
-	separator rune
-	names     []string // without the spaces around them
-	spaced    bool     // a space follows each separator
-	line      int
-	end       int  // offset of what follows it
-	titles    int  // rows above it that are not empty
-	rows      int  // rows of the sample that have as many cells, with itself
-	quoted    bool // all names have quotes, so its writer may put them around every cell
-
-	ambiguous error // the text can also be read in another way
-
-	below     [][]string // the first rows after it
-	belowLine int        // the line of the first one
+	line   int
+	text   string   // as the file has it, for messages
+	names  []string // without the spaces around them
+	quoted bool     // all names have quotes, so its writer may put them around every cell
 }
 
 const (
 	separators = ",;\t|"
-	sampleRows = 200 // the header is among them
-	belowRows  = 20  // so many tell whether the first is data
+	titlesMax  = 200 // the header is among so many rows
 )
 
-// namedSeparator matches a first line that tells Excel the separator.
-var namedSeparator = regexp.MustCompile(`^"?sep=(.)"?\r?\n`)
+var (
+	// namedSeparator matches a first line that tells Excel the separator.
+	namedSeparator = regexp.MustCompile(`^"?sep=(.)"?\r?\n`)
+	// quotedCell matches a cell with quotes, which may continue in the next line. Its group is the separator before it.
+	quotedCell = regexp.MustCompile(`(^|[` + separators + `]) *"(?:[^"]|"")*"?`)
+)
 
-// findHeader finds the separator and the header in the beginning of a text. The separator is the one
-// that gives the most rows as many cells as the header has.
-func findHeader(sample []byte, o Options) (header, error) {
-	if len(bytes.Trim(sample, separators+" \"\r\n")) == 0 {
-		return header{}, io.EOF
-	}
-	if before, _, found := bytes.Cut(sample, []byte{0}); found {
-		return header{}, fmt.Errorf("line %d has a NUL byte, so this is not a text file: want JSON Lines or CSV", bytes.Count(before, []byte("\n"))+1)
-	}
-	candidates := separators
-	if named := namedSeparator.FindSubmatch(sample); named != nil {
-		candidates = string(named[1])
-		sample = slices.Concat(bytes.Repeat([]byte(" "), len(named[0])-1), sample[len(named[0])-1:]) // an empty line
-	}
-	if o.Separator != 0 {
-		candidates = string(o.Separator)
-	}
-	if o.tsv && candidates == separators && headerFor(sample, '\t', o, 2).rows > 1 {
-		candidates = "\t"
-	}
-	var found []header
-	for _, separator := range candidates {
-		if h := headerFor(sample, separator, o, 2); h.rows > 0 {
-			found = append(found, h)
-		}
-	}
-	slices.SortStableFunc(found, func(a, b header) int { return b.fit() - a.fit() })
-	single := headerFor(sample, []rune(candidates)[0], o, 1)
-	if len(found) > 0 && candidates == separators && o.Columns == nil {
-		found[0].ambiguous = otherReading(found, single, o)
-	}
-	switch {
-	case len(found) > 1 && found[0].fit() == found[1].fit():
-		return header{}, errSeparators(found[0].separator, found[1].separator)
-	case len(found) > 0 && (found[0].titles == 0 || found[0].rows > 1 || single.endsWith(found[0].separator)):
-		return found[0], nil
-	case len(found) > 0 && o.Growing && found[0].titles == 1 && found[0].end >= len(wholeLines(sample)): // its rows are still to come
-		return found[0], nil
-	case single.rows > 0:
-		return single, nil
-	}
-	return header{}, noHeader(sample, candidates, o)
-}
-
-// endsWith reports whether the last name ends with a character, as a title does with the separator.
-func (h header) endsWith(r rune) bool {
-	return len(h.names) > 0 && (strings.HasSuffix(h.names[len(h.names)-1], string(r)) || len(h.names) > 1 && h.separator == r)
-}
-
-// fit is higher for a header that explains more rows, then for tabs, which are no punctuation, and then for more cells.
-func (h header) fit() int {
-	weight := 2 * h.rows
-	if h.separator == '\t' && !strings.HasSuffix(h.names[0], ",") {
-		weight++
-	}
-	return weight*textfile.BufferBytes + len(h.names)
-}
-
-// headerFor returns the first row with the wanted columns and with some cells that are not empty. The
-// rows above it are titles. If there is no such row, the result is the zero value.
-func headerFor(sample []byte, separator rune, o Options, filledMin int) (h header) {
-	if o.Quotes == QuotesNone { // encoding/csv can't ignore quotes, and the sample has no NUL
-		sample = bytes.ReplaceAll(sample, []byte(`"`), []byte{0})
-	}
-	r := csv.NewReader(bytes.NewReader(sample))
-	r.Comma, r.FieldsPerRecord, r.LazyQuotes = separator, -1, true
-	titles := 0
-	for range sampleRows {
-		start := r.InputOffset()
-		cells, err := r.Read()
-		if err != nil {
+// findHeader reads the text up to the end of its header. That is the line which the options name, or
+// else the first row that has all their columns. The result is io.EOF if all rows are empty.
+func (t *table) findHeader() error {
+	var first string
+	for titles := range titlesMax {
+		line, err := t.filledLine()
+		if errors.Is(err, io.EOF) && titles > 0 {
 			break
 		}
-		line, _ := r.FieldPos(0)
-		switch n := filled(cells); {
-		case n == 0:
-		case h.rows == 0 && o.HeaderLine != 0 && line != o.HeaderLine:
-		case h.rows > 0:
-			if len(h.below) < belowRows {
-				h.below = append(h.below, cells)
-				h.belowLine = cmp.Or(h.belowLine, line)
-			}
-			if len(cells) == len(h.names) || len(cells) >= width(h.names) && width(cells) <= width(h.names) {
-				h.rows++
-			}
-		default:
-			row := sample[start:r.InputOffset()]
-			names, spaced := namesOf(row, cells, separator)
-			numbered := len(cells) == 2 && names[0] == "" // the first column has row labels, and no name
-			if (n >= filledMin || numbered) && missing(names, o.Columns) == "" {
-				h = header{separator: separator, names: names, spaced: spaced, line: line, end: int(r.InputOffset()), titles: titles, rows: 1}
-				h.quoted = bytes.Count(row, []byte(`"`)) >= 2*n
-			}
-			titles++
+		if err != nil {
+			return err
+		}
+
+		t.header = header{line: t.split.first, text: string(bytes.TrimSpace(line))}
+		if t.o.HeaderLine != 0 && t.o.HeaderLine != t.header.line {
+			continue
+		}
+		if found, err := t.readNames(line); found || err != nil {
+			return err
+		}
+		if titles == 0 {
+			first = t.header.text
+			t.warn(fmt.Sprintf("line %d, %.40q, lacks one of --columns: the rows above the first one that has them all are left out", t.header.line, first))
 		}
 	}
-	return h
+	if t.o.HeaderLine != 0 {
+		return fmt.Errorf("--header-line: line %d is not a header, or not among the first %d rows", t.o.HeaderLine, titlesMax)
+	}
+	return fmt.Errorf("--columns: none of the first %d rows has all these names. The first row is %.400q", titlesMax, first)
 }
 
-// namesOf returns the cells of a row as names, and whether a space follows each separator.
-func namesOf(row []byte, cells []string, separator rune) (names []string, spaced bool) {
-	spaced = len(cells) > 1 && separator != '\t' && bytes.Count(row, []byte(string(separator)+" ")) >= len(cells)-1
-	for _, cell := range cells {
-		if cell = strings.TrimSpace(cell); spaced {
+// filledLine begins the next row that is not empty. If a line names the separator, it completes the options.
+func (t *table) filledLine() ([]byte, error) {
+	for {
+		line, err := t.split.begin()
+		if err != nil {
+			return nil, err
+		}
+		if named := namedSeparator.FindSubmatch(line); named != nil && t.split.line == 1 {
+			t.o.Separator = cmp.Or(t.o.Separator, bytes.Runes(named[1])[0])
+		} else if len(bytes.Trim(line, separators+string(t.o.Separator)+" \"\r\n")) > 0 {
+			return line, nil
+		}
+	}
+}
+
+// readNames reads the row that begins with a line as the header. It returns false if the search for
+// the columns must continue.
+func (t *table) readNames(line []byte) (found bool, _ error) {
+	h, s := &t.header, &t.split
+	searching := t.o.Columns != nil && t.o.HeaderLine == 0
+	kinds := t.separatorsIn(line)
+	if t.o.tsv && t.o.Separator == 0 && !slices.Contains(kinds, '\t') {
+		kinds = append(kinds, '\t')
+	}
+	if len(kinds) > 1 {
+		if searching && !strings.Contains(strings.ToLower(h.text), strings.ToLower(t.o.Columns[0].Name)) {
+			return false, nil
+		}
+		return false, h.orTitle(fmt.Errorf("line %d: the separator may be %q or %q: name it with --separator", h.line, kinds[0], kinds[1]))
+	}
+	s.separator = []byte(cmp.Or(string(kinds), string(cmp.Or(t.o.Separator, ','))))
+	if err := s.split(line); err != nil {
+		return false, h.orTitle(fmt.Errorf("%w. If %q is not the separator, give --separator", err, s.separator))
+	}
+
+	spaced := len(s.cells) > 1 && !s.tabs() && bytes.Count(s.raw, slices.Concat(s.separator, []byte(" "))) >= len(s.cells)-1
+	for _, cell := range s.cells {
+		if cell = strings.TrimSpace(withLF(cell)); spaced {
 			cell = strings.Trim(cell, `"`)
 		}
-		names = append(names, strings.ReplaceAll(cell, "\x00", `"`))
+		h.names = append(h.names, cell)
 	}
-	return names, spaced
+	if searching && slices.ContainsFunc(t.o.Columns, func(c Column) bool { return find(h.names, c.Name) < 0 }) {
+		return false, nil
+	}
+	h.quoted = s.quotes && bytes.Count(s.raw, []byte(`"`)) >= 2*filled(s.cells)
+	s.spaced, s.strict = spaced, !s.tabs()
+	return true, nil
+}
+
+// separatorsIn returns the kinds of separator that a row has outside quotes. If the options have one, only that counts.
+func (t *table) separatorsIn(row []byte) []rune {
+	kinds := []rune(separators)
+	if t.o.Separator != 0 {
+		kinds = []rune{t.o.Separator}
+	}
+	if t.split.quotes {
+		row = quotedCell.ReplaceAll(row, []byte("$1"))
+	}
+	return slices.DeleteFunc(kinds, func(r rune) bool { return !bytes.ContainsRune(row, r) })
+}
+
+// orTitle adds the remedy for a title to an error that a title can cause.
+func (h *header) orTitle(err error) error {
+	return fmt.Errorf("%w. If line %d, %.40q, is a title, give --header-line with the number of the header's line", err, h.line, h.text)
 }
 
 // filled returns how many cells have more than spaces.
@@ -160,50 +139,10 @@ func filled(cells []string) (n int) {
 	return n
 }
 
-// width returns the number of cells, without the empty ones at the end.
-func width(cells []string) int {
-	for len(cells) > 0 && strings.TrimSpace(cells[len(cells)-1]) == "" {
-		cells = cells[:len(cells)-1]
-	}
-	return len(cells)
-}
-
 // find returns the index of a name, or -1. Letter case counts only if that decides.
 func find(names []string, name string) int {
 	if i := slices.Index(names, name); i >= 0 {
 		return i
 	}
 	return slices.IndexFunc(names, func(other string) bool { return strings.EqualFold(other, name) })
-}
-
-// missing returns the first wanted column that is not among the names, or "".
-func missing(names []string, wanted []Column) string {
-	for _, c := range wanted {
-		if find(names, c.Name) < 0 {
-			return c.Name
-		}
-	}
-	return ""
-}
-
-// noHeader says why no row can be the header.
-func noHeader(sample []byte, candidates string, o Options) error {
-	wanted := o.Columns
-	o.Columns = nil
-	var best header
-	for _, separator := range candidates {
-		if h := headerFor(sample, separator, o, 2); h.fit() > best.fit() {
-			best = h
-		}
-	}
-	if name := missing(best.names, wanted); best.rows > 0 && name != "" {
-		return fmt.Errorf("--columns: there is no column %q: line %d has %.40q", name, best.line, best.names[:min(len(best.names), 30)])
-	}
-	if o.HeaderLine != 0 {
-		return fmt.Errorf("--header-line: line %d is not a header, or not among the first %d rows", o.HeaderLine, sampleRows)
-	}
-	if wanted != nil {
-		return fmt.Errorf("--columns: none of the first %d rows is a header with these names", sampleRows)
-	}
-	return fmt.Errorf("none of the first %d rows is a header with the names of the columns", sampleRows)
 }

@@ -71,6 +71,9 @@ func (l *lines) next(row *Row) (err error) {
 		return err
 	}
 	row.Line = l.line
+	if err := textfile.CheckLine(row.Data); err != nil {
+		return &BadRowError{l.line, err}
+	}
 	row.Content = xxh3.Hash(row.Data)
 	row.Identity.Data = row.Content
 	if l.exported {
@@ -100,8 +103,7 @@ func (l *lines) value() ([]byte, error) {
 		case err != nil:
 			return nil, err
 		}
-		// Files that were joined have a byte order mark in the middle.
-		line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
+		line = bytes.TrimSpace(line)
 		if len(line) > 0 && !isTombstone(line) {
 			return line, nil
 		}
@@ -121,8 +123,6 @@ func (l *lines) check(line []byte) error {
 	switch syntax, _ := errors.AsType[*jsontext.SyntacticError](err); {
 	case err == nil && line[0] == '{' && len(value) == len(line):
 		return nil
-	case !utf8.Valid(line):
-		return errors.New(textfile.NotUTF8)
 	case line[0] == '[':
 		return errArray
 	case line[0] != '{':
@@ -186,7 +186,7 @@ func (l *lines) member(object []byte, path string) jsontext.Value {
 // LooksLikeLines reports whether data begins with two lines that are JSON objects.
 func LooksLikeLines(data []byte) bool {
 	objects := 0
-	for line := range bytes.Lines(bytes.TrimPrefix(data, []byte("\ufeff"))) {
+	for line := range bytes.Lines(textfile.WithoutMark(data)) {
 		if line = bytes.TrimSpace(line); len(line) == 0 {
 			continue
 		}

@@ -5,13 +5,17 @@ import (
 	"compress/gzip"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
 	"unicode"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
 	utf "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode/utf32"
 	"pgregory.net/rapid"
 
 	"github.com/waltz-log/waltz/waltz"
@@ -33,9 +37,23 @@ type result struct {
 	err      error
 }
 
-func read(t testing.TB, text string, o Options) (r result) {
+// refusal returns why an import would append none of the rows, or nil.
+func (r result) refusal() error {
+	err := r.err
+	for _, row := range r.rows {
+		err = errors.Join(err, row.Ambiguous)
+	}
+	return err
+}
+
+func read(t testing.TB, text string, o Options) result {
 	t.Helper()
-	f, err := Open(t.Context(), "-", strings.NewReader(text))
+	return readFile(t, "-", strings.NewReader(text), o)
+}
+
+func readFile(t testing.TB, name string, stdin io.Reader, o Options) (r result) {
+	t.Helper()
+	f, err := Open(t.Context(), name, stdin)
 	require.NoError(t, err)
 	defer f.Close()
 	for row, err := range f.Rows(o, fourPartitions{}, func(text string) { r.warnings = append(r.warnings, text) }) {
@@ -60,7 +78,7 @@ func saved(t *testing.T, text string) map[string]string {
 	require.NoError(t, err)
 	return map[string]string{
 		"byte order mark": "\ufeff" + text, "UTF-16": wide, "gzip": packed(t, wide),
-		"CR LF": strings.ReplaceAll(text, "\n", "\r\n"), "CR": strings.ReplaceAll(text, "\n", "\r"),
+		"CR LF":            strings.ReplaceAll(text, "\n", "\r\n"),
 		"no last line end": strings.TrimSuffix(text, "\n"), "empty lines": "\n" + strings.ReplaceAll(text, "\n", "\n \n\n"),
 	}
 }
@@ -87,13 +105,13 @@ func TestCSVAsSpreadsheetsSaveIt(t *testing.T) {
 	forms["tabs"] = strings.ReplaceAll(forms["semicolons"], ";", "\t")
 	forms["named separator"] = "sep=:\n" + strings.ReplaceAll(forms["semicolons"], ";", ":")
 	forms["spaces"] = strings.ReplaceAll(forms["semicolons"], ";", "; ")
-	forms["titles"] = "Sales\nMarch, 2026;;;\n;;;\n" + forms["semicolons"]
-	forms["title, and a separator after the header"] = "Sales\n" + strings.Replace(forms["semicolons"], "\n", ";\n", 1)
+	forms["a separator after the header"] = strings.Replace(forms["semicolons"], "\n", ";\n", 1)
+	forms["UTF-16 with tabs"] = saved(t, strings.ReplaceAll(forms["tabs"], "\n", "\r\n"))["UTF-16"]
 	forms["empty rows"] = strings.ReplaceAll(text, "\n", "\n,,,\n")
 	forms["empty columns"] = ";" + strings.ReplaceAll(forms["semicolons"], "\n", ";;\n;")
 	for name, text := range forms {
 		got := read(t, text, Options{})
-		require.NoError(t, got.err, name)
+		require.NoError(t, got.refusal(), name)
 		require.Equal(t, want.data, got.data, name)
 		require.Equal(t, want.content, got.content, name)
 	}
@@ -101,18 +119,31 @@ func TestCSVAsSpreadsheetsSaveIt(t *testing.T) {
 	require.NoError(t, got.err)
 	require.Equal(t, want.data, got.data)
 	require.Equal(t, want.content, got.content)
-	require.Equal(t, []string{"line 2 is taken for the header, and what is above it is left out"}, got.warnings)
+	require.Equal(t, []string{`line 1, "Exported,today", lacks one of --columns: the rows above the first one that has them all are left out`}, got.warnings)
 	require.Equal(t, 4, got.rows[1].Line)
 }
 
-func TestATitleIsNoHeaderAndAHeaderNoTitle(t *testing.T) {
-	for _, empty := range []string{"Sales of May;;\nid;amount;city\n", "Sales of May,,\nid,amount,city\n"} {
-		require.Empty(t, read(t, empty, Options{}).data, empty)
+func TestOtherFormsAreRefusedWithTheirCause(t *testing.T) {
+	for _, text := range []string{"id,city\r\n1,Köln\r\n", "{\"city\":\"Porto\"}\r\n{\"city\":\"Köln\"}\r\n"} {
+		encoded := func(e encoding.Encoding) string {
+			saved, err := e.NewEncoder().String(text)
+			require.NoError(t, err)
+			return saved
+		}
+		for form, want := range map[string]string{
+			encoded(charmap.Windows1252):                           "line 2: this is not UTF-8",
+			encoded(utf.UTF16(utf.LittleEndian, utf.IgnoreBOM)):    "line 1: this line has a NUL",
+			encoded(utf.UTF16(utf.BigEndian, utf.IgnoreBOM)):       "line 1: this line has a NUL",
+			encoded(utf32.UTF32(utf32.LittleEndian, utf32.UseBOM)): "line 1: this line has a NUL",
+			strings.ReplaceAll(text, "ö", "\x00"):                  "line 2: this line has a NUL",
+			strings.ReplaceAll(text, "\n", ""):                     "the first row ends with a lone CR",
+			strings.Repeat("\ufeff"+text, 2):                       "line 3: this line begins with a further byte order mark",
+		} {
+			for _, growing := range []bool{false, true} {
+				require.ErrorContains(t, read(t, form, Options{Growing: growing}).err, want, "%q", form)
+			}
+		}
 	}
-	got := read(t, ",text\na,hello\nb,world\nc,x\n", Options{})
-	require.NoError(t, got.err)
-	require.Len(t, got.data, 3)
-	require.JSONEq(t, `{"column_1":"a","text":"hello"}`, got.data[0])
 }
 
 func columns(t *testing.T, list string) []Column {
@@ -192,7 +223,6 @@ func TestMistakesNameTheirLineAndCause(t *testing.T) {
 		{"{}{}", Options{}, "line 1: more follows the JSON object"},
 		{"[{},{}]", Options{}, "line 1: this is a JSON array"},
 		{"{}\n7", Options{}, "line 2: want a JSON object"},
-		{"{\"a\":\"K\xf6ln\"}", Options{}, "line 1: this is not UTF-8"},
 		{`{"a":"` + strings.Repeat("x", 1000) + `"}`, Options{}, "line 1: the data has 1008 bytes, and the log takes 1000"},
 		{"{}\n" + strings.Repeat("x", 1<<20), Options{}, "line 2 has more than 6096 bytes"},
 		{`{"a":1}`, Options{KindField: "b"}, `line 1: --kind-field: there is no field "b"`},
@@ -205,8 +235,7 @@ func TestMistakesNameTheirLineAndCause(t *testing.T) {
 		{`{}`, Options{Separator: ';'}, "are for CSV"},
 		{whole[:len(whole)-4], Options{}, "the compressed file is cut off"},
 		{"PK\x03\x04...", Options{}, "save the sheet as CSV"},
-		{"a,b\nK\xf6ln,1", Options{}, "line 2: this is not UTF-8"},
-		{"a,b\n1,2\n1,2,3\n1,2", Options{}, "line 3: want 2 cells with ',' between them, as in the header, not 3"},
+		{"a,b\n1,2\n1,2,3\n1,2", Options{}, `line 3: want 2 cells with "," between them, as in the header, not 3`},
 		{"a,b\n1,2\n1", Options{}, "line 3: want 2 cells"},
 		{"a,,b\n1,2,3", Options{}, "line 2: column 2 has a value, but no name"},
 		{"a,b\n1,2\na,b", Options{}, "line 3: this is the header again"},
@@ -218,7 +247,10 @@ func TestMistakesNameTheirLineAndCause(t *testing.T) {
 		{"ada,17\nbob,18", Options{}, `line 1: "17" is not the name of a column`},
 		{"a,b;c\n1,2;3", Options{}, "name it with --separator"},
 		{"a,b\n1,2", Options{KeyField: "c"}, `there is no column "c": the header has ["a" "b"]`},
-		{"a,b\n1,2", Options{Columns: []Column{{Name: "c"}}}, `there is no column "c": line 1 has ["a" "b"]`},
+		{"a,b\n1,2", Options{Columns: []Column{{Name: "c"}}}, `none of the first 200 rows has all these names. The first row is "a,b"`},
+		{"a,b\n1,2", Options{Columns: []Column{{Name: "c"}}, HeaderLine: 1}, `there is no column "c": the header has ["a" "b"]`},
+		{"Sales\n\na,b\n1,2", Options{HeaderLine: 2}, "--header-line: line 2 is not a header"},
+		{"\"net\nkg\";id\n1;2", Options{}, `If "," is not the separator, give --separator`},
 	} {
 		require.ErrorContains(t, read(t, tc.text, tc.o).err, tc.want, "%.60q", tc.text)
 	}

@@ -1,6 +1,7 @@
 package rowfile
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -31,7 +32,7 @@ type Options struct {
 	PartitionBy    string // a text whose hash chooses the partition
 
 	// Only for CSV.
-	Separator    rune // default: it is found out
+	Separator    rune // default: the one that the header has
 	Columns      []Column
 	DecimalComma bool // numbers are written as 1.234,5
 	// Quotes is QuotesCSV or QuotesNone. The default is QuotesCSV, but rows may then be ambiguous.
@@ -39,7 +40,7 @@ type Options struct {
 	// QuotedEmpty is what "" is in a column of strings: Text or Null. The default is Text, unless all
 	// names of the header have quotes.
 	QuotedEmpty string
-	HeaderLine  int // from 1; default: it is found out
+	HeaderLine  int // from 1; default: the first row that has all Columns
 	SkipRows    int // rows below the header that are no data, such as units
 	// Growing says that a writer may be within the last row. If that has no line end, the rows end
 	// with an [*UnfinishedError].
@@ -148,7 +149,12 @@ type reader struct {
 }
 
 func (f *File) reader(o Options, log Log, warn func(string)) (*reader, error) {
-	text, compressed, err := f.text()
+	decoded, compressed, err := f.text()
+	if err != nil {
+		return nil, err
+	}
+	text := bufio.NewReaderSize(decoded, bufferBytes)
+	first, err := firstLine(text)
 	if err != nil {
 		return nil, err
 	}
@@ -156,9 +162,7 @@ func (f *File) reader(o Options, log Log, warn func(string)) (*reader, error) {
 	if limit := log.Limits().DataBytesMax; limit > 0 {
 		r.dataMax = int(limit)
 	}
-	if o.Format == "" {
-		o.Format = f.format(text)
-	}
+	o.Format = cmp.Or(o.Format, f.format(first))
 	o.tsv = f.extension() == ".tsv"
 	o.Growing = o.Growing && !compressed // gzip marks its end
 	// A line may be in base64, or have quotes that the data has not.

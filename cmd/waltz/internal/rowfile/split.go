@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"unicode"
+
+	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // What quotes mean in CSV.
@@ -21,27 +23,42 @@ type splitter struct {
 	separator []byte
 	spaced    bool // spaces before a cell are skipped
 	quotes    bool // a quote at the beginning of a cell opens it
+	strict    bool // a quote inside a cell is a mistake
 	growing   bool // a row without a line end is unfinished
+	splitRow
+}
 
-	// The last row.
-	first   int // the line in which it begins
+// splitRow is the last row that a splitter has read.
+type splitRow struct {
+	first   int    // the line in which it begins
+	raw     []byte // its lines
 	cells   []string
 	quoted  []bool
 	aligned bool // it has several lines, and each has as many separators as the first
 
-	size, separators int // bytes of the row, and separators in its first line
-	text             []byte
-	ends             []int // of the cells in text
+	separators int // in its first line
+	text       []byte
+	ends       []int // of the cells in text
 }
 
 // next reads the next row. An empty line has one empty cell.
 func (s *splitter) next() error {
-	s.first, s.size, s.aligned = s.line+1, 0, false
-	s.text, s.ends, s.cells, s.quoted = s.text[:0], s.ends[:0], s.cells[:0], s.quoted[:0]
-	rest, err := s.nextLine()
+	line, err := s.begin()
 	if err != nil {
 		return err
 	}
+	return s.split(line)
+}
+
+// begin reads the first line of the next row.
+func (s *splitter) begin() ([]byte, error) {
+	s.first, s.raw, s.aligned = s.line+1, s.raw[:0], false
+	s.text, s.ends, s.cells, s.quoted = s.text[:0], s.ends[:0], s.cells[:0], s.quoted[:0]
+	return s.nextLine()
+}
+
+// split reads the cells of the row that begins with a line.
+func (s *splitter) split(rest []byte) (err error) {
 	s.separators = bytes.Count(rest, s.separator)
 	for more := true; more; {
 		if s.spaced {
@@ -70,14 +87,19 @@ func (s *splitter) next() error {
 // nextLine returns the next line of the row. It limits the row, so that an open quote can't fill the memory.
 func (s *splitter) nextLine() ([]byte, error) {
 	line, err := s.read()
-	s.size += len(line)
+	s.raw = append(s.raw, line...)
 	switch {
-	case errors.Is(err, errLongLine) || s.size > s.lineMax+bufferBytes:
+	case errors.Is(err, errLongLine) || len(s.raw) > s.lineMax+bufferBytes:
 		return nil, fmt.Errorf("line %d: the row has more than %d bytes, which is more than the log takes: is a quote not closed?", s.first, s.lineMax)
 	case err == nil && s.growing && line[len(line)-1] != '\n' && (s.line > s.first || len(bytes.TrimSpace(line)) > 0):
 		return nil, &UnfinishedError{s.first}
+	case err != nil:
+		return nil, err
 	}
-	return line, err
+	if err := textfile.CheckLine(line); err != nil {
+		return nil, &BadRowError{s.line, err}
+	}
+	return line, nil
 }
 
 func (s *splitter) tabs() bool { return s.separator[0] == '\t' }
@@ -92,7 +114,7 @@ func (s *splitter) plainCell(line []byte) (rest []byte, more bool, _ error) {
 	if !more {
 		cell = withoutLineEnd(cell)
 	}
-	if s.quotes && !s.tabs() && bytes.IndexByte(cell, '"') >= 0 {
+	if s.quotes && s.strict && bytes.IndexByte(cell, '"') >= 0 {
 		return nil, false, &BadRowError{s.line, errors.New(`a quote is inside a cell: put quotes around the cell, and write "" for the quote. ` + adviceNoQuotes)}
 	}
 	s.text = append(s.text, cell...)

@@ -1,16 +1,12 @@
 package rowfile
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/zeebo/xxh3"
-
-	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // table reads CSV. A row's data is a JSON object with a member for each column.
@@ -22,8 +18,10 @@ type table struct {
 	width   int      // a row has at least so many cells; those after them are empty
 	split   splitter
 
+	single    bool // the header may be a title
+	followed  bool // more text may come
 	emptyText bool // "" is the empty string
-	skipped   int  // rows below the header so far
+	rows      int  // below the header so far, with the skipped ones
 	warned    struct{ emptyRow, quotes bool }
 
 	cells      []string // of the last row
@@ -31,32 +29,31 @@ type table struct {
 }
 
 func newTable(text lineReader, o Options, followed bool, warn func(string)) (*table, error) {
-	h, err := readHeader(text.from, o, followed, warn)
-	if err != nil {
+	t := &table{o: o, warn: warn, followed: followed}
+	t.split = splitter{lineReader: text, quotes: o.Quotes != QuotesNone, growing: o.Growing}
+	if err := t.findHeader(); err != nil {
 		return nil, err
 	}
-	t := &table{o: o, warn: warn, header: h, emptyText: o.QuotedEmpty == Text || o.QuotedEmpty == "" && !h.quoted}
+
+	// Only later rows can show that a single name is a title, and a follower can't wait for those.
+	h := &t.header
+	if t.single = t.mayBeTitle(); t.single && (len(h.names) > 1 || followed && o.Columns == nil) {
+		return nil, h.unconfirmed("the first row has only one name")
+	}
 	if err := t.chooseColumns(); err != nil {
-		return nil, fmt.Errorf("line %d: %w", h.line, err)
+		return nil, h.orTitle(fmt.Errorf("line %d: %w", h.line, err))
 	}
-	if h.titles > 0 && o.HeaderLine == 0 && h.ambiguous == nil {
-		warn(fmt.Sprintf("line %d is taken for the header, and what is above it is left out", h.line))
-	}
-	if doubt := h.doubt(o); doubt != "" {
-		warn(doubt)
-	}
-	read, _ := text.from.Peek(h.end) // readHeader has seen these bytes
-	text.line = bytes.Count(read, []byte("\n"))
-	_, err = text.from.Discard(h.end)
-	t.split = splitter{lineReader: text, separator: []byte(string(h.separator)), spaced: h.spaced, quotes: o.Quotes != QuotesNone, growing: o.Growing}
-	return t, err
+	t.emptyText = o.QuotedEmpty == Text || o.QuotedEmpty == "" && !h.quoted
+	return t, nil
 }
 
 // chooseColumns makes the columns: first those of the options, then the others.
 func (t *table) chooseColumns() error {
 	names := t.header.names
+	wanted := []string{t.o.KindField, t.o.KeyField, t.o.PartitionField, t.o.PartitionBy}
 	for _, c := range t.o.Columns {
 		t.columns = append(t.columns, newColumn(c, find(names, c.Name)))
+		wanted = append(wanted, c.Name)
 	}
 	for i, name := range names {
 		switch {
@@ -66,8 +63,6 @@ func (t *table) chooseColumns() error {
 			continue
 		case name == "":
 			continue
-		case !utf8.ValidString(name):
-			return errors.New(textfile.NotUTF8)
 		case slices.Index(names, name) < i:
 			return fmt.Errorf("two columns have the name %.40q", name)
 		case t.o.Columns == nil && t.o.HeaderLine == 0 && looksLikeValue.MatchString(name):
@@ -77,7 +72,7 @@ func (t *table) chooseColumns() error {
 			t.columns = append(t.columns, newColumn(Column{Name: name}, i))
 		}
 	}
-	for _, name := range []string{t.o.KindField, t.o.KeyField, t.o.PartitionField, t.o.PartitionBy} {
+	for _, name := range wanted {
 		if name != "" && find(names, name) < 0 {
 			return fmt.Errorf("there is no column %q: the header has %.40q", name, names[:min(len(names), 30)])
 		}
@@ -96,7 +91,9 @@ func (t *table) next(row *Row) (err error) {
 	if err != nil {
 		return &BadRowError{row.Line, err}
 	}
-	row.Ambiguous = t.header.ambiguous
+	if t.rows == 1 {
+		t.checkFirstRow(row)
+	}
 	t.checkQuotes(row)
 	return nil
 }
@@ -104,19 +101,22 @@ func (t *table) next(row *Row) (err error) {
 // read reads the cells of the next row that has data.
 func (t *table) read() error {
 	for {
-		if err := t.split.next(); err != nil {
-			return err
-		}
+		err := t.split.next()
 		t.cells = t.split.cells
+		_, bad := errors.AsType[*BadRowError](err)
 		switch empty := filled(t.cells) == 0; {
+		case t.single && (bad || !empty) && len(t.separatorsIn(t.split.raw)) > 0:
+			return t.header.unconfirmed(fmt.Sprintf("the first row has only one name, but line %d has a separator", t.split.first))
+		case err != nil:
+			return err
 		case empty && t.emptyText && !t.warned.emptyRow && slices.Contains(t.split.quoted, true):
 			t.warned.emptyRow = true
 			t.warn(fmt.Sprintf("line %d has only empty strings: such rows are skipped", t.split.first))
 		case empty:
-		case t.skipped < t.o.SkipRows:
-			t.skipped++
 		default:
-			return nil
+			if t.rows++; t.rows > t.o.SkipRows {
+				return nil
+			}
 		}
 	}
 }
@@ -143,17 +143,13 @@ func (t *table) checkQuotes(row *Row) {
 func (t *table) check() error {
 	h := &t.header
 	if len(t.cells) < t.width || filled(t.cells[t.width:]) > 0 {
-		return fmt.Errorf("want %d cells with %q between them, as in the header, not %d. If line %d is not the header, give --header-line",
-			t.width, h.separator, len(t.cells), h.line)
+		return h.orTitle(fmt.Errorf("want %d cells with %q between them, as in the header, not %d", t.width, t.split.separator, len(t.cells)))
 	}
 	again := true
 	for i, cell := range t.cells[:t.width] {
-		if !utf8.ValidString(cell) {
-			return errors.New(textfile.NotUTF8)
-		}
-		again = again && strings.TrimSpace(strings.TrimPrefix(cell, "\ufeff")) == h.names[i]
+		again = again && strings.TrimSpace(cell) == h.names[i]
 		if h.names[i] == "" && strings.TrimSpace(cell) != "" && filled(h.names[:i]) > 0 {
-			return fmt.Errorf("column %d has a value, but no name in line %d", i+1, h.line)
+			return h.orTitle(fmt.Errorf("column %d has a value, but no name in the header", i+1))
 		}
 	}
 	if again && t.width > 1 {

@@ -127,7 +127,7 @@ func (l *List) add(at Place, m Mistake) {
 	}
 	m.Text = withoutPasswords(m.Text)
 	m.File, m.Line, m.Column, m.width = l.file, max(1, at.Line), max(1, at.Column), at.Width
-	if m.Line <= len(l.lines) {
+	if m.Line <= len(l.lines) && !strings.Contains(l.lines[m.Line-1], "\x00") { // NULs between its letters would disguise a password
 		m.source = withoutPasswords(l.lines[m.Line-1])
 		m.width = min(m.width, len([]rune(m.source))-m.Column+1)
 	}

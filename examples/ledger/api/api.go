@@ -1,172 +1,169 @@
+// Package api serves a ledger as JSON over HTTP. The file openapi.yaml describes the routes.
+//
+// No answer is stored. Each is made from the entry in the log, so every instance gives a repeat the first answer.
 package api
 
 import (
 	"context"
+	_ "embed"
+	"encoding/json/v2"
 	"errors"
-	"fmt"
-	"log/slog"
+	"io"
 	"net/http"
-	"strings"
-	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"github.com/goccy/go-yaml"
 
 	"github.com/waltz-log/waltz/admission"
+	"github.com/waltz-log/waltz/applier/serve"
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
-	"github.com/waltz-log/waltz/examples/ledger/view"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Ledger carries out the requests. Its methods are called concurrently.
-type Ledger interface {
-	// Partitions returns the number of partitions. PartitionOf returns the partition of an
-	// account.
-	Partitions() int
-	PartitionOf(a ledger.Account) waltz.Partition
-	// Open and Transfer do the same as the methods of ledger.Ledger.
-	Open(ctx context.Context, a ledger.Account, depositMinor int64, on ledger.Date, opts ...txcontext.Option) (txcontext.Result, error)
-	Transfer(ctx context.Context, o ledger.Order, opts ...txcontext.Option) (txcontext.Result, error)
-	// Entry reads an entry from the log. is reports whether the transaction is an entry.
-	Entry(ctx context.Context, p waltz.Partition, id waltz.ID) (e ledger.Entry, is bool, err error)
-	// WaitFor returns when the view shows a transaction, or when ctx ends.
-	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
-	// Read calls read with one state of the view, and the high-water mark of a partition.
-	Read(ctx context.Context, p waltz.Partition, read func(ctx context.Context, s view.Snapshot, mark waltz.ID) error) error
-	// Passes reports whether err is trouble of the database that goes away by itself.
-	Passes(err error) bool
-	// Ready returns the result of each readiness check. nil means that the check succeeded.
-	Ready(ctx context.Context) map[string]error
-}
+//go:embed openapi.yaml
+var document []byte
 
-// Options of an API. All fields but Ledger have defaults.
-type Options struct {
-	Ledger Ledger // required
-
-	// RequestMax is the time limit of a request, including waits. Default 5s, at least 1ms.
-	RequestMax time.Duration
-	// InFlightMax is the most requests at a time. More are refused. Default 1024.
-	InFlightMax int
-	// BodyBytesMax is the largest body of a request. Default 16 KiB.
-	BodyBytesMax int64
-	// ReadyMax is the time limit of a readiness check. Default 1s, at least 1ms.
-	ReadyMax time.Duration
-	// Today returns the booking date. Default: today in UTC.
-	Today func() ledger.Date
-	// Metrics is shown at /metrics. The API adds its own metrics to it. Default: only those.
-	Metrics *prometheus.Registry
-	// Logger gets an error for each request that failed because of a bug. If a request failed
-	// for another reason, such as a log that can't be reached, it gets a line at debug level.
-	// Default: no logs.
-	Logger *slog.Logger
-}
-
-func (o Options) withDefaults() (Options, error) {
-	setDefault(&o.RequestMax, 5*time.Second)
-	setDefault(&o.InFlightMax, 1024)
-	setDefault(&o.BodyBytesMax, 16<<10)
-	setDefault(&o.ReadyMax, time.Second)
-	if o.Today == nil {
-		o.Today = func() ledger.Date { return ledger.DateOf(time.Now()) }
-	}
-	if o.Metrics == nil {
-		o.Metrics = prometheus.NewRegistry()
-	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-	var errs []error
-	for _, c := range []struct {
-		bad  bool
-		what string
-	}{
-		{o.Ledger == nil, "Ledger is required"},
-		{o.RequestMax < time.Millisecond, "RequestMax: want at least 1ms"},
-		{o.InFlightMax < 1, "InFlightMax: want at least 1"},
-		{o.BodyBytesMax < 1, "BodyBytesMax: want at least 1"},
-		{o.ReadyMax < time.Millisecond, "ReadyMax: want at least 1ms"},
-	} {
-		if c.bad {
-			errs = append(errs, errors.New(c.what))
-		}
-	}
-	return o, errors.Join(errs...)
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
-}
-
-// API serves a ledger over HTTP. Use New to make one.
+// API has what the routes need. All fields are required.
 type API struct {
-	Options
-	metrics *httpMetrics
-	slots   chan struct{}   // holds one element for each request that is being served
-	gate    *admission.Gate // decides which of them run
-	yaml    []byte
-	json    []byte
+	Ledger    *ledger.Ledger
+	Answers   serve.Answers
+	Readiness *serve.Readiness
+	Gate      *admission.Gate // refuses the surplus under overload
+	Circuit   *Circuit
 }
 
-// route is one operation. The limits hold for operations of the ledger. They don't hold for
-// health, metrics and documents, so these work under any load.
-type route struct {
-	method, path string
-	limited      bool
-	serve        func(w http.ResponseWriter, r *http.Request) error
-}
-
-func (a *API) routes() []route {
-	return []route{
-		{"PUT", "/v1/accounts/{account}", true, a.openAccount},
-		{"GET", "/v1/accounts/{account}", true, a.account},
-		{"GET", "/v1/accounts/{account}/statement", true, a.statement},
-		{"POST", "/v1/transfers", true, a.transfer},
-		{"GET", "/v1/transfers/{transfer}", true, a.transferStatus},
-		{"GET", "/healthz", false, a.health},
-		{"GET", "/readyz", false, a.ready},
-		{"GET", "/metrics", false, a.showMetrics},
-		{"GET", "/openapi.yaml", false, a.openAPIYAML},
-		{"GET", "/openapi.json", false, a.openAPIJSON},
-	}
-}
-
-// New returns an API. It checks the options, and registers the API's metrics.
-func New(o Options) (*API, error) {
-	o, err := o.withDefaults()
-	if err != nil {
-		return nil, fmt.Errorf("api: %w", err)
-	}
-	a := &API{Options: o, slots: make(chan struct{}, o.InFlightMax)}
-	a.gate = admission.New(admission.Options{RequestMax: o.RequestMax})
-	if a.yaml, a.json, err = document(); err != nil {
-		return nil, fmt.Errorf("api: %w", err)
-	}
-	if a.metrics, err = newHTTPMetrics(o.Metrics); err != nil {
-		return nil, fmt.Errorf("api: %w", err)
-	}
-	return a, nil
-}
-
-// Handler returns the HTTP handler of all routes. It answers every other request with a
-// problem.
-func (a *API) Handler() http.Handler {
+// Routes returns the routes. It trusts its callers, so a public service must authenticate them first.
+func (a *API) Routes() *http.ServeMux {
 	mux := http.NewServeMux()
-	allowed := map[string][]string{}
-	for _, r := range a.routes() {
-		mux.Handle(r.method+" "+r.path, a.operation(r))
-		allowed[r.path] = append(allowed[r.path], r.method)
+	for pattern, route := range map[string]func(*request) (any, error){
+		"PUT /v1/accounts/{account}":                       a.openAccount,
+		"GET /v1/accounts/{account}":                       a.getAccount,
+		"GET /v1/accounts/{account}/statement":             a.getStatement,
+		"POST /v1/accounts/{account}/closure":              a.closeAccount,
+		"POST /v1/accounts/{account}/holds/{hold}/capture": a.captureHold,
+		"POST /v1/accounts/{account}/holds/{hold}/release": a.releaseHold,
+		"POST /v1/holds":                                   a.placeHold,
+		"POST /v1/transfers":                               a.transfer,
+		"GET /v1/transfers/{entry}":                        a.getTransfer,
+		"POST /v1/entries":                                 a.post,
+		"GET /v1/entries/{entry}":                          a.getEntry,
+		"POST /v1/entries/{entry}/reversal":                a.reverse,
+	} {
+		mux.HandleFunc(pattern, a.handler(route))
 	}
-	for path, methods := range allowed {
-		mux.Handle(path, a.operation(route{path: path, serve: func(w http.ResponseWriter, r *http.Request) error {
-			w.Header().Set("Allow", strings.Join(methods, ", "))
-			return methodNotAllowed.because("%s is not one of %s", r.Method, strings.Join(methods, ", "))
-		}}))
-	}
-	mux.Handle("/", a.operation(route{path: "other", serve: func(_ http.ResponseWriter, r *http.Request) error {
-		return noRoute.because("there is nothing at %s; see /openapi.yaml", r.URL.Path)
-	}}))
+
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { write(w, http.StatusOK, state{"alive"}) })
+	mux.HandleFunc("GET /readyz", a.ready)
+	mux.HandleFunc("GET /openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/yaml")
+		_, _ = w.Write(document) // it fails only if the caller is gone
+	})
+	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
+		text, _ := yaml.YAMLToJSON(document) // a test has parsed it
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(text)
+	})
 	return mux
+}
+
+const bodyMax = 16 << 10
+
+func (a *API) handler(route func(*request) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		call := &request{Request: r, answer: w.Header(), status: http.StatusOK, partitions: a.Ledger.Log.Partitions()}
+		var result any
+		var err error
+		if call.body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, bodyMax)); err != nil {
+			err = problem{Status: http.StatusRequestEntityTooLarge, Type: "too-large", Detail: "want a whole body of at most 16 KiB"}
+		} else {
+			result, err = a.admit(call, route)
+		}
+		if err != nil {
+			a.problemOf(err).write(w)
+			return
+		}
+		write(w, call.status, result)
+	}
+}
+
+// admit calls a route, unless the instance is overloaded, or a write would only wait for an unreachable log.
+func (a *API) admit(r *request, route func(*request) (any, error)) (any, error) {
+	place, err := a.Gate.Enter(r.Context(), admission.Request{Lane: r.Pattern, Bytes: admission.RequestBytes + len(r.body)})
+	if err != nil {
+		return nil, problem{Status: http.StatusServiceUnavailable, Type: "unavailable", Detail: "this attempt did nothing: too many requests are running"}
+	}
+	defer place.Leave()
+	if r.Method == http.MethodPost || r.Method == http.MethodPut {
+		leave, err := a.Circuit.enter()
+		if err != nil {
+			return nil, err
+		}
+		defer leave()
+	}
+	return route(r)
+}
+
+type state struct {
+	Status string `json:"status"`
+}
+
+func (a *API) ready(w http.ResponseWriter, r *http.Request) {
+	err := a.Readiness.Check(r.Context())
+	nothing := func(context.Context, ledger.Tables, txcontext.State) error { return nil }
+	if err == nil && a.Ledger.View.Snapshot(r.Context(), 0, "", nothing) != nil {
+		err = errors.New("the database can't be read")
+	}
+	if err != nil {
+		problem{Status: http.StatusServiceUnavailable, Type: "not-ready", Detail: err.Error()}.write(w)
+		return
+	}
+	write(w, http.StatusOK, state{"ready"})
+}
+
+// problem is the answer for an error, as RFC 9457 describes it.
+type problem struct {
+	Type   string `json:"type"`
+	Title  string `json:"title"`
+	Status int    `json:"status"`
+	Detail string `json:"detail"`
+	Reason string `json:"reason,omitzero"` // the code of a refusal
+}
+
+func (p problem) Error() string { return p.Detail }
+
+func (p problem) write(w http.ResponseWriter) {
+	p.Type, p.Title = "urn:problem-type:ledger:"+p.Type, http.StatusText(p.Status)
+	if p.Status == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", "1")
+	}
+	write(w, p.Status, p)
+}
+
+var problemTypes = map[int]string{400: "bad-request", 409: "declined", 410: "gone", 413: "too-large", 422: "key-reused", 500: "internal", 503: "unavailable"}
+
+func (a *API) problemOf(err error) problem {
+	if p, is := errors.AsType[problem](err); is {
+		return p
+	}
+	status, detail := a.Answers.Status(err)
+	if _, unknown := errors.AsType[*waltz.UnknownError](err); unknown { // every write has a key, so a repeat is safe
+		status, detail = http.StatusServiceUnavailable, "it is not known whether this was done: send the same request again"
+	} else if errors.Is(err, ledger.ErrInvalid) {
+		status, detail = http.StatusBadRequest, err.Error()
+	} else if status == http.StatusInternalServerError {
+		a.Answers.Logger.Error("request failed", "error", err)
+	}
+	refusal, _ := errors.AsType[ledger.Refusal](err)
+	return problem{Status: status, Type: problemTypes[status], Detail: detail, Reason: refusal.Code}
+}
+
+func write(w http.ResponseWriter, status int, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	if status >= http.StatusBadRequest {
+		w.Header().Set("Content-Type", "application/problem+json")
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(status)
+	_ = json.MarshalWrite(w, v) // it fails only if the caller is gone
+	_, _ = io.WriteString(w, "\n")
 }

@@ -1,218 +1,181 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"net/http"
-	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
-	"github.com/waltz-log/waltz/examples/ledger/view"
+	"github.com/waltz-log/waltz/examples/ledger/report"
+	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// position returns the name of a transaction in the API: partition:ID.
-func position(p waltz.Partition, id waltz.ID) string { return fmt.Sprintf("%d:%d", p, id) }
+// reader makes an answer from one state of the tables, which shows a partition up to asOf.
+type reader func(ctx context.Context, t ledger.Tables, asOf ledger.Position) (any, error)
 
-// read calls read with one state of the view, and the high-water mark of a partition. The
-// state shows the transaction that the parameter at_least names.
-func (a *API) read(ctx context.Context, q url.Values, p waltz.Partition, read func(context.Context, view.Snapshot, waltz.ID) error) error {
-	const parameter = "at_least"
-	if !q.Has(parameter) {
-		return a.Ledger.Read(ctx, p, read)
+// read calls a reader once the tables show a position, and the transaction that the parameter at_least names.
+func (a *API) read(r *request, least ledger.Position, read reader) (answer any, _ error) {
+	named := least
+	if q := r.URL.Query(); q.Has("at_least") {
+		named = r.position(q.Get("at_least"))
 	}
-	o, err := a.parsePosition(parameter, q.Get(parameter))
-	if err != nil {
+	if r.wrong != nil {
+		return nil, r.wrong
+	}
+	if named.Partition == least.Partition {
+		least.ID = max(least.ID, named.ID)
+	}
+	for _, at := range []ledger.Position{least, named} {
+		if at.ID == waltz.None {
+			continue
+		}
+		if err := a.Ledger.View.WaitFor(r.Context(), at.Partition, at.ID); err != nil {
+			return nil, err
+		}
+	}
+
+	err := a.Ledger.View.Snapshot(r.Context(), least.Partition, "", func(ctx context.Context, t ledger.Tables, at txcontext.State) (err error) {
+		if at.Mark < least.ID {
+			return problem{Status: http.StatusServiceUnavailable, Type: "unavailable", Detail: "the database has lost its last commits; try again"}
+		}
+		answer, err = read(ctx, t, ledger.Position{Partition: least.Partition, ID: at.Mark})
 		return err
-	}
-	if o.Partition == p {
-		err = a.readFrom(ctx, o, read)
-	} else if err = a.readFrom(ctx, o, func(context.Context, view.Snapshot, waltz.ID) error { return nil }); err == nil {
-		err = a.Ledger.Read(ctx, p, read)
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		return viewBehind.because("transaction %s was not applied within %s", q.Get(parameter), a.RequestMax).dueTo(err)
-	}
-	return err
-}
-
-// errBehind means that a state of the view does not show a transaction yet.
-var errBehind = errors.New("the view is behind")
-
-// readFrom waits until the view shows a transaction, and calls read with that state. It also
-// checks the high-water mark of the state itself. WaitFor may rely on a mark that it read a
-// moment ago, and the database may have lost its last commits since then.
-func (a *API) readFrom(ctx context.Context, o ledger.Origin, read func(context.Context, view.Snapshot, waltz.ID) error) error {
-	for {
-		if err := a.Ledger.WaitFor(ctx, o.Partition, o.ID); err != nil {
-			return err
-		}
-		err := a.Ledger.Read(ctx, o.Partition, func(ctx context.Context, s view.Snapshot, mark waltz.ID) error {
-			if mark < o.ID {
-				return errBehind
-			}
-			return read(ctx, s, mark)
-		})
-		if !errors.Is(err, errBehind) {
-			return err
-		}
-	}
-}
-
-// balance is the answer about an account.
-type balance struct {
-	Account      int64  `json:"account"`
-	Partition    int    `json:"partition"`
-	BalanceMinor int64  `json:"balance_minor"`
-	Transactions int64  `json:"transactions"`
-	OpenedOn     string `json:"opened_on"`
-	ClosedOn     string `json:"closed_on,omitempty"`
-	AsOf         string `json:"as_of"` // last transaction of the partition that the view shows
-}
-
-func (a *API) account(w http.ResponseWriter, r *http.Request) error {
-	account, q, err := a.askedAccount(r)
-	if err != nil {
-		return err
-	}
-	p := a.Ledger.PartitionOf(account)
-	var b balance
-	err = a.read(r.Context(), q, p, func(ctx context.Context, s view.Snapshot, mark waltz.ID) error {
-		found, known, err := view.FindAccount(ctx, s.Querier, account)
-		if err != nil {
-			return err
-		}
-		if !known {
-			return noSuchAccount.because("account %d is not known as of transaction %s", account, position(p, mark))
-		}
-		b = balance{
-			Account: int64(account), Partition: int(p), BalanceMinor: found.BalanceMinor, Transactions: found.Transactions,
-			OpenedOn: string(found.OpenedOn), ClosedOn: string(found.ClosedOn), AsOf: position(p, mark),
-		}
-		return nil
 	})
-	if err != nil {
-		return err
-	}
-	return answer(w, http.StatusOK, b)
+	return answer, err
 }
 
-// askedAccount reads the account from the path, and the parameters from the query.
-func (a *API) askedAccount(r *http.Request, more ...string) (ledger.Account, url.Values, error) {
-	account, err := pathAccount(r)
-	if err != nil {
-		return 0, nil, err
-	}
-	q, err := query(r, append(more, "at_least")...)
-	return account, q, err
+func notFound(what string, asOf ledger.Position) error {
+	return problem{Status: http.StatusNotFound, Type: "no-such-" + what, Detail: fmt.Sprintf("there is no such %s as of %s", what, asOf)}
 }
 
-// line is one line of a statement.
-type line struct {
-	Transaction  string `json:"transaction"`
-	BookedOn     string `json:"booked_on"`
-	Kind         string `json:"kind"`
-	Type         string `json:"type"`
-	Counterparty int64  `json:"counterparty"`
-	AmountMinor  int64  `json:"amount_minor"`
-	BalanceMinor int64  `json:"balance_minor"`
-	Status       string `json:"status,omitempty"`
+type account struct {
+	Account   ledger.Account `json:"account"`
+	Partition int            `json:"partition"`
+	ledger.Terms
+	Scale          int           `json:"scale"`
+	BalanceMinor   int64         `json:"balance_minor"`
+	AvailableMinor *int64        `json:"available_minor,omitzero"`
+	Holds          []ledger.Hold `json:"holds,omitempty"`
+	Transactions   int64         `json:"transactions"`
+	OpenedOn       string        `json:"opened_on"`
+	ClosedOn       string        `json:"closed_on,omitzero"`
+	AsOf           string        `json:"as_of"`
+}
+
+func (a *API) getAccount(r *request) (any, error) {
+	number, q := r.account(), r.query("at_least", "on")
+	_, err := time.Parse(time.DateOnly, q.Get("on"))
+	r.want(!q.Has("on") || err == nil, "on as a date such as 2026-01-31")
+
+	least := ledger.Position{Partition: ledger.PartitionOf(a.Ledger.Log, number), ID: waltz.None}
+	return a.read(r, least, func(ctx context.Context, t ledger.Tables, asOf ledger.Position) (any, error) {
+		b, err := a.Ledger.Balance(ctx, number)
+		if err != nil || b.OpenedOn == "" {
+			return nil, cmp.Or(err, notFound("account", asOf))
+		}
+		found := account{
+			Account: number, Partition: int(asOf.Partition), Terms: b.Terms, Scale: ledger.Scales[b.Currency],
+			OpenedOn: b.OpenedOn, ClosedOn: b.ClosedOn, AsOf: asOf.String(),
+		}
+		if !q.Has("on") {
+			found.BalanceMinor, found.Transactions, found.AvailableMinor, found.Holds = b.BalanceMinor, b.Postings, &b.AvailableMinor, b.Holds
+			return found, nil
+		}
+		then, err := report.BalancesOn(ctx, t, q.Get("on"), number, number)
+		if len(then) > 0 {
+			found.BalanceMinor, found.Transactions = then[0].BalanceMinor, then[0].Postings
+		}
+		return found, err
+	})
 }
 
 type statement struct {
-	Account    int64  `json:"account"`
-	Lines      []line `json:"lines"`
-	NextCursor string `json:"next_cursor,omitempty"`
-	AsOf       string `json:"as_of"`
+	Account    ledger.Account `json:"account"`
+	Lines      []line         `json:"lines"`
+	NextCursor string         `json:"next_cursor,omitzero"`
+	AsOf       string         `json:"as_of"`
 }
 
-const (
-	linesDefault = 100
-	linesMax     = 1000
-)
-
-func (a *API) statement(w http.ResponseWriter, r *http.Request) error {
-	account, q, err := a.askedAccount(r, "limit", "cursor")
-	if err != nil {
-		return err
-	}
-	page, err := pageOf(q, account)
-	if err != nil {
-		return err
-	}
-	p := a.Ledger.PartitionOf(account)
-	found := statement{Account: int64(account)}
-	err = a.read(r.Context(), q, p, func(ctx context.Context, s view.Snapshot, mark waltz.ID) error {
-		found.Lines, found.NextCursor, found.AsOf = []line{}, "", position(p, mark)
-		if _, known, err := view.FindAccount(ctx, s.Querier, account); err != nil {
-			return err
-		} else if !known {
-			return noSuchAccount.because("account %d is not known as of transaction %s", account, found.AsOf)
-		}
-		return found.read(ctx, s.Querier, p, account, page)
-	})
-	if err != nil {
-		return err
-	}
-	return answer(w, http.StatusOK, found)
+type line struct {
+	Transaction string `json:"transaction"`
+	report.Line
 }
 
-// read fills the page. It reads one line more than the page has, to find out whether there is
-// another page.
-func (s *statement) read(ctx context.Context, q view.Querier, p waltz.Partition, a ledger.Account, page view.Page) error {
-	last, lines := page, page.Lines
-	page.Lines++
-	return view.Statement(ctx, q, a, page, func(l view.Line) error {
-		if len(s.Lines) == lines {
-			s.NextCursor = cursor(a, last)
-			return nil
+func (a *API) getStatement(r *request) (any, error) {
+	number, q := r.account(), r.query("at_least", "limit", "cursor")
+	limit, err := strconv.Atoi(cmp.Or(q.Get("limit"), "100"))
+	r.want(err == nil && limit >= 1 && limit <= 1000, "a limit from 1 to 1000")
+	page := report.Page{UpTo: waltz.None, Lines: limit + 1} // one more tells whether there is another page
+	r.want(!q.Has("cursor") || readCursor(q.Get("cursor"), number, &page), "a next_cursor of this account's statement")
+
+	p := ledger.PartitionOf(a.Ledger.Log, number)
+	return a.read(r, ledger.Position{Partition: p, ID: page.UpTo}, func(ctx context.Context, t ledger.Tables, asOf ledger.Position) (any, error) {
+		if b, err := a.Ledger.Balance(ctx, number); err != nil || b.OpenedOn == "" {
+			return nil, cmp.Or(err, notFound("account", asOf))
 		}
-		last.After, last.BalanceMinor = l.ID, l.BalanceMinor
-		s.Lines = append(s.Lines, line{
-			Transaction: position(p, l.ID), BookedOn: string(l.BookedOn), Kind: string(l.Kind), Type: l.Type,
-			Counterparty: int64(l.Counterparty), AmountMinor: l.AmountMinor, BalanceMinor: l.BalanceMinor, Status: l.Status,
-		})
-		return nil
+		if !q.Has("cursor") {
+			page.UpTo = asOf.ID
+		}
+		lines, err := report.Statement(ctx, t, number, page)
+		s := statement{Account: number, AsOf: ledger.Position{Partition: p, ID: page.UpTo}.String()}
+		if len(lines) > limit {
+			lines = lines[:limit]
+			s.NextCursor = cursor(number, report.Page{UpTo: page.UpTo, After: lines[limit-1]})
+		}
+		for _, l := range lines {
+			s.Lines = append(s.Lines, line{ledger.Position{Partition: p, ID: l.ID}.String(), l})
+		}
+		return s, err
 	})
 }
 
-// pageOf reads from the query which page the client wants.
-func pageOf(q url.Values, a ledger.Account) (view.Page, error) {
-	page := view.Page{After: waltz.None, Lines: linesDefault}
-	if q.Has("limit") {
-		n, err := strconv.Atoi(q.Get("limit"))
-		if err != nil || n < 1 || n > linesMax {
-			return page, malformed(fault{Detail: fmt.Sprintf("limit: want a whole number from 1 to %d", linesMax), Parameter: "limit"})
+// cursor returns the text that leads to a page. It has the balance before that page, and a checksum against damage.
+func cursor(a ledger.Account, page report.Page) string {
+	text := fmt.Appendln(nil, page.UpTo, page.After.BookedOn, page.After.ID, page.After.BalanceMinor, a)
+	return base64.RawURLEncoding.EncodeToString(fmt.Append(text, crc32.ChecksumIEEE(text)))
+}
+
+func readCursor(given string, a ledger.Account, page *report.Page) bool {
+	text, _ := base64.RawURLEncoding.DecodeString(given) // the comparison finds every mistake
+	_, _ = fmt.Sscan(string(text), &page.UpTo, &page.After.BookedOn, &page.After.ID, &page.After.BalanceMinor)
+	return cursor(a, *page) == given
+}
+
+func (a *API) getEntry(r *request) (any, error) {
+	return a.find(r, func(at, asOf ledger.Position, b report.Booked) (any, error) {
+		if b.Kind == "" {
+			return nil, notFound("entry", asOf)
 		}
-		page.Lines = n
-	}
-	if q.Has("cursor") && !readCursor(q.Get("cursor"), a, &page) {
-		return page, malformed(fault{Detail: "cursor: want a next_cursor of this account's statement, as it was", Parameter: "cursor"})
-	}
-	return page, nil
+		found := entryOf(at, b.Entry)
+		found.ReversedOn = b.ReversedOn
+		return found, nil
+	})
 }
 
-// cursor returns the text that leads to the next page. It holds the last transaction of this
-// page, and the balance after it. A cursor is valid for ever, because new postings only come at
-// the end.
-func cursor(a ledger.Account, page view.Page) string {
-	s := fmt.Sprintf("%d.%d.%d", a, page.After, page.BalanceMinor)
-	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "%s.%08x", s, crc32.ChecksumIEEE([]byte(s))))
+func (a *API) getTransfer(r *request) (any, error) {
+	return a.find(r, func(at, asOf ledger.Position, b report.Booked) (any, error) {
+		if b.Kind != ledger.KindTransfer && b.Kind != ledger.KindOut {
+			return nil, notFound("transfer", asOf)
+		}
+		return transferOf(at, b.Entry, cmp.Or(b.Status, "completed")), nil
+	})
 }
 
-func readCursor(s string, a ledger.Account, page *view.Page) bool {
-	text, err := base64.RawURLEncoding.DecodeString(s)
-	if err != nil {
-		return false
-	}
-	var of ledger.Account
-	var sum uint32
-	if n, err := fmt.Sscanf(string(text), "%d.%d.%d.%x", &of, &page.After, &page.BalanceMinor, &sum); n != 4 || err != nil {
-		return false
-	}
-	return of == a && cursor(a, *page) == s
+// find answers with what show makes of the entry in the path.
+func (a *API) find(r *request, show func(at, asOf ledger.Position, b report.Booked) (any, error)) (any, error) {
+	r.query("at_least")
+	at := r.position(r.PathValue("entry"))
+	return a.read(r, ledger.Position{Partition: at.Partition, ID: waltz.None}, func(ctx context.Context, t ledger.Tables, asOf ledger.Position) (any, error) {
+		found, err := report.Find(ctx, t, at)
+		if err != nil {
+			return nil, err
+		}
+		return show(at, asOf, found)
+	})
 }

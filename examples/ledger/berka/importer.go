@@ -1,186 +1,183 @@
 package berka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
+	"slices"
+	"sync"
 	"sync/atomic"
 
+	"github.com/cenkalti/backoff/v7"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/examples/ledger/command"
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/examples/ledger/service"
-	"github.com/waltz-log/waltz/examples/ledger/view"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// importer makes a transfer for each row. The rows of an account form a queue. Each row waits
-// until the row before it is committed. Each row has an idempotency key. So if an import is killed,
-// you can run it again to finish it.
+// importer books each row as a transfer with the bank's cash. A row's ID is its idempotency key, so a
+// second run finishes an import that was killed.
 type importer struct {
 	*service.Service
 	importFlags
-	stderr io.Writer
-	queues [][]Row
+	stderr  io.Writer
+	rows    []row
+	hasGaps bool // bad rows were skipped, so the file's balances can't be checked
 
-	imported, alreadyDone atomic.Int64
+	accounts [][]row  // the rows of each account, in the order of the file
+	done     sync.Map // the IDs that the ledger has had before
+	imported atomic.Int64
 }
 
-// queues returns one queue for each account, with its rows in the order of the file.
-func queues(rows []Row) (all [][]Row) {
-	place := map[ledger.Account]int{}
-	for _, r := range rows {
-		i, known := place[r.Account]
-		if !known {
-			i = len(all)
-			place[r.Account] = i
-			all = append(all, nil)
+func (r row) key() string { return fmt.Sprint("berka:", r.id) }
+
+func (i *importer) entry(r row) ledger.Entry {
+	cash := ledger.Cash(ledger.PartitionOf(i.Log, r.account))
+	e := ledger.Entry{Kind: ledger.KindTransfer, Type: r.kind, BookedOn: r.day, From: cash, To: r.account, AmountMinor: r.signedMinor}
+	if r.signedMinor < 0 {
+		e.From, e.To, e.AmountMinor, e.AllowOverdraft = r.account, cash, -r.signedMinor, i.allowOverdraft
+	}
+	e.Currency = ledger.HomeCurrency
+	e.Postings = e.Move(e.From, e.To)
+	return e
+}
+
+func (i *importer) run(ctx context.Context) error {
+	places := map[ledger.Account]int{}
+	for _, r := range i.rows {
+		if _, known := places[r.account]; !known {
+			places[r.account], i.accounts = len(i.accounts), append(i.accounts, nil)
 		}
-		all[i] = append(all[i], r)
+		i.accounts[places[r.account]] = append(i.accounts[places[r.account]], r)
 	}
-	return all
+	if err := i.retry(ctx, i.foresee); err != nil {
+		return fmt.Errorf("%w; nothing was imported", err)
+	}
+
+	progress := command.Progress(i.stderr, "importing", len(i.rows))
+	err := i.each(ctx, i.accounts, func(ctx context.Context, rows []row) error {
+		for _, r := range rows {
+			if err := i.retry(ctx, func(ctx context.Context) error { return i.book(ctx, r) }); err != nil {
+				return fmt.Errorf("line %d: %w; the import has stopped, and a second run continues it", r.line, err)
+			}
+			progress()
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return i.retry(ctx, i.CatchUp)
 }
 
-func (i *importer) run(ctx context.Context, rows int) error {
-	if err := i.CatchUp(ctx); err != nil { // then the view knows which rows are already imported
-		return err
-	}
-	if err := i.foresee(ctx); err != nil {
-		return err
-	}
-	p := command.StartProgress(i.stderr, "importing", rows, nil)
-	defer p.Stop()
-	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(i.concurrency)
-	for _, queue := range i.queues {
-		g.Go(func() error { return i.account(gctx, queue, p) })
-	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	return i.CatchUp(ctx)
-}
-
-// foresee returns an error if a row would overdraw its account, unless that is allowed. It runs
-// before anything is imported. If another process takes money from the account later, the
-// import stops at the first row that it can't book.
-func (i *importer) foresee(ctx context.Context) error {
-	if i.allowOverdraft {
+func (i *importer) book(ctx context.Context, r row) error {
+	if _, done := i.done.Load(r.id); done {
 		return nil
 	}
-	first, accounts := Row{}, 0
-	for _, queue := range i.queues {
-		var row Row
-		found := false
-		err := i.Retry(ctx, func() (err error) {
-			row, found, err = i.overdraft(ctx, queue)
-			return err
+	receipt, err := i.Import(ctx, r.key(), i.entry(r))
+	if err == nil && !receipt.Repeated {
+		i.imported.Add(1)
+	}
+	return err
+}
+
+// foresee finds the rows that are imported already, and returns why one of the others would be refused.
+func (i *importer) foresee(ctx context.Context) error {
+	if err := i.CatchUp(ctx); err != nil || len(i.rows) == 0 {
+		return err
+	}
+	byKey := map[string]row{}
+	for _, r := range i.rows {
+		byKey[r.key()] = r
+	}
+	for p := range waltz.Partition(i.Log.Partitions()) { // an ID with another account may be in any of them
+		var known []row
+		err := i.Applier.EachKey(ctx, p, func(key string) {
+			if r, inFile := byKey[key]; inFile {
+				known = append(known, r)
+			}
 		})
-		if err != nil {
+		if err := cmp.Or(err, i.each(ctx, known, func(ctx context.Context, r row) error { return i.compare(ctx, p, r) })); err != nil {
 			return err
 		}
-		if found {
-			accounts++
-			if first.Line == 0 || row.Line < first.Line {
-				first = row
-			}
-		}
 	}
-	if accounts > 0 {
-		return fmt.Errorf("line %d: account %d would go below zero, and so would %s accounts in all: nothing was imported; to allow it, use --allow-overdraft",
-			first.Line, first.Account, command.Count(accounts))
-	}
-	return nil
+
+	lastDay := slices.MaxFunc(i.rows, func(a, b row) int { return cmp.Compare(a.day, b.day) }).day
+	return i.each(ctx, i.accounts, func(ctx context.Context, rows []row) error { return i.checkAccount(ctx, rows, lastDay) })
 }
 
-// overdraft returns the first row that would take its account below zero. It ignores rows that
-// are already imported. To find these, it looks up the keys of the rows. Each imported row is a
-// transaction of the account, so overdraft stops looking when it has found as many rows as the
-// account has transactions.
-func (i *importer) overdraft(ctx context.Context, queue []Row) (row Row, found bool, err error) {
-	p := i.Transfers.PartitionOf(queue[0].Account)
-	var account view.Account
-	doneMax := int64(1) // how many of the next rows can already be imported
-	for n := range queue {
-		row = queue[n]
-		done := false
-		if doneMax > 0 {
-			err := i.View.Snapshot(ctx, p, rowKey(row), func(ctx context.Context, s view.Snapshot, at txcontext.State) (err error) {
-				done = at.Done != waltz.None
-				if n == 0 {
-					account, _, err = view.FindAccount(ctx, s.Querier, row.Account)
-					doneMax = account.Transactions + int64(at.Open)
-				}
-				return err
-			})
-			if err != nil {
-				return row, false, err
-			}
+// compare returns an error unless the entry with a row's key is that row. If it is void, the row is not booked again.
+func (i *importer) compare(ctx context.Context, p waltz.Partition, r row) error {
+	return i.View.Snapshot(ctx, p, r.key(), func(ctx context.Context, t ledger.Tables, at txcontext.State) error {
+		found, err := t.Select(ctx, func(t *ledger.Transfer) []any { return []any{&t.From, &t.To, &t.AmountMinor, &t.Type, &t.BookedOn} },
+			`SELECT from_account, to_account, amount_minor, type, booked_on FROM entries WHERE partition_no = $1 AND id = $2`, p, at.Done)
+		if e := i.entry(r); len(found) > 0 && found[0] != (ledger.Transfer{From: e.From, To: e.To, AmountMinor: e.AmountMinor, Note: e.Note}) {
+			return fmt.Errorf("line %d: the ledger has another row with the ID %d: give the rows of this file IDs of their own", r.line, r.id)
 		}
-		if done {
-			doneMax--
-			continue
+		if err == nil && at.Done != waltz.None {
+			i.done.Store(r.id, true)
 		}
-		account.BalanceMinor += row.Signed()
-		if row.Debit() && account.BalanceMinor < 0 {
-			return row, true, nil
-		}
-	}
-	return row, false, nil
-}
-
-func rowKey(r Row) string { return "berka:" + strconv.FormatInt(r.TransID, 10) }
-
-func (i *importer) account(ctx context.Context, queue []Row, p *command.Progress) error {
-	for _, row := range queue {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		res, err := i.row(ctx, row)
-		switch {
-		case errors.Is(err, ledger.ErrOverdraft):
-			return fmt.Errorf("line %d: account %d would go below zero, because others have used it meanwhile: the import has stopped; to allow it, run it again with --allow-overdraft", row.Line, row.Account)
-		case errors.Is(err, txcontext.ErrVoid): // an operator has withdrawn the row, so it is not booked again
-			i.alreadyDone.Add(1)
-		case errors.Is(err, txcontext.ErrKeyReused):
-			return fmt.Errorf("line %d: the ledger has another row with the ID %d: the import has stopped; give the rows of this file IDs of their own", row.Line, row.TransID)
-		case err != nil:
-			return fmt.Errorf("line %d: %w", row.Line, err)
-		case res.AlreadyDone:
-			i.alreadyDone.Add(1)
-		default:
-			i.imported.Add(1)
-		}
-		p.Done.Add(1)
-	}
-	return nil
-}
-
-// row books one row, and tries again while the database has trouble.
-func (i *importer) row(ctx context.Context, r Row) (res txcontext.Result, err error) {
-	err = i.Retry(ctx, func() error {
-		res, err = i.book(ctx, r)
 		return err
 	})
-	return res, err
 }
 
-func (i *importer) book(ctx context.Context, r Row) (txcontext.Result, error) {
-	o := ledger.Order{
-		Key: rowKey(r), AmountMinor: r.AmountMinor, Type: r.Type, BookedOn: r.Date,
+func (i *importer) checkAccount(ctx context.Context, rows []row, lastDay string) error {
+	var b ledger.Balance
+	account := rows[0].account
+	err := i.View.Snapshot(ctx, ledger.PartitionOf(i.Log, account), "", func(ctx context.Context, _ ledger.Tables, _ txcontext.State) (err error) {
+		b, err = i.Balance(ctx, account)
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	var opts []txcontext.Option
-	if !i.allowOverdraft { // the decision on the next row needs the new balance
-		opts = append(opts, txcontext.WaitApplied())
+
+	for _, r := range rows {
+		if _, done := i.done.Load(r.id); done {
+			b.Postings--
+			continue
+		}
+		if b.ClosedOn != "" || b.OpenedOn != "" && b.Currency != ledger.HomeCurrency {
+			return fmt.Errorf("line %d: account %d is closed, or has another currency than %s", r.line, account, ledger.HomeCurrency)
+		}
+		b.AvailableMinor += r.signedMinor
+		if r.signedMinor < 0 && b.AvailableMinor < -b.OverdraftMinor && !b.Unlimited && !i.allowOverdraft {
+			return fmt.Errorf("line %d: account %d would go below its limit: to allow that, use --allow-overdraft", r.line, account)
+		}
 	}
-	if r.Debit() {
-		o.From, o.AllowOverdraft = r.Account, i.allowOverdraft
-		return i.Transfers.Withdraw(ctx, o, opts...)
+	if i.hasGaps {
+		return nil
 	}
-	o.To = r.Account
-	return i.Transfers.Deposit(ctx, o, opts...)
+	cutShort, err := checkBalances(rows, b.Postings <= 0, lastDay)
+	if cutShort {
+		fmt.Fprintf(i.stderr, "account %d: the file's balance on its last day includes a credit that the file lacks\n", account)
+	}
+	return err
+}
+
+// each calls do for all items, as concurrently as the flag allows.
+func (i *importer) each[T any](ctx context.Context, items []T, do func(context.Context, T) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(i.concurrency)
+	for _, item := range items {
+		g.Go(func() error { return do(ctx, item) })
+	}
+	return g.Wait()
+}
+
+// retry calls do again while the database has trouble that passes by itself.
+func (i *importer) retry(ctx context.Context, do func(context.Context) error) error {
+	_, err := backoff.Retry(ctx, func() (struct{}, error) {
+		err := do(ctx)
+		if fault, is := i.Fault(err); err != nil && !errors.Is(err, txcontext.ErrSchemaChanged) && (!is || !fault.Class.Transient()) {
+			err = backoff.Permanent(err)
+		}
+		return struct{}{}, err
+	})
+	return backoff.LastError(err)
 }

@@ -1,3 +1,5 @@
+// Package berka reads, generates and imports files like trans.asc of the Berka data set, which has
+// the transactions of a Czech bank. It is a loader of that data, and no importer of bank files in general.
 package berka
 
 import (
@@ -6,166 +8,147 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
-	"unicode/utf8"
+	"time"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/waltz-log/waltz/examples/ledger/ledger"
 )
 
-// BadRow is a row that cannot be imported.
-type BadRow struct {
-	Line   int // line in the file, counted from 1
-	Column int // in characters, counted from 1; 0: the whole line
-	Err    error
+// row is one booking.
+type row struct {
+	line         int
+	id           int64
+	account      ledger.Account
+	day, kind    string
+	signedMinor  int64
+	balanceMinor *int64 // the bank's own, after the booking; nil if the file has none
 }
 
-func (b BadRow) Error() string {
-	if b.Column == 0 {
-		return fmt.Sprintf("line %d: %v", b.Line, b.Err)
-	}
-	return fmt.Sprintf("line %d, column %d: %v", b.Line, b.Column, b.Err)
-}
+var signs = map[string]int64{"PRIJEM": 1, "VYDAJ": -1, "VYBER": -1}
 
-// Unwrap returns Err.
-func (b BadRow) Unwrap() error { return b.Err }
-
-// Read reads a whole file. It returns the good rows in the order of the file, and the bad rows.
-// If two rows have the same trans_id, the second one is bad. Read returns an error if it can't
-// read the file, or if the file has another format.
-//
-// Editors and spreadsheets may have changed the form of the file. So Read accepts UTF-16, a byte
-// order mark, other line ends, more or fewer quotes, spaces around fields, titles above the header,
-// empty rows, and another separator. The header line tells the separator and the columns. Its names
-// may have any letter case and any order, and only those that the ledger needs must be there.
-func Read(r io.Reader) (rows []Row, bad []BadRow, err error) {
-	f := newFields(r)
-	if err := f.header(); err != nil {
-		return nil, nil, err
+// read returns the good rows of a file, and an error for each bad one.
+func read(file io.Reader) (rows []row, bad []error, _ error) {
+	r, header, err := readHeader(bufio.NewReader(transform.NewReader(file, unicode.BOMOverride(transform.Nop))))
+	if err != nil {
+		return nil, nil, fmt.Errorf("line 1: %w", err)
 	}
-	seen := map[int64]int{}
+	lines := map[int64]int{}
 	for {
-		fields, err := f.next()
+		cells, err := r.Read()
 		if errors.Is(err, io.EOF) {
 			return rows, bad, nil
 		}
-		wrong, is := errors.AsType[*BadRow](err)
-		if err != nil && !is {
+		if err != nil && !errors.Is(err, csv.ErrFieldCount) {
 			return nil, nil, err
 		}
-		if is {
-			bad = append(bad, *wrong)
+		line, _ := r.FieldPos(0)
+		if text := strings.Join(cells, ""); text == "" {
 			continue
+		} else if strings.Contains(text, "\n") { // it would hide the next rows
+			return nil, nil, fmt.Errorf("line %d: a quote is not closed", line)
 		}
-		row, field, err := parseRow(fields)
-		if first, twice := seen[row.TransID]; err == nil && twice {
-			field, err = 0, fmt.Errorf("trans_id %d is already in line %d", row.TransID, first)
+
+		one, err := parseRow(header, cells)
+		if first, twice := lines[one.id]; err == nil && twice {
+			err = fmt.Errorf("trans_id %d is already in line %d", one.id, first)
 		}
 		if err != nil {
-			bad = append(bad, BadRow{f.line, f.column(field), err})
+			bad = append(bad, fmt.Errorf("line %d: %w", line, err))
 			continue
 		}
-		row.Line = f.line
-		seen[row.TransID] = f.line
-		rows = append(rows, row)
+		one.line, lines[one.id] = line, line
+		rows = append(rows, one)
 	}
 }
 
-// lineBytesMax is the longest line. Without a limit, a file of another format could fill the
-// memory.
-const lineBytesMax = 1 << 16
+// readHeader reads the first line, which gives the separator and the names of the columns.
+func readHeader(file *bufio.Reader) (*csv.Reader, []string, error) {
+	first, err := file.ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, nil, err
+	}
+	wrong := errors.New("want a header with one separator, and the columns trans_id, account_id, date, type and amount, each once")
+	separators := slices.DeleteFunc([]rune(";,\t|"), func(c rune) bool { return !strings.ContainsRune(first, c) })
+	if len(separators) != 1 {
+		return nil, nil, wrong
+	}
 
-var errLong = fmt.Errorf("the line is longer than %d bytes", lineBytesMax)
-
-// fields reads a file line by line, and each line as CSV. A CSV reader for the whole file would
-// lose rows: after a quote that is not closed, it reads the next lines as part of the field.
-type fields struct {
-	from *bufio.Reader
-	csv  *csv.Reader // reads text
-	text *strings.Reader
-	now  string // the current line
-	line int    // the number of the current line
-
-	width   int      // the number of fields in the header
-	places  []int    // where each of fieldNames is in a line, or -1
-	ordered []string // the current line's fields, in the order of fieldNames
-}
-
-func newFields(r io.Reader) *fields {
-	f := &fields{from: bufio.NewReaderSize(plainText(r), lineBytesMax), text: strings.NewReader(""), ordered: make([]string, len(fieldNames))}
-	f.csv = csv.NewReader(f.text)
-	f.csv.FieldsPerRecord, f.csv.ReuseRecord = -1, true
-	return f
-}
-
-// next returns the fields of the next row that is not empty, in the order of fieldNames. They are
-// valid until the next call. After the last line it returns io.EOF, and for a bad line a [*BadRow].
-func (f *fields) next() ([]string, error) {
-	for {
-		err := f.read()
-		switch {
-		case errors.Is(err, errLong):
-			return nil, &BadRow{Line: f.line, Err: err}
-		case errors.Is(err, io.EOF):
-			return nil, err
-		case err != nil:
-			return nil, fmt.Errorf("line %d: %w", f.line, err)
-		case strings.Trim(f.now, separators+`" `) == "":
-			continue
+	r := csv.NewReader(io.MultiReader(strings.NewReader(first), file))
+	r.Comma = separators[0]
+	header, err := r.Read()
+	for i, name := range header {
+		header[i] = strings.ToLower(strings.TrimSpace(name))
+		if header[i] != "" && slices.Contains(header[:i], header[i]) {
+			return nil, nil, wrong
 		}
-		found, err := f.split()
-		if err != nil {
-			return nil, err
+	}
+	lacks := func(name string) bool { return !slices.Contains(header, name) }
+	if err != nil || slices.ContainsFunc([]string{"trans_id", "account_id", "date", "type", "amount"}, lacks) {
+		return nil, nil, wrong
+	}
+	return r, header, nil
+}
+
+func parseRow(header, cells []string) (r row, _ error) {
+	if len(cells) != len(header) {
+		return r, fmt.Errorf("it has %d fields, and the header has %d", len(cells), len(header))
+	}
+	for i, column := range header {
+		cell := strings.TrimSpace(cells[i])
+		if want := r.set(column, cell); want != "" {
+			return r, fmt.Errorf("column %s has %.40q: want %s", column, cell, want)
 		}
-		if len(found) < f.width || strings.Join(found[f.width:], "") != "" {
-			return nil, &BadRow{Line: f.line, Err: fmt.Errorf("%d fields, want %d", len(found), f.width)}
+	}
+	r.signedMinor *= signs[r.kind]
+	return r, nil
+}
+
+// set stores one cell, or returns what is wanted instead.
+func (r *row) set(column, cell string) (want string) {
+	var right bool
+	switch column {
+	case "trans_id":
+		n, err := strconv.ParseUint(cell, 10, 63)
+		r.id, right, want = int64(n), err == nil && n > 0, "a whole number above 0"
+	case "account_id":
+		n, err := strconv.ParseUint(cell, 10, 53)
+		r.account, right, want = ledger.Account(n), err == nil && n > 0, "a whole number from 1 to 2^53 - 1"
+	case "date": // a year of two digits is from 1969 to 2068
+		day, err := time.Parse(map[int]string{6: "060102", 8: "20060102", 10: time.DateOnly}[len(cell)], cell)
+		r.day, right, want = day.Format(time.DateOnly), err == nil && cell != "", "yymmdd, yyyymmdd or yyyy-mm-dd"
+	case "type":
+		r.kind, right, want = cell, signs[cell] != 0, "PRIJEM, VYDAJ or VYBER"
+	case "amount":
+		minor := parseMinor(cell)
+		if right, want = minor != nil && *minor > 0 && *minor <= ledger.AmountMax, "0.01 to 10000000000.00, with at most two decimals"; right {
+			r.signedMinor = *minor
 		}
-		for i, at := range f.places {
-			if f.ordered[i] = ""; at >= 0 {
-				f.ordered[i] = strings.TrimSpace(found[at])
-			}
-		}
-		return f.ordered, nil
+	case "balance":
+		r.balanceMinor = parseMinor(cell)
+		right, want = r.balanceMinor != nil || cell == "", "a number with at most two decimals"
+	case "currency":
+		right, want = cell == ledger.HomeCurrency, ledger.HomeCurrency+", the only currency that the import books"
 	}
+	if right {
+		return ""
+	}
+	return want
 }
 
-// split returns the fields of the current line.
-func (f *fields) split() ([]string, error) {
-	f.text.Reset(f.now + "\n")
-	found, err := f.csv.Read()
-	if wrong, is := errors.AsType[*csv.ParseError](err); is {
-		return nil, &BadRow{f.line, f.characters(wrong.Column), errors.New("a quote is not closed, or is inside a field")}
-	}
-	return found, err
-}
+var decimal = regexp.MustCompile(`^(-?\d{1,15})(?:[.,](\d{1,2}))?$`)
 
-// column returns the column in which one of fieldNames begins in the line.
-func (f *fields) column(field int) int {
-	_, column := f.csv.FieldPos(f.places[field])
-	return f.characters(column)
-}
-
-// characters converts a column in bytes to a column in characters.
-func (f *fields) characters(column int) int {
-	return utf8.RuneCountInString(f.now[:min(column-1, len(f.now))]) + 1
-}
-
-// read reads the next line, without its end. It returns io.EOF after the last line. If a line
-// is too long, read skips it and returns errLong.
-func (f *fields) read() error {
-	text, err := f.from.ReadSlice('\n')
-	if errors.Is(err, io.EOF) && len(text) == 0 {
-		return io.EOF
+// parseMinor returns nil unless a cell is a number with at most two decimals.
+func parseMinor(cell string) *int64 {
+	parts := decimal.FindStringSubmatch(cell)
+	if parts == nil {
+		return nil
 	}
-	f.line++
-	long := false
-	for errors.Is(err, bufio.ErrBufferFull) {
-		long = true
-		_, err = f.from.ReadSlice('\n')
-	}
-	switch {
-	case err != nil && !errors.Is(err, io.EOF):
-		return err
-	case long:
-		return errLong
-	}
-	f.now = strings.TrimSuffix(string(text), "\n")
-	return nil
+	n, _ := strconv.ParseInt(parts[1]+(parts[2] + "00")[:2], 10, 64) // it has at most 17 digits
+	return &n
 }

@@ -1,75 +1,63 @@
 package command
 
 import (
-	"slices"
-	"strings"
+	"log/slog"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/examples/ledger/view"
+	"github.com/waltz-log/waltz/examples/ledger/service"
 )
 
-// DatabaseFlag adds --db, which names the view.
-func DatabaseFlag(c *cobra.Command, to *string) {
-	c.Flags().StringVar(to, "db", "", "the view: "+strings.Join(view.Forms(), ", ")+" (required)")
+// Flags has the flags that say where the ledger is.
+type Flags struct {
+	Log, DB    string
+	Partitions int
+	onPoison   string
 }
 
-// Database reads the value of --db.
-func Database(address string) (view.Database, error) {
-	db, err := view.ParseDatabase(address)
-	if err != nil {
-		return db, Usagef("--db: %w", err)
+// AddDatabase adds --db.
+func (f *Flags) AddDatabase(c *cobra.Command) {
+	c.Flags().StringVar(&f.DB, "db", "", "the tables: sqlite://file, postgres://user:password@host:port/database or mysql://...")
+}
+
+// AddLog adds --log and --db.
+func (f *Flags) AddLog(c *cobra.Command) {
+	c.Flags().StringVar(&f.Log, "log", "", "the log: postgres://user@host/db, waltz://host:port,..., zk://host:port/path or file:///abs/dir")
+	f.AddDatabase(c)
+}
+
+// AddService adds the flags of a command that applies the log.
+func (f *Flags) AddService(c *cobra.Command) {
+	f.AddLog(c)
+	c.Flags().IntVar(&f.Partitions, "partitions", 0, "number of partitions of a new log, by default 1; an existing log must have this number")
+	c.Flags().StringVar(&f.onPoison, "on-poison", "stop",
+		"what to do with a transaction that can't be applied: stop; dead-letter keeps it for waltz dead; quarantine also keeps later ones of its accounts")
+}
+
+var policies = map[string]applier.Policy{"stop": applier.PolicyStop, "dead-letter": applier.PolicyDeadLetter, "quarantine": applier.PolicyQuarantineKey}
+
+// Options returns the options that the flags ask for.
+func (f *Flags) Options(c *cobra.Command) (o service.Options, err error) {
+	var level slog.Level
+	if name := c.Flag("log-level").Value.String(); level.UnmarshalText([]byte(name)) != nil {
+		return o, Usagef("--log-level %q: want debug, info, warn or error", name)
 	}
-	return db, nil
-}
-
-// PartitionsFlag adds --partitions.
-func PartitionsFlag(c *cobra.Command, to *int) {
-	c.Flags().IntVar(to, "partitions", 0, "number of partitions of a new log, by default 1; an existing log must have this number")
-}
-
-// CheckPartitions returns a usage error if no log can have this number of partitions.
-func CheckPartitions(c *cobra.Command, n int) error {
-	if n < 0 || n > embedded.ExistingPartitionsMax || c.Flags().Changed("partitions") && n == 0 {
-		return Usagef("--partitions %d: want 1 to %d", n, embedded.PartitionsMax)
+	policy, known := policies[f.onPoison]
+	if !known && c.Flags().Changed("on-poison") {
+		return o, Usagef("--on-poison %q: want stop, dead-letter or quarantine", f.onPoison)
 	}
-	return nil
-}
-
-// policies has the values of --on-poison. It does not have applier.PolicySkip, because a
-// ledger must not lose transactions.
-var policies = []struct {
-	word   string
-	policy applier.Policy
-}{{"stop", applier.PolicyStop}, {"dead-letter", applier.PolicyDeadLetter}, {"quarantine", applier.PolicyQuarantineKey}}
-
-func policyWords() (all []string) {
-	for _, p := range policies {
-		all = append(all, p.word)
+	if c.Flags().Changed("partitions") && (f.Partitions < 1 || f.Partitions > embedded.ExistingPartitionsMax) {
+		return o, Usagef("--partitions %d: want 1 to %d", f.Partitions, embedded.PartitionsMax)
 	}
-	return all
-}
-
-// PolicyFlag adds --on-poison.
-func PolicyFlag(c *cobra.Command, to *string) {
-	c.Flags().StringVar(to, "on-poison", policies[0].word, "what to do with a transaction that can't be applied: stop; dead-letter: keep it for waltz dead, and continue; quarantine: the same, and also keep later transactions of its accounts, but stop if its accounts can't be determined")
-	// It fails only if the flag does not exist.
-	_ = c.RegisterFlagCompletionFunc("on-poison", cobra.FixedCompletions(policyWords(), cobra.ShellCompDirectiveNoFileComp))
-}
-
-// Policy reads the value of --on-poison.
-func Policy(word string) (applier.Policy, error) {
-	i := slices.Index(policyWords(), word)
-	if i < 0 {
-		return 0, Usagef("--on-poison %q: want %s", word, strings.Join(policyWords(), " or "))
+	if o.Database, err = service.ParseDatabase(f.DB); err != nil {
+		return o, Usagef("--db: %w", err)
 	}
-	return policies[i].policy, nil
-}
 
-// Ignore reads --ignore.
-func Ignore(c *cobra.Command) []string {
-	ignore, _ := c.Root().PersistentFlags().GetStringSlice("ignore") // Root has defined it
-	return ignore
+	o.Log, o.Partitions, o.View.Policy = f.Log, f.Partitions, policy
+	o.Logger = slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: level}))
+	o.Runner.AttemptsMax = -1
+	o.View.Ignore, err = c.Root().PersistentFlags().GetStringSlice("ignore")
+	return o, err
 }

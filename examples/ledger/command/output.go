@@ -4,22 +4,27 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math/big"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"text/tabwriter"
+	"time"
 
+	"github.com/HdrHistogram/hdrhistogram-go"
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/examples/ledger/ledger"
 )
 
-// OutputFlag adds --output, which chooses the format of the result. The first format is the
-// default.
+// OutputFlag adds --output. The first format is the default.
 func OutputFlag(c *cobra.Command, formats ...string) {
 	c.Flags().StringP("output", "o", formats[0], "how the result is printed: "+strings.Join(formats, ", "))
-	// It fails only if the flag does not exist.
-	_ = c.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
 	c.PreRunE = func(c *cobra.Command, _ []string) error {
-		if got := c.Flag("output").Value.String(); !slices.Contains(formats, got) {
-			return Usagef("--output %q: want %s", got, strings.Join(formats, " or "))
+		if !slices.Contains(formats, Output(c)) {
+			return Usagef("--output %q: want %s", Output(c), strings.Join(formats, " or "))
 		}
 		return nil
 	}
@@ -28,31 +33,59 @@ func OutputFlag(c *cobra.Command, formats ...string) {
 // Output returns the value of --output.
 func Output(c *cobra.Command) string { return c.Flag("output").Value.String() }
 
-// PrintJSON writes one object on one line.
-func PrintJSON(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
-
-// PrintFields writes names and values in two columns, each pair on one line.
-func PrintFields(w io.Writer, fields ...[2]string) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	for _, f := range fields {
-		fmt.Fprintf(t, "%s\t%s\n", f[0], f[1])
+// Print prints a result as JSON, or else the lines, whose tabs become aligned columns.
+func Print(c *cobra.Command, result any, lines ...string) error {
+	if Output(c) == "json" {
+		return json.NewEncoder(c.OutOrStdout()).Encode(result)
+	}
+	t := tabwriter.NewWriter(c.OutOrStdout(), 0, 0, 3, ' ', 0)
+	for _, line := range lines {
+		fmt.Fprintln(t, line)
 	}
 	return t.Flush()
 }
 
-// Count formats a whole number with commas, such as 20,000.
-func Count[T int | int64](n T) string {
-	s := fmt.Sprint(n)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
+// Count formats a number with commas, such as 20,000.
+func Count[T int | int64 | float64](n T) string { return humanize.Comma(int64(n)) }
+
+// Amount formats minor units with the decimals of their currency, such as 12.34.
+func Amount(minor int64, currency string) string {
+	scale := ledger.Scales[currency]
+	unit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)
+	return new(big.Rat).SetFrac(big.NewInt(minor), unit).FloatString(scale)
 }
 
-// Counted formats a number with its noun, such as "1 partition" or "4 partitions".
-func Counted[T int | int64](n T, one, many string) string {
-	if n == 1 {
-		return "1 " + one
+// Progress returns a function that counts one finished part of some work. That prints a line for each fifth of it.
+func Progress(to io.Writer, what string, parts int) func() {
+	var done atomic.Int64
+	return func() {
+		if n := int(done.Add(1)); n*5/parts > (n-1)*5/parts {
+			fmt.Fprintf(to, "%s %s/%s\n", what, Count(n), Count(parts))
+		}
 	}
-	return Count(n) + " " + many
+}
+
+// Latencies is a histogram. Its methods may be called concurrently.
+type Latencies struct {
+	mu sync.Mutex
+	h  *hdrhistogram.Histogram
+}
+
+// NewLatencies returns an empty histogram.
+func NewLatencies() *Latencies {
+	return &Latencies{h: hdrhistogram.New(1, time.Minute.Microseconds(), 3)}
+}
+
+// Add counts one duration.
+func (l *Latencies) Add(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_ = l.h.RecordValue(min(d, time.Minute).Microseconds()) // it is in the range
+}
+
+// Ms returns a percentile in milliseconds.
+func (l *Latencies) Ms(percentile float64) float64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return float64(l.h.ValueAtQuantile(percentile)) / 1000
 }

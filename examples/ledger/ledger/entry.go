@@ -1,178 +1,150 @@
 package ledger
 
 import (
-	"errors"
 	"fmt"
+	"strconv"
+	"time"
+	"uuid"
 
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// The headers of the ledger's transactions.
-const (
-	HeaderPosted    waltz.Header = 10 // postings
-	HeaderCorrected waltz.Header = 11 // refused transfers, and the return of their money
-	HeaderLifecycle waltz.Header = 12 // accounts opened and closed
-)
+// Scales has the currencies, with the number of decimals of each. All amounts are whole numbers of
+// minor units, so 1234 is 12.34 EUR, 1234 JPY or 1.234 KWD. Add currencies, but never change a scale.
+var Scales = map[string]int{"CZK": 2, "EUR": 2, "GBP": 2, "USD": 2, "JPY": 0, "KRW": 0, "BHD": 3, "KWD": 3}
 
-// Posted, Corrected and Lifecycle declare the ledger's transactions. Their data is an
-// [Entry].
-var (
-	Posted    = waltz.Kind[Entry]{Header: HeaderPosted, Name: "ledger.posted", Codec: Codec{}}
-	Corrected = waltz.Kind[Entry]{Header: HeaderCorrected, Name: "ledger.corrected", Codec: Codec{}}
-	Lifecycle = waltz.Kind[Entry]{Header: HeaderLifecycle, Name: "ledger.lifecycle", Codec: Codec{}}
-)
+// HomeCurrency is the currency of an account that names none.
+const HomeCurrency = "CZK"
 
-// Kind says what an entry does.
-type Kind string
+// Account is the number of an account. Customers' numbers are positive, and the bank's are negative.
+type Account int64
 
-// The kinds of entries. The first word of each comment names the header.
-const (
-	KindTransfer Kind = "TRANSFER"          // posted: within a partition
-	KindOut      Kind = "TRANSFER_OUT"      // posted: to another partition, into transit
-	KindIn       Kind = "TRANSFER_IN"       // posted: from another partition, out of transit
-	KindRefused  Kind = "TRANSFER_REFUSED"  // corrected: the receiver can't get the money
-	KindReturned Kind = "TRANSFER_RETURNED" // corrected: back out of transit to the sender
-	KindOpened   Kind = "ACCOUNT_OPENED"    // lifecycle: may include a first deposit
-	KindClosed   Kind = "ACCOUNT_CLOSED"    // lifecycle
-)
+// PartitionOf returns the partition of a customer's account. It must never change for an account that exists.
+func PartitionOf(log *waltz.Client, a Account) waltz.Partition {
+	return log.PartitionFor("account:" + strconv.FormatInt(int64(a), 10))
+}
 
-// Side is the side of a posting.
-type Side string
+// Cash returns the bank's account that is the other side of first deposits and of imported bookings.
+func Cash(p waltz.Partition) Account { return -Account(2*p) - 1 }
 
-// The sides. A credit adds to the balance, because accounts are liabilities of the bank.
-const (
-	Debit  Side = "DR"
-	Credit Side = "CR"
-)
+// Transit returns the bank's account through which money leaves and enters a partition.
+func Transit(p waltz.Partition) Account { return -Account(2*p) - 2 }
 
-// Currency is the currency of all accounts.
-const Currency = "CZK"
+// Position is the place of an entry in the log, and so its name.
+type Position struct {
+	Partition waltz.Partition `json:"partition" waltz:"column=partition_no"`
+	ID        waltz.ID        `json:"id"`
+}
 
-// Posting is one side of an entry.
+func (p Position) String() string { return fmt.Sprintf("%d:%d", p.Partition, p.ID) }
+
+// Entry is the ledger's only event. Nothing but its postings moves money, and in each currency they
+// add up to zero. Sinks read this JSON and the log keeps it forever, so only ever add fields.
+type Entry struct {
+	Kind Kind `json:"kind"`
+	Note
+	Postings []Posting `json:"postings"`
+
+	// A first deposit and each step of a transfer have these, and a currency.
+	From        Account `json:"from,omitzero"`
+	To          Account `json:"to,omitzero"`
+	AmountMinor int64   `json:"amount_minor,omitzero"`
+
+	Account Account `json:"account,omitzero"` // is opened or closed
+	Terms
+	Hold           *Hold     `json:"hold,omitzero"`     // is placed, captured or released
+	Reverses       *Position `json:"reverses,omitzero"` // the entry that this one undoes
+	Origin         *Position `json:"origin,omitzero"`   // the TRANSFER_OUT that this step continues
+	Reason         string    `json:"reason,omitzero"`   // why that transfer was refused
+	AllowOverdraft bool      `json:"allow_overdraft,omitzero"`
+}
+
+// Note is what a statement shows beside an amount. A request may leave out each part.
+type Note struct {
+	Type     string `json:"type,omitzero"` // a word for reports, such as FEE
+	BookedOn string `json:"booked_on"`     // such as 2026-01-31; by default today, in UTC
+	Memo     string `json:"memo,omitzero"`
+}
+
+// Terms are fixed when an account is opened.
+type Terms struct {
+	Currency       string `json:"currency,omitzero"`
+	OverdraftMinor int64  `json:"overdraft_minor,omitzero"` // how far the available balance may go below zero
+	Unlimited      bool   `json:"unlimited,omitzero"`       // it may go any distance
+}
+
+// Posting is one leg of an entry. An entry has at most one for each account.
 type Posting struct {
 	Account     Account `json:"account"`
 	Currency    string  `json:"currency"`
-	Side        Side    `json:"side"`
-	AmountMinor int64   `json:"amount_minor"` // above 0, at most AmountMax
+	Side        string  `json:"side"`         // CR adds to the balance, and DR takes from it
+	AmountMinor int64   `json:"amount_minor"` // above zero
+}
+
+func newPosting(a Account, currency string, signedMinor int64) Posting {
+	if signedMinor < 0 {
+		return Posting{a, currency, "DR", -signedMinor}
+	}
+	return Posting{a, currency, "CR", signedMinor}
 }
 
 // Signed returns what the posting adds to its account's balance.
 func (p Posting) Signed() int64 {
-	if p.Side == Credit {
-		return p.AmountMinor
+	if p.Side == "DR" {
+		return -p.AmountMinor
 	}
-	return -p.AmountMinor
+	return p.AmountMinor
 }
 
-// Lock returns the lock that guards whether the account is open.
-func (a Account) Lock() waltz.LockID { return standingLock.ID(uint64(a)) }
-
-// Lock returns the lock that guards the side of the account that the posting changes. The bank's own
-// accounts have no locks. For them, the name of the lock is empty.
-func (p Posting) Lock() waltz.LockID {
-	switch {
-	case !p.Account.IsCustomer():
-		return waltz.LockID{}
-	case p.Side == Debit:
-		return debitsLock.ID(uint64(p.Account))
-	}
-	return creditsLock.ID(uint64(p.Account))
+// Move returns the two postings that take the entry's amount from one account to another.
+func (e Entry) Move(from, to Account) []Posting {
+	return []Posting{newPosting(from, e.Currency, -e.AmountMinor), newPosting(to, e.Currency, e.AmountMinor)}
 }
 
-// Entry is the data of one transaction of the ledger. Its fields are described in
-// schema/transfer.record.yaml, for consumers that know nothing of Go.
-//
-// The postings of a valid entry add up to zero, and no two of them are on the same account.
-// Every entry that [Codec] has encoded or decoded is valid.
-type Entry struct {
-	Kind           Kind      `json:"kind"`
-	Type           string    `json:"type,omitempty"` // the bank's own word: PRIJEM, VYDAJ, VYBER, ...
-	BookedOn       Date      `json:"booked_on"`
-	AmountMinor    int64     `json:"amount_minor,omitempty"`
-	From           Account   `json:"from,omitempty"` // of a transfer of any kind
-	To             Account   `json:"to,omitempty"`
-	AllowOverdraft bool      `json:"allow_overdraft,omitempty"`
-	Postings       []Posting `json:"postings"`
-
-	// For ACCOUNT_OPENED and ACCOUNT_CLOSED.
-	Account  Account `json:"account,omitempty"`
-	Currency string  `json:"currency,omitempty"`
-
-	// For TRANSFER_IN, TRANSFER_REFUSED and TRANSFER_RETURNED: the TRANSFER_OUT that began
-	// the transfer.
-	Origin *Origin `json:"origin,omitempty"`
-	Reason string  `json:"reason,omitempty"` // why it was refused
+// Hold reserves money for a transfer, until it is captured, is released, or expires.
+type Hold struct {
+	ID          uuid.UUID `json:"id"`
+	From        Account   `json:"from"`
+	To          Account   `json:"to"`
+	AmountMinor int64     `json:"amount_minor"`
+	PlacedAt    time.Time `json:"placed_at"`
+	ExpiresAt   time.Time `json:"expires_at"`
 }
 
-// Origin names the transaction that began a transfer across partitions.
-type Origin struct {
-	Partition waltz.Partition `json:"partition"`
-	ID        waltz.ID        `json:"id"`
-}
+// Kind says what an entry does.
+type Kind string
 
-func (o Origin) String() string { return fmt.Sprintf("%d/%d", o.Partition, o.ID) }
+// The kinds of entries.
+const (
+	KindEntry         Kind = "ENTRY"             // has any number of legs
+	KindTransfer      Kind = "TRANSFER"          // has two legs
+	KindOut           Kind = "TRANSFER_OUT"      // from the sender into transit
+	KindIn            Kind = "TRANSFER_IN"       // from transit to the receiver
+	KindRefused       Kind = "TRANSFER_REFUSED"  // the receiver can't take the money
+	KindReturned      Kind = "TRANSFER_RETURNED" // from transit back to the sender
+	KindReversal      Kind = "REVERSAL"
+	KindOpened        Kind = "ACCOUNT_OPENED"
+	KindOpenedForeign Kind = "FOREIGN_ACCOUNT_OPENED" // stops a reader that knows only the home currency
+	KindClosed        Kind = "ACCOUNT_CLOSED"
+	KindHeld          Kind = "HOLD_PLACED"
+	KindReleased      Kind = "HOLD_RELEASED"
+)
 
-// pair returns the two postings that move an amount.
-func pair(from, to Account, amountMinor int64) []Posting {
-	return []Posting{
-		{Account: from, Currency: Currency, Side: Debit, AmountMinor: amountMinor},
-		{Account: to, Currency: Currency, Side: Credit, AmountMinor: amountMinor},
-	}
-}
+// The log sorts entries under three headers, by which a sink can select them.
+var (
+	posted    = waltz.Kind[Entry]{Header: 10, Name: "ledger.posted"}
+	corrected = waltz.Kind[Entry]{Header: 11, Name: "ledger.corrected"}
+	lifecycle = waltz.Kind[Entry]{Header: 12, Name: "ledger.lifecycle"}
 
-// Kinds returns the declarations of all the ledger's transactions.
-func Kinds() []waltz.Kind[Entry] { return []waltz.Kind[Entry]{Posted, Corrected, Lifecycle} }
+	Headers = []waltz.Kind[Entry]{posted, corrected, lifecycle}
+)
 
-// IsHeader reports whether a header belongs to the ledger. Other services may use the same
-// log.
-func IsHeader(h waltz.Header) bool { return HeaderPosted <= h && h <= HeaderLifecycle }
-
-// Of returns the declaration of the transactions that hold entries of this kind.
-func (k Kind) Of() waltz.Kind[Entry] {
+func (k Kind) header() waltz.Kind[Entry] {
 	switch k {
-	case KindRefused, KindReturned:
-		return Corrected
-	case KindOpened, KindClosed:
-		return Lifecycle
+	case KindEntry, KindTransfer, KindOut, KindIn:
+		return posted
+	case KindRefused, KindReturned, KindReversal:
+		return corrected
 	}
-	return Posted
-}
-
-var errMalformed = errors.New("malformed entry")
-
-// validate reports the first rule that the entry breaks.
-func (e *Entry) validate() error {
-	switch e.Kind {
-	case KindTransfer, KindOut:
-	case KindIn, KindRefused, KindReturned:
-		if e.Origin == nil {
-			return fmt.Errorf("%w: %s without origin", errMalformed, e.Kind)
-		}
-	case KindOpened, KindClosed:
-		if !e.Account.IsCustomer() {
-			return fmt.Errorf("%w: %s of account %d", errMalformed, e.Kind, e.Account)
-		}
-	default:
-		return fmt.Errorf("%w: kind %q", errMalformed, e.Kind)
-	}
-	return e.validatePostings()
-}
-
-func (e *Entry) validatePostings() error {
-	sum := int64(0)
-	for i, p := range e.Postings {
-		if p.AmountMinor <= 0 || p.AmountMinor > AmountMax || p.Account == 0 || p.Side != Debit && p.Side != Credit {
-			return fmt.Errorf("%w: posting %d: %s %d on account %d", errMalformed, i, p.Side, p.AmountMinor, p.Account)
-		}
-		for _, earlier := range e.Postings[:i] {
-			if earlier.Account == p.Account {
-				return fmt.Errorf("%w: two postings on account %d", errMalformed, p.Account)
-			}
-		}
-		sum += p.Signed()
-	}
-	if sum != 0 {
-		return fmt.Errorf("%w: postings sum to %d", errMalformed, sum)
-	}
-	return nil
+	return lifecycle
 }

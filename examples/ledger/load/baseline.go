@@ -18,13 +18,13 @@ import (
 func measureBaseline(ctx context.Context, f loadFlags) (*tally, error) {
 	connString, err := postgres.ConnString(f.baseline)
 	if err != nil {
-		return nil, command.Usagef("--baseline: %w", err)
+		return nil, command.Usagef("%w", err)
 	}
 	config, err := pgxpool.ParseConfig(connString)
 	if err != nil {
-		return nil, errors.New("--baseline: want postgres://user:password@host:port/database") // the driver's error may show a password
+		return nil, errors.New("want postgres://user:password@host:port/database") // the driver's error may show a password
 	}
-	config.MaxConns = int32(f.connections) //nolint:gosec // at most 10,000
+	config.MaxConns = int32(f.connections)
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
 		return nil, err
@@ -33,20 +33,12 @@ func measureBaseline(ctx context.Context, f loadFlags) (*tally, error) {
 	if err := baselineTable(ctx, pool, f); err != nil {
 		return nil, err
 	}
-	t, err := closedLoop(ctx, f, func(ctx context.Context, d draw) (bool, int64, error) { return baselineTransfer(ctx, pool, d) })
+	transfer := func(ctx context.Context, d draw) (bool, int64, error) { return baselineTransfer(ctx, pool, d) }
+	t, err := closedLoop(ctx, f, transfer, pool.Ping)
 	if _, dropErr := pool.Exec(ctx, `DROP TABLE ledger_baseline`); err == nil {
 		err = dropErr
 	}
 	return t, err
-}
-
-// checkBaseline returns an error if the address is malformed. The error contains no password.
-func checkBaseline(address string) error {
-	db, err := postgres.OpenDB(address)
-	if err != nil {
-		return command.Usagef("--baseline: %w", err)
-	}
-	return db.Close()
 }
 
 func baselineTable(ctx context.Context, pool *pgxpool.Pool, f loadFlags) error {

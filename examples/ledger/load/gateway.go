@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // gateway sends the requests of a load to "ledger serve".
@@ -31,10 +33,17 @@ func newGateway(f loadFlags) *gateway {
 	return g
 }
 
-func (g *gateway) open(ctx context.Context, connection int, account int64) error {
+func (g *gateway) openAll(ctx context.Context, f loadFlags) error {
 	body := fmt.Appendf(nil, `{"deposit_minor":%d}`, loadDeposit)
-	_, _, err := g.call(ctx, connection, "PUT", fmt.Sprintf("/v1/accounts/%d", account), "", body)
-	return err
+	opening, ctx := errgroup.WithContext(ctx)
+	opening.SetLimit(f.connections)
+	for i := range f.accounts {
+		opening.Go(func() error {
+			_, _, err := g.call(ctx, i%f.connections, "PUT", fmt.Sprint("/v1/accounts/", f.first+int64(i)), "", body)
+			return err
+		})
+	}
+	return opening.Wait()
 }
 
 func (g *gateway) transfer(ctx context.Context, d draw) (declined bool, again int64, err error) {
@@ -55,8 +64,6 @@ func (g *gateway) applied(ctx context.Context) error {
 	}
 	return nil
 }
-
-func (g *gateway) failures() int64 { return g.silent.Load() }
 
 // againAfter is the pause after an answer with status 503, before the request is sent again. It
 // is shorter than Retry-After asks for, so that it changes the measured times only a little.

@@ -1,199 +1,111 @@
-// Package report prints balances and statements from the ledger's view. It needs no log and no
-// running service.
+// Package report reads balances, statements and entries from a ledger's tables.
 package report
 
 import (
-	"bufio"
-	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"strconv"
-	"text/tabwriter"
+	"math"
 
-	"github.com/spf13/cobra"
-
-	"github.com/waltz-log/waltz/examples/ledger/command"
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
-	"github.com/waltz-log/waltz/examples/ledger/view"
+	"github.com/waltz-log/waltz/waltz"
 )
 
-// BalancesCommand returns "ledger balances".
-func BalancesCommand() *cobra.Command {
-	var db, asOf string
-	c := &cobra.Command{
-		Use:   "balances",
-		Short: "Print the balances of the customers' accounts, from the view",
-		Long: `Print each customer's account, sorted by number: the account, the number of its
-transactions, and its balance in 1/100. With --as-of, only what was booked until the end of
-that day is included.`,
-		Example: `  ledger balances --db sqlite:///tmp/bank/view.db
-  ledger balances --db sqlite:///tmp/bank/view.db --as-of 1993-12-31 --output table`,
-		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			if err := command.Need(c, "db"); err != nil {
-				return err
-			}
-			return printBalances(c, db, asOf)
-		},
-	}
-	command.DatabaseFlag(c, &db)
-	c.Flags().StringVar(&asOf, "as-of", "", "last booking date to include, as 2006-01-02 (default: all)")
-	command.OutputFlag(c, "csv", "table", "json")
-	return c
+// Balance is the sum of an account's postings.
+type Balance struct {
+	Account      ledger.Account `json:"account_id"`
+	Currency     string         `json:"currency"`
+	Postings     int64          `json:"transactions"`
+	BalanceMinor int64          `json:"balance_minor"`
 }
 
-func printBalances(c *cobra.Command, url, asOf string) (err error) {
-	date := ledger.Date("")
-	if c.Flag("as-of").Changed {
-		if date, err = ledger.ParseDate(asOf); err != nil {
-			return command.Usagef("--as-of: %w", err)
-		}
-	}
-	ask, closeDB, err := open(c.Context(), url)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, closeDB()) }()
-	out := bufio.NewWriter(c.OutOrStdout())
-	p := newBalancePrinter(out, command.Output(c), date)
-	if date == "" {
-		err = view.Balances(c.Context(), ask, p.print)
-	} else {
-		err = view.BalancesAsOf(c.Context(), ask, date, p.print)
-	}
-	return cmp.Or(err, p.end(), out.Flush())
+func (b *Balance) fields() []any { return []any{&b.Account, &b.Currency, &b.Postings, &b.BalanceMinor} }
+
+// Balances returns the balances of all customers' accounts, in the order of their numbers.
+func Balances(ctx context.Context, t ledger.Tables) ([]Balance, error) {
+	return t.Select(ctx, (*Balance).fields, `
+		SELECT account_id, currency, coalesce(c.postings, 0) + coalesce(d.postings, 0), coalesce(c.total_minor, 0) - coalesce(d.total_minor, 0)
+		FROM accounts LEFT JOIN credits c USING (account_id) LEFT JOIN debits d USING (account_id) ORDER BY account_id`)
 }
 
-// open opens a view for reading. It works whether or not a service is running.
-func open(ctx context.Context, address string) (ask view.Querier, closeDB func() error, err error) {
-	db, err := command.Database(address)
-	if err != nil {
-		return nil, nil, err
-	}
-	return db.Reader(ctx)
+// BalancesOn returns the balances at the end of a day, of those accounts from first to last that have postings until then.
+func BalancesOn(ctx context.Context, t ledger.Tables, day string, first, last ledger.Account) ([]Balance, error) {
+	return t.Select(ctx, (*Balance).fields, `
+		SELECT account_id, currency, count(*), sum(amount_minor) FROM postings
+		WHERE account_id BETWEEN $1 AND $2 AND booked_on <= $3 GROUP BY account_id, currency ORDER BY account_id`, first, last, day)
 }
 
-// balancePrinter writes balances in one format. It does not keep them in memory.
-type balancePrinter struct {
-	print func(view.Balance) error
-	end   func() error
+// statuses has the status of a transfer between partitions, by [ledger.Steps]. Other entries have none.
+var statuses = [...]string{"", "pending", "refused", "returned", "credited"}
+
+// Line is one posting of a statement.
+type Line struct {
+	ID   waltz.ID    `json:"id"`
+	Kind ledger.Kind `json:"kind"`
+	ledger.Note
+	Counterparty ledger.Account `json:"counterparty"`  // 0 for an ENTRY or a REVERSAL
+	AmountMinor  int64          `json:"amount_minor"`  // a debit is negative
+	BalanceMinor int64          `json:"balance_minor"` // after this line
+	Status       string         `json:"status,omitzero"`
+
+	step int
 }
 
-func newBalancePrinter(w *bufio.Writer, format string, asOf ledger.Date) balancePrinter {
-	switch format {
-	case "json":
-		return jsonBalances(w, asOf)
-	case "table":
-		return tableBalances(w)
-	}
-	fmt.Fprintln(w, "account_id,transactions,balance_minor")
-	return balancePrinter{
-		print: func(b view.Balance) error {
-			_, err := fmt.Fprintf(w, "%d,%d,%d\n", b.Account, b.Transactions, b.BalanceMinor)
-			return err
-		},
-		end: func() error { return nil },
-	}
+// Page chooses lines of a statement. The lines of later entries than UpTo are left out, so an entry
+// that is backdated between two pages can't make their running balances disagree.
+type Page struct {
+	UpTo  waltz.ID
+	After Line // the last one of the page before, or the zero value
+	Lines int
 }
 
-func tableBalances(w *bufio.Writer) balancePrinter {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "account\ttransactions\tbalance\t")
-	return balancePrinter{
-		print: func(b view.Balance) error {
-			_, err := fmt.Fprintf(t, "%d\t%s\t%s\t\n", b.Account, command.Count(b.Transactions), ledger.Amount(b.BalanceMinor))
-			return err
-		},
-		end: t.Flush,
+// Whole is the page with all lines.
+var Whole = Page{UpTo: math.MaxInt64, Lines: math.MaxInt32}
+
+// Statement returns lines of an account, in the order of their booking dates, and then of the log.
+func Statement(ctx context.Context, t ledger.Tables, a ledger.Account, page Page) ([]Line, error) {
+	fields := func(l *Line) []any {
+		return []any{&l.ID, &l.Kind, &l.Type, &l.BookedOn, &l.Memo, &l.Counterparty, &l.AmountMinor, &l.step}
 	}
+	lines, err := t.Select(ctx, fields, `
+		SELECT id, kind, type, p.booked_on, memo, CASE WHEN from_account = account_id THEN to_account ELSE from_account END,
+			p.amount_minor, coalesce(step, 0)
+		FROM postings p JOIN entries USING (partition_no, id) LEFT JOIN crossings USING (partition_no, id)
+		WHERE account_id = $1 AND id <= $2 AND p.booked_on >= $3 AND (p.booked_on > $4 OR id > $5)
+		ORDER BY p.booked_on, id LIMIT $6`, a, page.UpTo, page.After.BookedOn, page.After.BookedOn, page.After.ID, page.Lines)
+
+	balance := page.After.BalanceMinor
+	for i := range lines {
+		balance += lines[i].AmountMinor
+		lines[i].BalanceMinor, lines[i].Status = balance, statuses[lines[i].step]
+	}
+	return lines, err
 }
 
-// jsonBalances writes one object. Its field "balances" is a list with an object for each
-// account.
-func jsonBalances(w *bufio.Writer, asOf ledger.Date) balancePrinter {
-	accounts, total := int64(0), int64(0)
-	fmt.Fprint(w, `{"balances":[`)
-	return balancePrinter{
-		print: func(b view.Balance) error {
-			if accounts > 0 {
-				fmt.Fprint(w, ",")
-			}
-			accounts, total = accounts+1, total+b.BalanceMinor
-			_, err := fmt.Fprintf(w, `{"account_id":%d,"transactions":%d,"balance_minor":%d}`, b.Account, b.Transactions, b.BalanceMinor)
-			return err
-		},
-		end: func() error {
-			date, err := json.Marshal(asOf)
-			fmt.Fprintf(w, `],"as_of":%s,"accounts":%d,"total_minor":%d}`+"\n", date, accounts, total)
-			return err
-		},
-	}
+// Booked is what the tables have of an entry, and what has become of it.
+type Booked struct {
+	ledger.Entry
+	Status     string // of a TRANSFER_OUT
+	ReversedOn string // empty unless it is reversed
+
+	step int
 }
 
-// StatementCommand returns "ledger statement".
-func StatementCommand() *cobra.Command {
-	var db string
-	c := &cobra.Command{
-		Use:     "statement ACCOUNT",
-		Short:   "Print the transactions of an account, in the order of the log",
-		Example: "  ledger statement --db sqlite:///tmp/bank/view.db 1787",
-		Args:    cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := command.Need(c, "db"); err != nil {
-				return err
-			}
-			n, err := strconv.ParseInt(args[0], 10, 64)
-			if err != nil {
-				return command.Usagef("account %q: want its number", args[0])
-			}
-			return printStatement(c, db, ledger.Account(n))
-		},
+// Find returns an entry, with its postings in the order of their accounts. Its Kind is empty if there is none.
+func Find(ctx context.Context, t ledger.Tables, at ledger.Position) (Booked, error) {
+	fields := func(b *Booked) []any {
+		return []any{&b.Kind, &b.Type, &b.BookedOn, &b.Memo, &b.From, &b.To, &b.AmountMinor, &b.step, &b.Reason, &b.ReversedOn}
 	}
-	command.DatabaseFlag(c, &db)
-	command.OutputFlag(c, "table", "json")
-	return c
-}
+	found, err := t.Select(ctx, fields, `
+		SELECT kind, type, e.booked_on, memo, from_account, to_account, amount_minor, coalesce(step, 0), coalesce(reason, ''), coalesce(r.booked_on, '')
+		FROM entries e LEFT JOIN crossings USING (partition_no, id) LEFT JOIN reversals r USING (partition_no, id)
+		WHERE partition_no = $1 AND id = $2`, at.Partition, at.ID)
+	if err != nil || len(found) == 0 {
+		return Booked{}, err
+	}
 
-// statementLine is a line of a statement in JSON.
-type statementLine struct {
-	ID           int64  `json:"id"`
-	BookedOn     string `json:"booked_on"`
-	Kind         string `json:"kind"`
-	Type         string `json:"type"`
-	Counterparty int64  `json:"counterparty"`
-	AmountMinor  int64  `json:"amount_minor"`
-	BalanceMinor int64  `json:"balance_minor"`
-	Status       string `json:"status"`
-}
-
-func printStatement(c *cobra.Command, url string, a ledger.Account) (err error) {
-	ask, closeDB, err := open(c.Context(), url)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, closeDB()) }()
-	if _, known, err := view.FindAccount(c.Context(), ask, a); err != nil {
-		return err
-	} else if !known {
-		return fmt.Errorf("%w: %d, as far as this view knows", ledger.ErrNoAccount, a)
-	}
-	lines := []statementLine{}
-	err = view.Statement(c.Context(), ask, a, view.WholeStatement(), func(l view.Line) error {
-		lines = append(lines, statementLine{int64(l.ID), string(l.BookedOn), string(l.Kind), l.Type, int64(l.Counterparty), l.AmountMinor, l.BalanceMinor, l.Status})
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if command.Output(c) == "json" {
-		return command.PrintJSON(c.OutOrStdout(), map[string]any{"account_id": a, "lines": lines})
-	}
-	t := tabwriter.NewWriter(c.OutOrStdout(), 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "booked on\ttype\tcounterparty\tamount\tbalance\tstatus\ttransaction\t")
-	for _, l := range lines {
-		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%d\t\n", l.BookedOn, l.Type, l.Counterparty, ledger.Amount(l.AmountMinor), ledger.Amount(l.BalanceMinor), l.Status, l.ID)
-	}
-	return t.Flush()
+	b := found[0]
+	b.Status = statuses[b.step]
+	b.Postings, err = t.Select(ctx, func(p *ledger.Posting) []any { return []any{&p.Account, &p.Currency, &p.Side, &p.AmountMinor} }, `
+		SELECT account_id, currency, CASE WHEN amount_minor < 0 THEN 'DR' ELSE 'CR' END, abs(amount_minor)
+		FROM postings WHERE partition_no = $1 AND id = $2 ORDER BY account_id`, at.Partition, at.ID)
+	return b, err
 }

@@ -33,7 +33,7 @@ demo: ## build bin/ledger, and run its demo on an embedded log and SQLite; LOG=z
 
 # With go run, make would return at Ctrl-C before the demo has cleaned up.
 .PHONY: demo-cluster
-demo-cluster: ## run the ledger on a cluster, on PostgreSQL and MariaDB, with sinks; race for an overdraft, kill an applier and a server under load, and audit
+demo-cluster: ## run the ledger on a cluster, on PostgreSQL and MariaDB, with sinks; race for an overdraft, a hold and a reversal, kill an applier and a server under load, and audit
 	@scripts/install-deps.sh demo
 	@$(MAKE) build MAINS="$(MAINS) ./internal/test/democluster"
 	@$(BIN)/democluster -bin $(BIN)

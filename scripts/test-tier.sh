@@ -24,7 +24,7 @@ only_in_all=(
 	./cmd/waltz/... ./internal/gateway/... ./internal/ops/... ./scripts/... ./applier/internal/sim
 
 	# Each of these links the whole framework once more, for a few tests.
-	./applier/{metrics,tracing} ./internal/backup/... ./examples/ledger/{berka,load}
+	./applier/{metrics,tracing} ./internal/backup/...
 
 	# The tests of declared services take as long as all of make test.
 	./applier/service/... ./internal/servicestate/... ./app ./admission

@@ -12,11 +12,11 @@ views:
     indexes: [booked_on]
     rules:
       - name: withdrawal
-        when: d.type == "VYBER" && d.amount_minor >= 2000000 && d.from != null
+        when: d.type == "VYBER" && d.amount_minor != null && d.amount_minor >= 2000000 && d.from != null && coalesce(d.currency, "CZK") == "CZK"
         key: { account: d.from }
         set: { booked_on: d.booked_on, amount_minor: d.amount_minor, seen_at: tx.time }
       - name: money-came-back
-        when: d.type == "PRIJEM" && d.amount_minor >= 2000000 && d.to != null
+        when: d.type == "PRIJEM" && d.amount_minor != null && d.amount_minor >= 2000000 && d.to != null && coalesce(d.currency, "CZK") == "CZK"
         key: { account: d.to }
         delete: true
         missing: ignore             # most accounts are not in the list
@@ -24,6 +24,11 @@ tests:
   - name: a small withdrawal is not in the list
     given:
       - { data: { kind: TRANSFER, type: VYBER, booked_on: 1993-01-03, from: 7, to: -1, amount_minor: 1999999, postings: [] } }
+    expect: { large_withdrawal: none }
+  - name: neither is one in yen, nor a hold
+    given:
+      - { data: { kind: TRANSFER, type: VYBER, booked_on: 1993-01-03, from: 7, to: 8, amount_minor: 2000000, currency: JPY, postings: [] } }
+      - { data: { kind: HOLD_PLACED, type: VYBER, booked_on: 1993-01-03, currency: CZK, postings: [] } }
     expect: { large_withdrawal: none }
   - name: a large one is, until money comes back
     given:

@@ -105,6 +105,6 @@ func (d digests) read(ctx context.Context, tx *sql.Tx, table, query string) erro
 }
 
 // text is a column of any type.
-type text string
+type text struct{ sql.NullString }
 
-func (t *text) String() string { return string(*t) }
+func (t *text) String() string { return t.NullString.String }

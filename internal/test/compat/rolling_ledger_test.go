@@ -21,16 +21,16 @@ const (
 	deposit  = 1_000_000 // so much that none is declined
 )
 
-// bank is the ledgers of both releases on one database, with the balances that their answers imply.
+// bank is a program of both releases on one log, with the balances that their answers imply.
 type bank struct {
 	*fixture
-	db string
+	start func(release) *instance
 
 	mu       sync.Mutex
 	balances [accounts + 1]int // by account, from 1 on
 }
 
-// teller is an instance of the ledger, with callers that keep it busy.
+// teller is an instance of the program, with callers that keep it busy.
 type teller struct {
 	*instance
 	transfers atomic.Int64
@@ -38,12 +38,35 @@ type teller struct {
 	callers   errgroup.Group
 }
 
-// Instances of a program with transaction contexts are replaced under load, and then replaced again. In the end, each
-// balance is exactly what the answered transfers give.
+// Instances of a program with transaction contexts share one database.
+func rollContexts(f *fixture) {
+	f.serveLog()
+	db := newDatabase(f.t, f.system)
+	execute(f.t, db, "CREATE TABLE account (account_id bigint PRIMARY KEY, balance_minor bigint NOT NULL)")
+	b := &bank{fixture: f, start: deploy(f.t, "teller", f.log, db).serve}
+	b.roll(db)
+}
+
+// The ledgers of both releases have different tables, so each has its own database. They take the same locks.
 func rollLedgers(f *fixture) {
 	f.serveLog()
-	b := &bank{fixture: f, db: newDatabase(f.t, f.system)}
+	dbs := map[string]string{last.name: newDatabase(f.t, f.system), checkout.name: newDatabase(f.t, f.system)}
+	b := &bank{fixture: f, start: func(r release) *instance {
+		return startInstance(f.t, r.ledger(f.t), ledgerArgs(r, "serve", f.log, dbs[r.name], "--request-max", "1m")...)
+	}}
+	b.roll(dbs[last.name])
 
+	b.start(checkout).stop(f.t) // it catches up
+	for _, r := range []release{last, checkout} {
+		run(f.t, r.ledger(f.t), ledgerArgs(r, "check", f.log, dbs[r.name])...)
+	}
+	run(f.t, checkout.waltz(f.t), "status", "--log", f.log, "--db", dbs[checkout.name]) // no lock was missing
+}
+
+// roll replaces the last release under load, and then replaces it again. In the end, each balance in its database is
+// exactly what the answered transfers give.
+func (b *bank) roll(db string) {
+	f := b.fixture
 	leaving := b.serve(last)
 	for account := 1; account <= accounts; account++ {
 		leaving.send(http.StatusCreated, "PUT", fmt.Sprint("/v1/accounts/", account), "", fmt.Sprintf(`{"deposit_minor":%d}`, deposit))
@@ -66,16 +89,13 @@ func rollLedgers(f *fixture) {
 
 	// The second half of a transfer between partitions follows its answer.
 	for account := 1; account <= accounts; account++ {
-		awaitRows(f.t, leaving.daemon, b.db, fmt.Sprint("SELECT balance_minor FROM account WHERE account_id = ", account), strconv.Itoa(b.balances[account]))
+		awaitRows(f.t, leaving.daemon, db, fmt.Sprint("SELECT balance_minor FROM account WHERE account_id = ", account), strconv.Itoa(b.balances[account]))
 	}
 	leaving.stop(f.t)
-	for _, r := range []release{last, checkout} {
-		run(f.t, r.ledger(f.t), ledgerArgs(r, "check", f.log, b.db)...)
-	}
 }
 
 func (b *bank) serve(r release) *teller {
-	return &teller{instance: startInstance(b.t, r.ledger(b.t), ledgerArgs(r, "serve", b.log, b.db, "--request-max", "1m")...)}
+	return &teller{instance: b.start(r)}
 }
 
 func (b *bank) keepBusy(at *teller) {

@@ -23,7 +23,8 @@ func TestRollingUpgrade(t *testing.T) {
 		test    func(*fixture)
 	}{
 		"cluster":   {onClusters, rollCluster},
-		"contexts":  {[]string{"postgresql", "mariadb"}, rollLedgers},
+		"contexts":  {[]string{"postgresql", "mariadb"}, rollContexts},
+		"ledger":    {onPostgreSQL, rollLedgers},
 		"pglog":     {onPostgreSQL, rollPostgreSQLLog},
 		"locks-max": {onPostgreSQL, rollLimitOfLocks},
 		"reactions": {onDatabases, rollReactions},

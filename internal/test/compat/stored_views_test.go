@@ -53,10 +53,14 @@ func writeLedger(f *fixture) {
 	require.NoError(f.t, os.WriteFile(f.path("first.asc"), []byte(strings.Join(rows[:1+firstRows], "")), 0o600))
 	require.Equal(f.t, firstRows, f.imports(db, "first.asc"))
 
-	execute(f.t, db, "UPDATE account SET transactions = transactions + 1")
+	damage := "UPDATE account SET transactions = transactions "
+	if f.runs.since(checkout.name) {
+		damage = "UPDATE credits SET postings = postings "
+	}
+	execute(f.t, db, damage+"+ 1")
 	_, err := f.tryLedger("check", db, "--record")
 	require.ErrorContains(f.t, err, "check failed")
-	execute(f.t, db, "UPDATE account SET transactions = transactions - 1")
+	execute(f.t, db, damage+"- 1")
 
 	f.note("letter", f.append("10", "garbage")) // it has the header of a transfer
 	_, _ = f.tryImport(db, "first.asc")         // it may refuse to decide once it has the letter
@@ -69,7 +73,10 @@ func openLedger(f *fixture) {
 	db := f.database("tables")
 	requireNoted(f, "records", digests(f.read(f.log, "--partition", "0")))
 
-	_, _ = f.tryImport(db, "first.asc") // it migrates the tables, and may then refuse to decide because of the letter
+	rolledBack := !f.runs.since(f.writer.name)
+	if !rolledBack {
+		_, _ = f.tryImport(db, "first.asc") // it migrates the tables, and may then refuse to decide because of the letter
+	}
 	letter := []string{"--db", db, "--view", "ledger", "--partition", "0", "--id", noted[string](f, "letter")}
 	require.Contains(f.t, f.waltz(append([]string{"dead", "show"}, letter...)...), "garbage")
 	f.waltz(append([]string{"dead", "discard", "--reason", "test"}, letter...)...)
@@ -78,6 +85,13 @@ func openLedger(f *fixture) {
 	if f.writer.since("0.9.0-edition1") {
 		status, _ := f.tryWaltz("status", "--log", f.log, "--db", db)
 		require.Contains(f.t, status, verdict)
+	}
+
+	if rolledBack { // the earlier ledger refuses the later one's tables, and builds its own from the log
+		_, err := f.tryImport(db, "trans.asc")
+		require.ErrorContains(f.t, err, "migration")
+		f.declareVoid(noted[string](f, "letter"))
+		db = newDatabase(f.t, f.system)
 	}
 
 	// The view knows the keys of the first rows, so only the others are new.

@@ -55,6 +55,6 @@ func (db database) marks(ctx context.Context, view string) (ids []waltz.ID, _ er
 
 // balance returns what a ledger's table has for an account.
 func (db database) balance(ctx context.Context, account int) (minor int64, _ error) {
-	err := sqltable.First(ctx, db.conn, fmt.Sprint("SELECT balance_minor FROM account WHERE account_id = ", account), &minor)
+	err := sqltable.First(ctx, db.conn, fmt.Sprint("SELECT coalesce(sum(amount_minor), 0) FROM postings WHERE account_id = ", account), &minor)
 	return minor, err
 }

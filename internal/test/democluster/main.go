@@ -1,6 +1,6 @@
 // Command democluster is make demo-cluster. It runs the ledger on a cluster, with its tables in
 // PostgreSQL and in MariaDB, and with sinks. The two ledgers race for an overdraft, which the log
-// prevents. Under load, it kills an applier and a server. Then it shows that all tables agree with the log.
+// prevents, and then for a hold and a reversal. Under load, it kills an applier and a server. Then it shows that all tables agree with the log.
 //
 // It runs in the root of the repository, where it finds the sink files. All processes listen on
 // free ports of 127.0.0.1, and keep their data in temporary folders. The command ends the
@@ -75,7 +75,7 @@ func run(ctx context.Context, bin string, out io.Writer) error {
 func (d *demo) play(ctx context.Context) error {
 	steps := []func(context.Context) error{
 		d.startLog, d.startDatabases, d.startLedgers, d.startSinks,
-		d.raceForOverdraft, d.returnTransfer, d.runCalmly, d.loseApplier, d.loseServer,
+		d.raceForOverdraft, d.payByCard, d.returnTransfer, d.runCalmly, d.loseApplier, d.loseServer,
 		d.showConflicts, d.showMarks, d.showReports, d.audit, d.showStatus,
 	}
 	for _, step := range steps {

@@ -35,7 +35,7 @@ A transfer is a transaction context: a function that reads a balance, and propos
 a lock on that account. Each ledger knows only its own database, so neither can stop the other one.
 The log does: it refuses a transaction whose lock was taken after the balance was read.`)
 
-	payer, payee, err := d.ledgers[0].openRacers(ctx)
+	payer, payee, err := d.ledgers[0].openRacers(ctx, firstRacer)
 	if err != nil {
 		return err
 	}
@@ -56,8 +56,8 @@ The log does: it refuses a transaction whose lock was taken after the balance wa
 
 // openRacers opens two accounts of one partition. A transfer between them is one transaction, so the ledgers
 // have no credit to relay, which could cause a conflict, too.
-func (l *ledger) openRacers(ctx context.Context) (payer, payee int, _ error) {
-	payer = firstRacer
+func (l *ledger) openRacers(ctx context.Context, first int) (payer, payee int, _ error) {
+	payer = first
 	home, err := l.openAccount(ctx, payer, stakeMinor)
 	if err != nil {
 		return 0, 0, err

@@ -56,7 +56,7 @@ func (d *demo) settle(ctx context.Context) ([]waltz.ID, error) {
 
 	// The tables now show every transfer. The ledgers may still have to append the credits of those
 	// that go to another partition.
-	const query = "SELECT count(*) FROM crossing WHERE sent = 1 AND credited = 0 AND returned = 0"
+	const query = "SELECT count(*) FROM crossings WHERE step < 3"
 	l := d.ledgers[0]
 	err := process.Until(ctx, l.Alive, func(ctx context.Context) error {
 		var pending int
@@ -148,13 +148,13 @@ func (d *demo) showReports(ctx context.Context) error {
 	d.chapter("The reports", `
 The sinks have built ordinary tables from the same log, and keep the summary's GROUP BY up to date.
 A transfer to another partition takes two transactions, TRANSFER_OUT and TRANSFER_IN. Amounts are in
-cents, and the balances add up to the deposits with which the accounts were opened.`)
+minor units, and the balances add up to the deposits with which the accounts were opened.`)
 
-	if err := d.showQuery(ctx, "summary", "kind", "transactions", "amount_minor"); err != nil {
+	if err := d.showQuery(ctx, "summary", "kind", "currency", "transactions", "amount_minor"); err != nil {
 		return err
 	}
 	fmt.Fprintln(d.out)
-	return d.showQuery(ctx, "customer_balance", "account", "entries", "balance_minor")
+	return d.showQuery(ctx, "customer_balance", "account", "currency", "entries", "balance_minor")
 }
 
 // showQuery prints columns of a sink's table, in the order of the first one.
@@ -172,7 +172,7 @@ func (d *demo) showQuery(ctx context.Context, table string, columns ...string) e
 func (d *demo) audit(ctx context.Context) (err error) {
 	d.chapter("The audit", `
 Each check computes the tables again from the whole log, and compares every row with the database.
-The ledger also checks that no money was made or lost, and that no idempotency key was used twice.`)
+The ledger also checks that no money was made or lost, and that no account was overdrawn.`)
 
 	// A failed check does not stop the others, because their results help to find the cause.
 	for _, l := range d.ledgers {

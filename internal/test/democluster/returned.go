@@ -26,21 +26,25 @@ credit. If the receiver does not exist, its partition records a refusal, and the
 		return err
 	}
 	d.say("Account %d has paid all of its %s to account %d, which does not exist.", carelessPayer, money(stakeMinor), payee)
+	return d.requireBalance(ctx, carelessPayer, stakeMinor)
+}
 
+// requireBalance checks that an account has got its money back, in both databases.
+func (d *demo) requireBalance(ctx context.Context, account int, minor int64) error {
 	if _, err := d.settle(ctx); err != nil {
 		return err
 	}
 	for _, l := range d.ledgers {
-		balance, err := l.db.balance(ctx, carelessPayer)
+		balance, err := l.db.balance(ctx, account)
 		if err != nil {
 			return err
 		}
-		if balance != stakeMinor {
-			return fmt.Errorf("after the return, the %s has the balance %s", l.name, money(balance))
+		if balance != minor {
+			return fmt.Errorf("account %d has %s in the %s", account, money(balance), l.name)
 		}
 	}
 
-	d.say("It has %s again, in both databases.", money(stakeMinor))
+	d.say("Account %d has %s again, in both databases.", account, money(minor))
 	return nil
 }
 

@@ -1,4 +1,4 @@
-# How many transactions of each kind the ledger has made, and how much money they have moved.
+# How many transactions of each kind have moved money, and how much. A hold moves none.
 sink: summary
 source:
   log: ${env:WALTZ_LOG}
@@ -6,9 +6,11 @@ source:
 target: ${env:REPORTS_DB}
 views:
   - table: booking
-    key: { partition_no: tx.partition, id: tx.id }
-    set: { kind: d.kind, amount_minor: 'coalesce(d.amount_minor, 0)' }
+    each: { p: d.postings }
+    key: { partition_no: tx.partition, id: tx.id, currency: p.currency }
+    set: { kind: d.kind }
+    add: { amount_minor: 'p.side == "CR" ? p.amount_minor : 0' }
 derived:
   - view: summary
     materialized: true
-    sql: SELECT kind, count(*) AS transactions, sum(amount_minor) AS amount_minor FROM booking GROUP BY kind
+    sql: SELECT kind, currency, count(*) AS transactions, sum(amount_minor) AS amount_minor FROM booking GROUP BY kind, currency

@@ -65,7 +65,7 @@ func testImportWithKills(t *testing.T, server *dbtest.Server, open func(string) 
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
 	shown := func() (n int) {
-		if db.QueryRowContext(t.Context(), "SELECT count(*) FROM entry").Scan(&n) != nil {
+		if db.QueryRowContext(t.Context(), "SELECT count(*) FROM entries").Scan(&n) != nil {
 			return 0 // the table does not exist yet, or the database is down
 		}
 		return n

@@ -44,7 +44,7 @@ func BenchmarkLedgerServe(b *testing.B) {
 }
 
 // interesting matches the metrics that show where the time of transfers goes.
-var interesting = regexp.MustCompile(`^(ledger_retries_total|(ledger_run|ledger_applied|waltz_client_append)_seconds_(sum|count)|waltz_applier_(applied|batches)_total)`)
+var interesting = regexp.MustCompile(`^(ledger_retries_total|ledger_run_seconds_(sum|count)|waltz_applier_(applied|batches)_total)`)
 
 func benchmarkServe(b *testing.B, db string, partitions, accounts int) {
 	log := unstarted(b, partitions, plainCommand)

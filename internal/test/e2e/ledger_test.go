@@ -195,7 +195,7 @@ func TestLedgerWithoutItsLog(t *testing.T) {
 	const transfer = `{"from":1,"to":2,"amount_minor":4}`
 	away := callHTTP(t.Context(), "POST", l.url+"/v1/transfers", "k", transfer)
 	require.Equal(t, http.StatusServiceUnavailable, away.status, away.text)
-	require.Contains(t, away.text, "log-unavailable")
+	require.Contains(t, away.text, "ledger:unavailable")
 	require.NotEmpty(t, away.retry)
 	require.Equal(t, http.StatusOK, callHTTP(t.Context(), "GET", l.url+"/v1/accounts/1", "", "").status)
 	require.Equal(t, http.StatusOK, callHTTP(t.Context(), "GET", l.url+"/healthz", "", "").status)
@@ -231,7 +231,7 @@ func TestLedgerFailsFastWithoutItsLog(t *testing.T) {
 		soon, done := context.WithTimeout(t.Context(), time.Second)
 		defer done()
 		a := open(soon, 3)
-		return a.status == http.StatusServiceUnavailable && strings.Contains(a.text, "log-unavailable")
+		return a.status == http.StatusServiceUnavailable && strings.Contains(a.text, "ledger:unavailable")
 	})
 	cancel()
 	wait.Wait()
@@ -263,7 +263,7 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 		return callHTTP(t.Context(), "PUT", l.url+"/v1/accounts/1", "", `{"deposit_minor":10}`)
 	}
 	eventually(t, "a refusal, because nobody knows which accounts the transaction changes", func() bool {
-		return strings.Contains(open().text, "until an operator retries its dead letters")
+		return strings.Contains(open().text, "an operator must repair this")
 	})
 	status.Turns(runbook.DeadLetters, "dead letter")
 	stdout, stderr, code := output(t, waltz, "dead", "list", "--db", db, "--view", "ledger")
@@ -271,7 +271,7 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 	require.Contains(t, stdout, "ledger.posted")
 	stdout, _, code = output(t, command(t, "./examples/ledger"), "check", "--log", log.url(), "--db", db, "--output", "json")
 	require.Equal(t, 1, code)
-	require.Contains(t, stdout, "the view is incomplete: 1 dead letter is open: transaction 0 of partition 0")
+	require.Contains(t, stdout, "the view is incomplete: 0:0 is a dead letter")
 	_, stderr, code = output(t, waltz, "dead", "discard", "--db", db, "--view", "ledger", "--partition", "0", "--id", "0", "--reason", "garbage")
 	require.Zero(t, code, stderr)
 	eventually(t, "a new account", func() bool { return open().status == http.StatusCreated })

@@ -37,8 +37,8 @@ func (w *world) startLedger() (*books, []view) {
 	say("Starting the ledger in a and b, each on its own MariaDB, and a sink in b.")
 	f := w.newFleet(nil, program(w.t, "./examples/ledger"), "serve")
 	views := f.views(
-		"SELECT type, COUNT(*) FROM entry WHERE kind IN ('TRANSFER', 'TRANSFER_OUT') GROUP BY type",
-		"SELECT account_id, balance_minor FROM account",
+		"SELECT type, COUNT(*) FROM entries WHERE kind IN ('TRANSFER', 'TRANSFER_OUT') GROUP BY type",
+		"SELECT account_id, SUM(amount_minor) FROM postings GROUP BY account_id",
 	)
 
 	report := view{

@@ -27,8 +27,7 @@ func MainJob() []string {
 		"applier/verify.TestVerifyNoticesATimeThatDiffersByAMicrosecond",
 
 		// The ledger, also on a cluster with ZooKeeper.
-		"examples/ledger/view.TestStanding",
-		"examples/ledger/view.TestManyOpenAtOnce",
+		"examples/ledger.TestRules",
 		"examples/ledger.TestTheLedgerRunsOnAClusterWithPostgreSQLAndMariaDB",
 
 		// A sink.

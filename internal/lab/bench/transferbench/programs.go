@@ -23,6 +23,8 @@ type program struct {
 	connect func(ctx context.Context, database string, o service.Options, hooks txcontext.Hooks) (application, error)
 	// openAll opens the accounts of such a program. It is nil if the tables have them.
 	openAll func(ctx context.Context, b *fleet, accounts int) error
+	// accounts and transfers are the subqueries in which a program with other tables is checked.
+	accounts, transfers string
 }
 
 // ownTables returns the tables of a program with its own SQL. A transfer has its ID in the log.

@@ -42,6 +42,19 @@ const payBody = `
 	END IF;
 `
 
+// payFeeBody is like payBody, with a fee. It changes the fee's account last, so that is locked for the shortest time.
+const payFeeBody = `
+	INSERT INTO transfers VALUES (request, payer, payee, amount);
+	IF payer > payee THEN
+		UPDATE accounts SET balance = balance - amount - 1 WHERE id = payer;
+		UPDATE accounts SET balance = balance + amount WHERE id = payee;
+	ELSE
+		UPDATE accounts SET balance = balance + amount WHERE id = payee;
+		UPDATE accounts SET balance = balance - amount - 1 WHERE id = payer;
+	END IF;
+	UPDATE accounts SET balance = balance + 1 WHERE id = fee_to;
+`
+
 // dialect is what differs between the databases.
 type dialect struct {
 	at       func(address string) service.Database
@@ -65,6 +78,7 @@ func dialectOf(address string) (dialect, error) {
 				accountsTable,
 				`CREATE TABLE transfers (request text COLLATE "C"` + transferColumns,
 				`CREATE FUNCTION pay(request text, payer bigint, payee bigint, amount bigint) RETURNS void LANGUAGE plpgsql AS $$ BEGIN` + payBody + `END $$`,
+				`CREATE FUNCTION pay_fee(request text, payer bigint, payee bigint, amount bigint, fee_to bigint) RETURNS void LANGUAGE plpgsql AS $$ BEGIN` + payFeeBody + `END $$`,
 			},
 			series: `(SELECT generate_series(%d::bigint, %d) AS i) s`,
 			hex:    `to_hex(%s)`, bytes: `%s::bytea`,
@@ -81,6 +95,9 @@ func dialectOf(address string) (dialect, error) {
 				`CREATE PROCEDURE pay(request varbinary(255), payer bigint, payee bigint, amount bigint) BEGIN
 					DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
 					START TRANSACTION;` + payBody + `COMMIT; END`,
+				`CREATE PROCEDURE pay_fee(request varbinary(255), payer bigint, payee bigint, amount bigint, fee_to bigint) BEGIN
+					DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
+					START TRANSACTION;` + payFeeBody + `COMMIT; END`,
 			},
 			series: `(WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 499)
 				SELECT %d + a.i * 500 + b.i AS i FROM n a, n b) s WHERE i <= %d ORDER BY i`,
@@ -102,6 +119,23 @@ func (call sqlBank) pay(ctx context.Context, key string, t transfer) error {
 // CatchUp implements bank.
 func (sqlBank) CatchUp(context.Context) error { return nil }
 
+// routines is the way SQL. Each transfer is one call of a stored routine.
+type routines struct {
+	plain, withFee string
+	exec           func(ctx context.Context, call string, args ...any) error
+}
+
+func (r routines) pay(ctx context.Context, key string, t transfer) error {
+	return r.exec(ctx, r.plain, key, t.Payer, t.Payee, t.Amount)
+}
+
+func (r routines) payWithFee(ctx context.Context, key string, t transfer, feeAccount int64) error {
+	return r.exec(ctx, r.withFee, key, t.Payer, t.Payee, t.Amount, feeAccount)
+}
+
+// CatchUp implements bank.
+func (routines) CatchUp(context.Context) error { return nil }
+
 func withPostgresPool(ctx context.Context, address string, way Way, do func(bank) error) error {
 	connString, err := bench.ConnString(ctx, address)
 	if err != nil {
@@ -121,10 +155,10 @@ func withPostgresPool(ctx context.Context, address string, way Way, do func(bank
 	if way == Locking {
 		return do(lockingOnPostgres(pool))
 	}
-	return do(sqlBank(func(ctx context.Context, key string, t transfer) error {
-		_, err := pool.Exec(ctx, `SELECT pay($1, $2, $3, $4)`, key, t.Payer, t.Payee, t.Amount)
+	return do(routines{`SELECT pay($1, $2, $3, $4)`, `SELECT pay_fee($1, $2, $3, $4, $5)`, func(ctx context.Context, call string, args ...any) error {
+		_, err := pool.Exec(ctx, call, args...)
 		return err
-	}))
+	}})
 }
 
 func withMySQLPool(_ context.Context, address string, way Way, do func(bank) error) error {
@@ -135,9 +169,9 @@ func withMySQLPool(_ context.Context, address string, way Way, do func(bank) err
 		if way == Locking {
 			return do(lockingOnMySQL(db))
 		}
-		return do(sqlBank(func(ctx context.Context, key string, t transfer) error {
-			_, err := db.ExecContext(ctx, `CALL pay(?, ?, ?, ?)`, key, t.Payer, t.Payee, t.Amount)
+		return do(routines{`CALL pay(?, ?, ?, ?)`, `CALL pay_fee(?, ?, ?, ?, ?)`, func(ctx context.Context, call string, args ...any) error {
+			_, err := db.ExecContext(ctx, call, args...)
 			return err
-		}))
+		}})
 	})
 }

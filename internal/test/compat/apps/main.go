@@ -20,6 +20,7 @@ func main() {
 		"members": runMembers,
 		"seats":   runSeats,
 		"shop":    runShop,
+		"teller":  runTeller,
 		"till":    runTill,
 		"users":   runUsers,
 		"wallet":  runWallet,

@@ -24,7 +24,7 @@ var (
 func TestAViewWaitsBeforeAnUnknownKindWithLocks(t *testing.T) {
 	refund := waltz.Transaction{Header: refunded.Header, Data: []byte(`{"amount":5}`), Locks: []waltz.Lock{waltz.LockName("account").ID(1).Append()}}
 
-	status, applied := applyBetweenPayments(t, Options{}, onPaid(), refund)
+	status, applied := applyBetweenPayments(t, Options{}, refund, onPaid())
 
 	require.Equal(t, []waltz.ID{0}, applied)
 	require.Equal(t, StateWaiting, status.State)
@@ -33,24 +33,33 @@ func TestAViewWaitsBeforeAnUnknownKindWithLocks(t *testing.T) {
 
 func TestAViewSkipsAKindThatIsIgnoredOrHasNoLocks(t *testing.T) {
 	refund := waltz.Transaction{Header: refunded.Header, Data: []byte(`{"amount":5}`)}
-	_, applied := applyBetweenPayments(t, Options{}, onPaid(), refund)
+	_, applied := applyBetweenPayments(t, Options{}, refund, onPaid())
 	require.Equal(t, []waltz.ID{0, 2}, applied)
 
 	refund.Locks = []waltz.Lock{waltz.LockName("account").ID(1).Append()}
-	_, applied = applyBetweenPayments(t, Options{Ignore: []string{"refunded"}}, onPaid(), refund)
+	_, applied = applyBetweenPayments(t, Options{Ignore: []string{"refunded"}}, refund, onPaid())
 	require.Equal(t, []waltz.ID{0, 2}, applied)
 }
 
 func TestAViewWaitsBeforeAnUnknownFieldUnlessItIsIgnored(t *testing.T) {
 	discounted := waltz.Transaction{Header: paid.Header, Data: []byte(`{"amount":5,"discount":1}`)}
 
-	status, applied := applyBetweenPayments(t, Options{}, onPaid(), discounted)
+	status, applied := applyBetweenPayments(t, Options{}, discounted, onPaid())
 	require.Equal(t, []waltz.ID{0}, applied)
 	require.Equal(t, StateWaiting, status.State)
 	require.ErrorContains(t, status.Err, "discount")
 
-	_, applied = applyBetweenPayments(t, Options{}, onPaid().Ignoring("discount"), discounted)
+	_, applied = applyBetweenPayments(t, Options{}, discounted, onPaid().Ignoring("discount"))
 	require.Equal(t, []waltz.ID{0, 1, 2}, applied)
+}
+
+func TestEveryHandlerOfAKindMustKnowOrIgnoreAField(t *testing.T) {
+	discounted := waltz.Transaction{Header: paid.Header, Data: []byte(`{"amount":5,"discount":1}`)}
+
+	for _, handlers := range [][]Handler[*memoryTx]{{onPaid(), onPaid()}, {onPaid().Ignoring("discount"), onPaid()}} {
+		status, _ := applyBetweenPayments(t, Options{}, discounted, handlers...)
+		require.ErrorIs(t, status.Err, ErrOutdated)
+	}
 }
 
 func onPaid() Handler[*memoryTx] {
@@ -59,7 +68,7 @@ func onPaid() Handler[*memoryTx] {
 
 // applyBetweenPayments runs a view on a log that has a payment, a given transaction, and another
 // payment. It returns when the view waits, or has reached the end.
-func applyBetweenPayments(t *testing.T, o Options, h Handler[*memoryTx], between waltz.Transaction) (status PartitionStatus, applied []waltz.ID) {
+func applyBetweenPayments(t *testing.T, o Options, between waltz.Transaction, handlers ...Handler[*memoryTx]) (status PartitionStatus, applied []waltz.ID) {
 	t.Helper()
 	log := waltztest.New(t, 1)
 	known := waltz.Transaction{Header: paid.Header, Data: []byte(`{"amount":10}`)}
@@ -70,7 +79,7 @@ func applyBetweenPayments(t *testing.T, o Options, h Handler[*memoryTx], between
 	db := newMemory()
 	o.Name = "payments"
 	o.Internal.LettersEvery = 10 * time.Millisecond // a wait is reported after this time
-	a, err := Open(t.Context(), FromClient(log.Client()), db, o, h)
+	a, err := Open(t.Context(), FromClient(log.Client()), db, o, handlers...)
 	require.NoError(t, err)
 
 	ctx, stop := context.WithCancel(t.Context())

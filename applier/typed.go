@@ -3,6 +3,7 @@ package applier
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/lookup"
@@ -32,6 +33,9 @@ func Open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o 
 	all := make([]handler, len(handlers))
 	for i, h := range handlers {
 		all[i] = h.handler
+		if slices.ContainsFunc(all[:i], h.checksLike) { // one check of a transaction's fields is enough
+			all[i].shape = nil
+		}
 	}
 
 	e, err := open(ctx, log, db, withoutTypes(db), o, all)

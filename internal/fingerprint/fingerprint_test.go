@@ -96,9 +96,18 @@ func TestAFlatValueHasTheFingerprintOfAnyOther(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, isFlat(&flat))
 		require.Equal(t, ofAny(body, flat), Of(body, flat), flat)
+
+		outer := struct {
+			order
+			Note string `json:"note,omitzero"`
+		}{order: flat}
+		body, err = json.Marshal(outer)
+		require.NoError(t, err)
+		require.True(t, isFlat(outer))
+		require.Equal(t, ofAny(body, outer), Of(body, outer), outer)
 	}
 
-	for _, other := range []any{card{"1234", "999"}, struct{ Token string }{"x"}, struct{ order }{}, nil} {
+	for _, other := range []any{card{"1234", "999"}, struct{ Token string }{"x"}, struct{ *order }{}, struct{ card }{}, nil} {
 		require.False(t, isFlat(other), other)
 	}
 }

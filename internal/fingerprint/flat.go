@@ -27,10 +27,20 @@ func isFlat(value any) bool {
 	for i, f := range fields {
 		scalar := (f.of.Kind() <= reflect.Float64 || f.of.Kind() == reflect.String) && reflect.PointerTo(f.of).NumMethod() == 0
 		twice := slices.ContainsFunc(fields[:i], func(other field) bool { return strings.EqualFold(other.name, f.name) })
-		flat = flat && scalar && !twice && len(f.index) == 1 && !f.secret && f.protoName == "" && !looksSecret(f.name)
+		flat = flat && scalar && !twice && isInline(v.Type(), f.index) && !f.secret && f.protoName == "" && !looksSecret(f.name)
 	}
 	flatTypes.Store(v.Type(), flat)
 	return flat
+}
+
+// isInline reports whether a field is reached through no embedded pointer, and no struct with its own JSON.
+func isInline(t reflect.Type, index []int) bool {
+	for _, i := range index[:len(index)-1] {
+		if t = t.Field(i).Type; t.Kind() != reflect.Struct || hasOwnJSON(t) {
+			return false
+		}
+	}
+	return true
 }
 
 var withoutZeros = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.OmitZeroStructFields(true))

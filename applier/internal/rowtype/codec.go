@@ -277,6 +277,9 @@ func setBytes(v reflect.Value, to schema.Value, _ *schema.Type) error {
 }
 
 func getJSON(v reflect.Value, t *schema.Type) (schema.Value, error) {
+	if isPlainList(v) && v.IsNil() {
+		return ofText("null", t)
+	}
 	text, err := json.Marshal(v.Addr().Interface())
 	if err != nil {
 		return schema.Value{}, err
@@ -292,5 +295,12 @@ func getJSON(v reflect.Value, t *schema.Type) (schema.Value, error) {
 }
 
 func setJSON(v reflect.Value, to schema.Value, _ *schema.Type) error {
+	if isPlainList(v) && to.Text == "null" {
+		v.SetZero()
+		return nil
+	}
 	return json.Unmarshal([]byte(to.Text), v.Addr().Interface())
 }
+
+// isPlainList reports whether a value is a slice whose type has no name, and so no methods. Most such lists are nil, which needs no encoder.
+func isPlainList(v reflect.Value) bool { return v.Kind() == reflect.Slice && v.Type().Name() == "" }

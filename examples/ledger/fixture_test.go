@@ -4,6 +4,7 @@ package main
 
 import (
 	"archive/zip"
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -73,6 +74,9 @@ func TestWriteTheFixture(t *testing.T) {
 	text, err := json.MarshalIndent(n, "", "  ")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(dir+"/notes.json", text, 0o600))
+	for _, journal := range journals(t, dir) {
+		require.NoError(t, os.WriteFile(journal, bytes.TrimRight(readFile(t, journal), "\x00"), 0o600))
+	}
 	file, err := os.Create(fixture)
 	require.NoError(t, err)
 	defer file.Close()

@@ -33,8 +33,17 @@ func unpack(t *testing.T) (dir string, n notes) {
 	defer archive.Close()
 	dir = t.TempDir()
 	require.NoError(t, os.CopyFS(dir, archive))
+	for _, journal := range journals(t, dir) {
+		require.NoError(t, os.Truncate(journal, 64<<20)) // the archive lacks the zeros at its end
+	}
 	require.NoError(t, json.Unmarshal(readFile(t, dir, "notes.json"), &n))
 	return dir, n
+}
+
+func journals(t *testing.T, dir string) []string {
+	files, err := filepath.Glob(filepath.Join(dir, "log", "storage", "journal", "*.*"))
+	require.NoError(t, err)
+	return files
 }
 
 func readFile(t *testing.T, path ...string) []byte {

@@ -18,22 +18,20 @@ import (
 func TestTheLedgerRunsOnAClusterWithPostgreSQLAndMariaDB(t *testing.T) {
 	t.Parallel()
 	cluster := startCluster(t)
-	trans, expected := readBank(t, generateBank(t, 800))
-	importInto := func(db string) map[string]any {
-		result := object(t, ledgerOutput(t, "import", "--log", cluster.Address, "--db", db, "--allow-overdraft", "--output", "json", trans))
-		requireBalances(t, expected, db)
-		ledgerOutput(t, "check", "--log", cluster.Address, "--db", db)
+	trans, expected := bankFiles(t, "")
+	importInto := func(db string) string {
+		result := succeed(t, "import", "--log", cluster.Address, "--db", db, "--allow-overdraft", "--output", "json", trans)
+		require.Equal(t, expected, succeed(t, "balances", "--db", db))
+		succeed(t, "check", "--log", cluster.Address, "--db", db)
 		return result
 	}
 
-	first := importInto(servers.PostgreSQL(t).NewDatabase(t))
-	require.Equal(t, first["rows"], first["imported"])
+	require.Contains(t, importInto(servers.PostgreSQL(t).NewDatabase(t)), `"already_done":0,`)
 
 	require.NoError(t, cluster.Servers[0].Signal(syscall.SIGKILL))
 	require.NoError(t, cluster.Storages[0].Signal(syscall.SIGKILL))
 
-	second := importInto(servers.MariaDB(t).NewDatabase(t))
-	require.Equal(t, first["rows"], second["already_done"])
+	require.Contains(t, importInto(servers.MariaDB(t).NewDatabase(t)), `"imported":0,`)
 }
 
 // startCluster starts ZooKeeper, three storage nodes and two servers, each in a process of its own.

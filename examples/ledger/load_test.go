@@ -38,29 +38,12 @@ func TestLoadGoesOnWithoutAnInstance(t *testing.T) {
 		instances[1].CloseClientConnections()
 	}()
 	var stdout, stderr bytes.Buffer
-	err := run(t.Context(), []string{
+	code := run(t.Context(), []string{
 		"load", "--url", instances[0].URL + "," + instances[1].URL, "--connections", "8", "--accounts", "20",
 		"--duration", "500ms", "--warmup", "0s", "--output", "json",
 	}, &stdout, &stderr)
 	<-killed
-	require.ErrorContains(t, err, "got no answer, and were sent to another instance")
-	r := object(t, stdout.String())
-	require.NotZero(t, r["failures"])
-	require.Positive(t, r["transfers"])
-	require.Equal(t, 1, exitCode(err, &stderr))
-}
-
-// Without HTTP, the load makes the transfers itself, and waits until the tables have them.
-func TestLoadWithoutHTTP(t *testing.T) {
-	t.Parallel()
-	var stdout, stderr bytes.Buffer
-	dir := t.TempDir()
-	load := []string{"load", "--log", "file://" + dir + "/log", "--db", "sqlite://" + dir + "/view.db", "--connections", "8", "--accounts", "20", "--duration", "300ms", "--warmup", "0s", "--output", "json"}
-	require.NoError(t, run(t.Context(), load, &stdout, &stderr), stderr.String())
-	r := object(t, stdout.String())
-	require.Positive(t, r["transfers"])
-	require.Positive(t, r["behind_seconds"])
-
-	err := run(t.Context(), append(load, "--url", "http://127.0.0.1:1"), &stdout, &stderr)
-	require.ErrorContains(t, err, "needs --url, or both --log and --db")
+	require.Equal(t, 1, code)
+	require.Contains(t, stderr.String(), "got no answer, and were sent to another instance")
+	require.Regexp(t, `"failures":[1-9].*"transfers":[1-9]`, stdout.String())
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"os"
 	"strings"
@@ -47,8 +46,8 @@ func requireNoPassword(t *testing.T, closed string, args []string) {
 	args = safeurltest.At(closed, args)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	var out bytes.Buffer
-	code := exitCode(run(ctx, append(args, "--log-level", "debug"), &out, &out), &out)
+	var out output
+	code := run(ctx, append(args, "--log-level", "debug"), &out, &out)
 	require.NotZero(t, code, "ledger %q", args)
 	require.Empty(t, safeurltest.Found(out.String()), "ledger %q prints:\n%s", args, &out)
 }

@@ -1,379 +1,154 @@
-package ledger_test
+package ledger
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
+	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 
-	"github.com/waltz-log/waltz/examples/ledger/ledger"
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
-func TestTransferWithinPartition(t *testing.T) {
-	b := newBank(t)
-	b.open(t, 2, 100)
-	b.open(t, 4, 0)
-	res, err := b.Transfer(t.Context(), order("k", 2, 4, 60))
+// newLedger starts an instance with a database of its own.
+func newLedger(t *testing.T, log *waltztest.Log, o txcontext.Options) *Ledger {
+	file, client := filepath.Join(t.TempDir(), "ledger.db"), log.Client()
+	db, err := sqlite.OpenDB(file)
 	require.NoError(t, err)
-	require.Equal(t, "[40 60 -100]", b.balances(2, 4, ledger.Bank(0)))
-	require.Equal(t, []waltz.Lock{
-		{LockID: waltz.LockID{Name: "standing", ID: 2}, Mode: waltz.LockRead},
-		{LockID: waltz.LockID{Name: "debits", ID: 2}, Mode: waltz.LockWrite},
-		{LockID: waltz.LockID{Name: "standing", ID: 4}, Mode: waltz.LockRead},
-		{LockID: waltz.LockID{Name: "credits", ID: 4}, Mode: waltz.LockAppend},
-	}, b.logs[0][res.ID].Locks[:4], "the request's fingerprint follows")
+	defer db.Close()
+	require.NoError(t, Migrations(migrations.SQLite).Up(t.Context(), db))
 
-	again, err := b.Transfer(t.Context(), order("k", 2, 4, 60))
+	view, err := sqlite.Open(t.Context(), client, file, applier.Options{Name: "ledger"}, Handlers[sqlite.Tx](migrations.SQLite)...)
 	require.NoError(t, err)
-	require.True(t, again.AlreadyDone)
-	require.Equal(t, "[40 60]", b.balances(2, 4))
+	l, err := New(client, view, migrations.SQLite, o)
+	require.NoError(t, err)
+
+	var running sync.WaitGroup
+	running.Go(func() { assert.NoError(t, view.Run(t.Context())) })
+	t.Cleanup(func() {
+		running.Wait()
+		assert.NoError(t, l.Runner.Close())
+		assert.NoError(t, view.Close())
+	})
+	return l
 }
 
-func TestDeclines(t *testing.T) {
-	b := newBank(t)
-	b.open(t, 2, 100)
-	b.open(t, 4, 0)
-	b.open(t, 6, 0)
-	_, err := b.Close(t.Context(), 6, "2026-01-02")
+func open(t *testing.T, l *Ledger, a Account, o Opening) {
+	_, err := l.OpenAccount(t.Context(), a, o)
 	require.NoError(t, err)
-	for name, tc := range map[string]struct {
-		o    ledger.Order
-		want error
+}
+
+// Each pair of calls runs at two instances, and both decide before either commits. Only the log can keep them apart.
+func TestRaces(t *testing.T) {
+	type call func(ctx context.Context, l *Ledger, key string, paid Position, hold Hold) (Receipt, error)
+	pay := func(from, to Account, amount int64) call {
+		return func(ctx context.Context, l *Ledger, key string, _ Position, _ Hold) (Receipt, error) {
+			return l.Transfer(ctx, key, Transfer{From: from, To: to, AmountMinor: amount})
+		}
+	}
+	hold := func(ctx context.Context, l *Ledger, key string, _ Position, _ Hold) (Receipt, error) {
+		return l.PlaceHold(ctx, key, Reservation{From: 1, To: 2, AmountMinor: 60, ExpiresAt: time.Now().Add(time.Hour)})
+	}
+	capture := func(ctx context.Context, l *Ledger, key string, _ Position, h Hold) (Receipt, error) {
+		return l.CaptureHold(ctx, key, 1, h.ID, Capture{AmountMinor: 1})
+	}
+	release := func(ctx context.Context, l *Ledger, key string, _ Position, h Hold) (Receipt, error) {
+		return l.ReleaseHold(ctx, key, 1, h.ID)
+	}
+	reverse := func(ctx context.Context, l *Ledger, key string, paid Position, _ Hold) (Receipt, error) {
+		return l.Reverse(ctx, key, paid, Note{})
+	}
+	closeEmpty := func(ctx context.Context, l *Ledger, _ string, _ Position, _ Hold) (Receipt, error) {
+		return l.CloseAccount(ctx, 3)
+	}
+
+	for name, race := range map[string]struct {
+		first, second call
+		refusal       error // of the second one; without one, it must commit without a conflict
 	}{
-		"overdraft":            {order("", 2, 4, 101), ledger.ErrOverdraft},
-		"overdraft crossing":   {order("", 2, 3, 101), ledger.ErrOverdraft},
-		"nothing":              {order("", 2, 4, 0), ledger.ErrAmount},
-		"too much at once":     {order("", ledger.Bank(0), 4, ledger.AmountMax+1), ledger.ErrAmount},
-		"self":                 {order("", 2, 2, 1), ledger.ErrSelf},
-		"unknown sender":       {order("", 8, 4, 1), ledger.ErrNoAccount},
-		"unknown receiver":     {order("", 2, 8, 1), ledger.ErrNoAccount},
-		"closed receiver":      {order("", 2, 6, 1), ledger.ErrClosed},
-		"closed takes no cash": {order("", ledger.Bank(0), 6, 1), ledger.ErrClosed},
+		"two payments":         {pay(1, 2, 60), pay(1, 3, 60), ErrFunds},
+		"two holds":            {hold, hold, ErrFunds},
+		"hold and payment":     {hold, pay(1, 2, 60), ErrFunds},
+		"release and capture":  {release, capture, ErrNoHold},
+		"two reversals":        {reverse, reverse, ErrReversed},
+		"credit and closure":   {pay(1, 3, 1), closeEmpty, ErrNotEmpty},
+		"closure and credit":   {closeEmpty, pay(1, 3, 1), ErrClosed},
+		"two credits":          {pay(1, 3, 1), pay(2, 3, 1), nil},
+		"a credit and a debit": {pay(1, 2, 1), pay(2, 3, 1), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := b.Transfer(t.Context(), tc.o)
-			require.ErrorIs(t, err, tc.want)
+			t.Parallel()
+			log := waltztest.New(t, 1)
+			one := newLedger(t, log, txcontext.Options{})
+			open(t, one, 1, Opening{DepositMinor: 100})
+			open(t, one, 2, Opening{DepositMinor: 100})
+			open(t, one, 3, Opening{})
+			paid, err := one.Transfer(t.Context(), "paid", Transfer{From: 1, To: 2, AmountMinor: 5})
+			require.NoError(t, err)
+			held, err := one.PlaceHold(t.Context(), "held", Reservation{From: 1, To: 2, AmountMinor: 5, ExpiresAt: time.Now().Add(time.Hour)})
+			require.NoError(t, err)
+
+			// The first call commits after the second one has decided.
+			var executions, refusedAppends atomic.Int64
+			other := newLedger(t, log, txcontext.Options{Hooks: txcontext.Hooks{
+				Executed: func(waltz.Partition, time.Duration) {
+					if executions.Add(1) == 1 {
+						_, err := race.first(t.Context(), one, "first", paid.Position, *held.Entry.Hold)
+						assert.NoError(t, err)
+					}
+				},
+				Appended: func(_ waltz.Partition, _ time.Duration, err error) {
+					if err != nil {
+						refusedAppends.Add(1)
+					}
+				},
+			}})
+			require.NoError(t, other.View.WaitFor(t.Context(), 0, held.ID))
+			_, err = race.second(t.Context(), other, "second", paid.Position, *held.Entry.Hold)
+
+			require.ErrorIs(t, err, race.refusal)
+			require.True(t, race.refusal != nil || refusedAppends.Load() == 0, "the two must not conflict")
 		})
 	}
-	_, err = b.Close(t.Context(), 2, "2026-01-02")
-	require.ErrorIs(t, err, ledger.ErrNotEmpty)
-	require.Equal(t, "[100 0]", b.balances(2, 4))
 }
 
-// Another entry may come between the decision on an account and its append. It causes a
-// conflict only if the decision depends on it.
-func TestWhatComesInMeanwhile(t *testing.T) {
-	credit := func(b *bank) func() {
-		return func() {
-			_, err := b.Deposit(t.Context(), order("", 0, 2, 5))
-			require.NoError(t, err)
-		}
+func TestLimits(t *testing.T) {
+	log := waltztest.New(t, 1)
+	l := newLedger(t, log, txcontext.Options{})
+	var legs []Leg
+	for a := range Account(legsMax) {
+		open(t, l, a+1, Opening{Unlimited: true})
+		legs = append(legs, Leg{a + 1, int64(a%2*2 - 1)})
 	}
-	debit := func(b *bank) func() {
-		return func() {
-			_, err := b.Transfer(t.Context(), order("", 2, 4, 60))
-			require.NoError(t, err)
-		}
-	}
-	b := newBank(t)
-	b.open(t, 2, 200)
-	b.open(t, 4, 0)
-	b.meanwhile = credit(b)
-	res, err := b.Transfer(t.Context(), order("", 2, 4, 60))
-	require.NoError(t, err)
-	require.Equal(t, 1, res.Attempts, "a debit does not mind a credit")
-
-	b.meanwhile = debit(b)
-	res, err = b.Transfer(t.Context(), order("", 2, 4, 60))
-	require.NoError(t, err)
-	require.Equal(t, 2, res.Attempts, "a debit minds a debit")
-
-	require.Equal(t, "[25 180]", b.balances(2, 4))
-
-	b.meanwhile = func() {
-		_, err := b.Transfer(t.Context(), order("", 2, 4, 10))
-		require.NoError(t, err)
-	}
-	_, err = b.Transfer(t.Context(), order("", 2, 4, 20))
-	require.ErrorIs(t, err, ledger.ErrOverdraft, "it sufficed when it was first looked at")
-}
-
-// An account was empty when Close read its balance. If a credit comes in before the append,
-// the account is not closed.
-func TestCloseMindsCredits(t *testing.T) {
-	b := newBank(t)
-	b.open(t, 2, 0)
-	b.meanwhile = func() {
-		_, err := b.Deposit(t.Context(), order("", 0, 2, 5))
-		require.NoError(t, err)
-	}
-	_, err := b.Close(t.Context(), 2, "2026-01-02")
-	require.ErrorIs(t, err, ledger.ErrNotEmpty)
-}
-
-func TestOverdraftAllowedStandsInTheTransaction(t *testing.T) {
-	b := newBank(t)
-	o := order("", 2, 0, 101)
-	o.AllowOverdraft = true
-	res, err := b.Withdraw(t.Context(), o)
-	require.NoError(t, err)
-	require.True(t, b.entries[0][res.ID].AllowOverdraft)
-	require.Equal(t, "[-101 101]", b.balances(2, ledger.Bank(0)))
-}
-
-// No sequence of entries takes a balance beyond the limit, not even the bank's own. A
-// transfer that would do so is declined, or returned if the receiver is in another partition.
-func TestBalancesHaveALimit(t *testing.T) {
-	const nearly = ledger.BalanceMax - 10
-	b := newBank(t)
-	b.open(t, 2, 100)
-	b.open(t, 4, 100)
-	b.open(t, 3, 0)
-	b.raise(0, 2, nearly-100)
-	b.raise(0, ledger.Bank(0), -nearly+200)
-	b.raise(1, 3, nearly)
-	for name, o := range map[string]ledger.Order{
-		"receiver":     order("", 4, 2, 11),
-		"bank":         order("", ledger.Bank(0), 4, 11),
-		"bank in sum":  order("", ledger.Bank(0), 6, ledger.AmountMax),
-		"both at once": order("", ledger.Bank(0), 2, 11),
-	} {
-		_, err := b.Transfer(t.Context(), o)
-		require.ErrorIs(t, err, ledger.ErrLimit, name)
-	}
-	_, err := b.Open(t.Context(), 8, 11, "2026-01-02")
-	require.ErrorIs(t, err, ledger.ErrLimit)
-	_, err = b.Open(t.Context(), 8, ledger.AmountMax+1, "2026-01-02")
-	require.ErrorIs(t, err, ledger.ErrAmount)
-	_, err = b.Transfer(t.Context(), order("", ledger.Bank(0), 2, 10))
-	require.NoError(t, err)
-	require.Equal(t, fmt.Sprint([]int64{ledger.BalanceMax, -ledger.BalanceMax}), b.balances(2, ledger.Bank(0)))
-	_, err = b.Transfer(t.Context(), order("", 2, 4, 5))
-	require.NoError(t, err, "what brings a balance back is taken")
-
-	_, err = b.Transfer(t.Context(), order("", 4, 3, 11))
-	require.NoError(t, err)
-	b.relay(t)
-	require.Equal(t, fmt.Sprint([]int64{105, nearly}), b.balances(4, 3), "the receiver's partition sent it back")
-
-	b.raise(0, ledger.Transit(0), ledger.BalanceMax)
-	_, err = b.Transfer(t.Context(), order("", 4, 3, 1))
-	require.ErrorIs(t, err, ledger.ErrLimit)
-
-	o := order("", 4, ledger.Bank(0), ledger.AmountMax)
-	o.AllowOverdraft = true
-	b.raise(0, 4, -ledger.BalanceMax)
-	_, err = b.Transfer(t.Context(), o)
-	require.ErrorIs(t, err, ledger.ErrLimit)
-}
-
-func TestCashOpensAnAccount(t *testing.T) {
-	b := newBank(t)
-	_, err := b.Deposit(t.Context(), order("", 0, 2, 70))
-	require.NoError(t, err)
-	require.Equal(t, "[70 -70]", b.balances(2, ledger.Bank(0)))
-	_, err = b.Open(t.Context(), 2, 0, "2026-01-02")
-	require.ErrorIs(t, err, ledger.ErrExists)
-}
-
-func TestTransferAcrossPartitions(t *testing.T) {
-	b := newBank(t)
-	b.open(t, 2, 100)
-	b.open(t, 3, 0)
-	res, err := b.Transfer(t.Context(), order("", 2, 3, 60))
-	require.NoError(t, err)
-	c, found, err := b.now().Crossing(t.Context(), ledger.Origin{Partition: 0, ID: res.ID})
-	require.NoError(t, err)
-	require.True(t, found)
-	require.Equal(t, ledger.Pending, c.Status)
-	require.Equal(t, "[40 60 0 0]", b.balances(2, ledger.Transit(0), ledger.Transit(1), 3))
-	_, err = b.Close(t.Context(), 2, "2026-01-02")
-	require.ErrorIs(t, err, ledger.ErrNotEmpty)
-
-	b.relay(t)
-	require.Equal(t, "[40 60 -60 60]", b.balances(2, ledger.Transit(0), ledger.Transit(1), 3))
-	require.Equal(t, fmt.Sprint("in:0/", res.ID), b.logs[1][len(b.logs[1])-1].Key)
-}
-
-func TestRefusedCreditIsReturned(t *testing.T) {
-	b := newBank(t)
-	b.open(t, 2, 100)
-	res, err := b.Transfer(t.Context(), order("", 2, 3, 60))
-	require.NoError(t, err)
-	b.relay(t)
-	require.Equal(t, "[100 0 0 0]", b.balances(2, ledger.Transit(0), ledger.Transit(1), 3))
-	c, _, err := b.now().Crossing(t.Context(), ledger.Origin{Partition: 0, ID: res.ID})
-	require.NoError(t, err)
-	require.Equal(t, ledger.Returned, c.Status)
-	require.Equal(t, ledger.ErrNoAccount.Error(), c.Reason)
-}
-
-// A relay dies after it has recorded a refusal. Then the missing account is opened. The next
-// relay must not credit it, because another relay may already be returning the money.
-func TestRefusalIsForGood(t *testing.T) {
-	b := newBank(t)
-	b.open(t, 2, 100)
-	_, err := b.Transfer(t.Context(), order("", 2, 3, 60))
+	_, err := l.Post(t.Context(), "most legs", Order{Legs: legs})
 	require.NoError(t, err)
 
-	ctx, crash := context.WithCancel(t.Context())
-	b.broken = func(p waltz.Partition, tx waltz.Transaction) error {
-		if tx.Header == ledger.HeaderCorrected && p == 0 {
-			crash()
-			return errors.New("crashed before the return")
-		}
-		return nil
+	for i := range holdsMax + 1 {
+		_, err = l.PlaceHold(t.Context(), fmt.Sprint(i), Reservation{From: 3, To: 4, AmountMinor: AmountMax, ExpiresAt: time.Now().Add(time.Hour)})
+		require.Equal(t, i == holdsMax, err != nil, err)
 	}
-	require.NoError(t, b.Run(ctx, partitions))
-	b.broken = nil
-	require.Equal(t, "[40 60]", b.balances(2, ledger.Transit(0)))
+	require.ErrorIs(t, err, ErrTooManyHolds)
 
-	b = newBankOn(t, b.memory)
-	b.open(t, 3, 0)
-	b.relay(t)
-	require.Equal(t, "[100 0 0]", b.balances(2, ledger.Transit(0), 3))
-}
-
-// Relays die at random appends, while clients transfer within and across partitions. Some
-// receivers don't exist. The next relay always goes on. In the end, every balance is what
-// the transfers make of it.
-func TestRelaysCrashAnywhere(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		b := newBank(t)
-		for a := range ledger.Account(6) {
-			b.open(t, a+1, 1000)
-		}
-		for i := range rapid.IntRange(1, 20).Draw(rt, "transfers") {
-			o := order(fmt.Sprint(i), ledger.Account(rapid.IntRange(1, 6).Draw(rt, "from")), ledger.Account(rapid.IntRange(1, 9).Draw(rt, "to")), 300)
-			_, err := b.Transfer(t.Context(), o)
-			if err != nil {
-				require.True(rt, errors.Is(err, ledger.ErrOverdraft) || errors.Is(err, ledger.ErrSelf) || errors.Is(err, ledger.ErrNoAccount), "%v", err)
-			}
-		}
-		for _, after := range rapid.SliceOfN(rapid.IntRange(0, 4), 0, 4).Draw(rt, "crashes") {
-			b.crash(t, after)
-		}
-		b.relay(t)
-		b.audit(rt)
-	})
-}
-
-// crash runs two relays until they have made this number of appends.
-func (b *bank) crash(t *testing.T, after int) {
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	b.broken = func(waltz.Partition, waltz.Transaction) error {
-		if after--; after < 0 {
-			cancel()
-			return errors.New("crashed")
-		}
-		return nil
+	// No request may have such an amount, but a million of them add up to it.
+	huge := Entry{Kind: KindTransfer, BookedOn: "2026-01-01", From: 1, To: 2, Currency: HomeCurrency, AmountMinor: TurnoverMax - 2}
+	huge.Postings = huge.Move(1, 2)
+	_, err = l.Import(t.Context(), "huge", huge)
+	require.NoError(t, err)
+	require.NoError(t, l.View.WaitFor(t.Context(), 0, waltz.ID(len(log.All(0))-1)))
+	for _, beyond := range []Transfer{{From: 1, To: 3, AmountMinor: 2}, {From: 3, To: 2, AmountMinor: 2}} {
+		_, err = l.Transfer(t.Context(), "beyond", beyond)
+		require.ErrorIs(t, err, ErrTurnover)
 	}
-	if b.pending() == 0 {
-		cancel()
-	}
-	var relays sync.WaitGroup
-	for range 2 {
-		relays.Go(func() { _ = b.Run(ctx, partitions) })
-	}
-	go func() { // there may be fewer appends to make
-		_ = b.Drain(ctx, partitions)
-		cancel()
-	}()
-	relays.Wait()
-	b.broken = nil
-}
-
-func (b *bank) pending() (n int) {
-	for p := range partitions {
-		all, _ := b.now().Pending(context.Background(), waltz.Partition(p), waltz.None, 1<<30)
-		n += len(all)
-	}
-	return n
-}
-
-// audit checks all balances. It computes them from the amounts of the transfers, and not from
-// their postings.
-func (b *bank) audit(t require.TestingT) {
-	want := map[ledger.Account]int64{}
-	for p := range partitions {
-		for _, e := range b.entries[p] {
-			switch {
-			case e.Kind == ledger.KindOpened, e.Kind == ledger.KindTransfer, e.Kind == ledger.KindOut && e.To <= 6:
-				want[e.From] -= e.AmountMinor
-				want[e.To] += e.AmountMinor
-			}
-		}
-	}
-	for a := ledger.Account(1); a <= 9; a++ {
-		s, _ := b.now().Standing(context.Background(), a)
-		require.Equal(t, want[a], s.BalanceMinor, "account %d", a)
-		require.GreaterOrEqual(t, s.BalanceMinor, int64(0))
-	}
-	transit := int64(0)
-	for p := range waltz.Partition(partitions) {
-		s, _ := b.now().Standing(context.Background(), ledger.Transit(p))
-		transit += s.BalanceMinor
-	}
-	require.Zero(t, transit)
-}
-
-// setBack is a view that says that it shows a transaction, while its database has lost it.
-type setBack struct {
-	*memory
-	snapshots int
-	enough    func()
-}
-
-func (v *setBack) WaitFor(context.Context, waltz.Partition, waltz.ID) error { return nil }
-
-func (v *setBack) Snapshot(ctx context.Context, p waltz.Partition, key string, read func(context.Context, snapshot, txcontext.State) error) error {
-	if v.snapshots++; v.snapshots == 1000 {
-		v.enough()
-	}
-	return v.memory.Snapshot(ctx, p, key, read)
-}
-
-// A relay does not read the view again and again while its database has lost commits.
-func TestRelayPausesWhenTheViewIsSetBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBank(t)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		v := &setBack{memory: b.memory, enough: cancel}
-		require.NoError(t, ledger.NewRelay(b.Ledger, v, slog.New(slog.DiscardHandler)).Run(ctx, 1))
-		require.Less(t, v.snapshots, 100)
-	})
-}
-
-func TestPartitionOf(t *testing.T) {
-	for p := range waltz.Partition(5) {
-		require.Equal(t, p, ledger.PartitionOf(ledger.Bank(p), nil))
-		require.Equal(t, p, ledger.PartitionOf(ledger.Transit(p), nil))
-		require.True(t, ledger.Transit(p).IsTransit())
-		require.False(t, ledger.Bank(p).IsTransit())
-	}
-}
-
-func TestCodecRefusesWhatIsNoEntry(t *testing.T) {
-	for _, data := range []string{
-		``, `{}`, `[]`, `{"kind":"GIFT","postings":[]}`, `{"kind":"TRANSFER_IN","postings":[]}`, `{"kind":"ACCOUNT_OPENED","postings":[]}`,
-		`{"kind":"TRANSFER","postings":[{"account":1,"currency":"CZK","side":"DR","amount_minor":1}]}`,
-		`{"kind":"TRANSFER","postings":[{"account":1,"side":"DR","amount_minor":1},{"account":1,"side":"CR","amount_minor":1}]}`,
-		`{"kind":"TRANSFER","postings":[{"account":1,"side":"DR","amount_minor":-1},{"account":2,"side":"CR","amount_minor":-1}]}`,
-		`{"kind":"TRANSFER","postings":[{"account":1,"side":"DR","amount_minor":1000000000001},{"account":2,"side":"CR","amount_minor":1000000000001}]}`,
-		`{"kind":"TRANSFER","postings":[{"account":1,"side":"up","amount_minor":1},{"account":2,"side":"CR","amount_minor":1}]}`,
-	} {
-		var e ledger.Entry
-		require.Error(t, ledger.Codec{}.Decode([]byte(data), &e), data)
-	}
+	_, err = l.Transfer(t.Context(), "the last unit", Transfer{From: 1, To: 2, AmountMinor: 1})
+	require.NoError(t, err)
 }

@@ -208,9 +208,12 @@ func (c *commandLine) parse(args []string, getenv func(string) string) error {
 	return nil
 }
 
-// givenBuiltIn reports whether a flag was given, and the program has not taken its name.
-func (c *commandLine) givenBuiltIn(name string) bool {
-	return c.given(name) && c.set.Lookup(name).Value == c.builtIn.Lookup(name).Value
+// givenBuiltIn reports whether a flag of Waltz was set. If the program has taken its name, only its variable sets it.
+func (c *commandLine) givenBuiltIn(name string) (is bool) {
+	note := func(f *flag.Flag) { is = is || f.Name == name && f.Value == c.builtIn.Lookup(name).Value }
+	c.builtIn.Visit(note)
+	c.set.Visit(note)
+	return is
 }
 
 // parseFlags returns the arguments that are no flags. After the command, "--" ends the flags.

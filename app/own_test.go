@@ -24,7 +24,7 @@ func TestOwnFlagsReachTheOptionsAndWinOverNewFlags(t *testing.T) {
 	require.Contains(t, stdout, "Fence 7")
 	require.Equal(t, "many", *stopMax)
 	require.Equal(t, "own", *stopDelay)
-	require.Equal(t, 7*time.Second, p.line.stopDelay, "the variable still sets the flag of Waltz")
+	require.Equal(t, 7*time.Second, p.stopDelay(), "the variable still sets the flag of Waltz")
 }
 
 func TestOwnCommands(t *testing.T) {

@@ -52,7 +52,7 @@ func example(t testing.TB, name string, args ...string) *instance {
 func terminate(t testing.TB, all ...*instance) {
 	http.DefaultClient.CloseIdleConnections()
 	for _, i := range all {
-		require.NoError(t, i.process.Signal(syscall.SIGTERM))
+		require.NoError(t, i.process.Signal(syscall.SIGINT)) // it skips the delay for load balancers
 	}
 	for _, i := range all {
 		i.process.wait(t)

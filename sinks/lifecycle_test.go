@@ -168,7 +168,7 @@ func TestVerify(t *testing.T) {
 		require.NoError(t, err)
 		checks, err = s.Verify(t.Context(), c, 10)
 		require.NoError(t, err)
-		require.Equal(t, []string{"row all all has total 12, and from the log total 3"}, checks[1].Wrong)
+		require.Equal(t, []string{`row (all="all") has total=12 instead of 3`}, checks[1].Wrong)
 	})
 }
 

@@ -3,6 +3,7 @@ package sinks
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -70,15 +72,15 @@ func TestMirrorKeepsRowsThatShareAKeyForAMoment(t *testing.T) {
 			applied = append(applied, r[0].Text+r[1].Text)
 		}
 		require.ElementsMatch(t, strings.Fields(want), applied, words)
-		require.ElementsMatch(t, applied, replayMoves(t, s, moveEvents(words, false)), words)
+		require.Empty(t, replayMoves(t, s, moveEvents(words, false), want), words)
 	}
 }
 
-// replayMoves returns the rows that some events leave. At each "", the sink restarts, and recalls two events.
-func replayMoves(t *testing.T, s *Sink, events []string) (rows []string) {
-	replay := tables.NewReplay(s.spec.layout(sqldialect.SQLite, 1), 1<<20, func(c tables.Compared) {
-		rows = append(rows, fmt.Sprint(c.Want[0].Int, c.Want[1].Text))
-	})
+// replayMoves returns how the rows that some events leave differ from those of want, such as "2a 3b". At each "", the
+// sink restarts, and recalls two events.
+func replayMoves(t *testing.T, s *Sink, events []string, want string) []string {
+	replay := tables.NewReplay(s.spec.layout(sqldialect.SQLite, 1), 1<<20)
+	defer replay.Close()
 	e := s.spec.rules.Evaluator()
 	changesOf := func(event string) []rules.Change {
 		changes, err := e.Changes(rules.Transaction{Data: []byte(event)})
@@ -96,8 +98,18 @@ func replayMoves(t *testing.T, s *Sink, events []string) (rows []string) {
 			require.NoError(t, replay.Add(tables.Origin{}, &c))
 		}
 	}
-	require.NoError(t, replay.Finish(t.Context().Err))
-	return rows
+
+	stored := func(each func(rowdiff.Row) error) error {
+		for word := range strings.FieldsSeq(want) {
+			id, err := strconv.ParseInt(word[:1], 10, 64)
+			require.NoError(t, err)
+			require.NoError(t, each(rowdiff.Row{{Int: id}, {Text: word[1:]}}))
+		}
+		return nil
+	}
+	result, _, err := replay.Compare(t.Context(), s.spec.rules.Views[0], stored, nil)
+	require.NoError(t, err)
+	return result.Lines()
 }
 
 func TestMovesMayBeDeliveredAgain(t *testing.T) {
@@ -115,13 +127,13 @@ func TestMovesMayBeDeliveredAgain(t *testing.T) {
 		events := moveEvents(words, true)
 		for stop := range len(events) + 1 {
 			for again := range stop + 1 {
-				rows := replayMoves(t, s, slices.Concat(events[:stop], events[again:]))
-				assert.ElementsMatch(t, strings.Fields(want), rows, "%s: from %d back to %d", words, stop, again)
+				wrong := replayMoves(t, s, slices.Concat(events[:stop], events[again:]), want)
+				assert.Empty(t, wrong, "%s: from %d back to %d", words, stop, again)
 			}
 		}
 	}
 	events := moveEvents("c1a c2b | d1a c8a d2b c9b d8a c2a d9b c3b", true)
-	assert.ElementsMatch(t, []string{"2a", "3b"}, replayMoves(t, s, slices.Concat(events[:6], []string{""}, events[2:])))
+	assert.Empty(t, replayMoves(t, s, slices.Concat(events[:6], []string{""}, events[2:]), "2a 3b"))
 }
 
 func TestMirrorRecallsMovesAfterARestart(t *testing.T) {

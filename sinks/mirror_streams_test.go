@@ -2,7 +2,6 @@ package sinks
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -10,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -195,11 +194,16 @@ derived: [{ view: bodies, materialized: true, sql: "SELECT id, body FROM item" }
 				}
 			}
 		}
-		for _, bytesMax := range []int{1 << 30, 25_000} {
-			replayed := map[int]string{}
-			replay := tables.NewReplay(s.spec.layout(sqldialect.SQLite, 1), bytesMax, func(c tables.Compared) {
-				replayed[int(c.Want[0].Int)] = c.Want[len(c.Want)-1].Text
-			})
+
+		layout, item := s.spec.layout(w.dialect, 1), s.spec.rules.Views[0]
+		stored := func(each func(rowdiff.Row) error) error {
+			rows, err := w.pool.QueryContext(t.Context(), layout.SelectUnsorted(item))
+			require.NoError(t, err)
+			defer rows.Close()
+			return tables.EachRow(item, rows, each)
+		}
+		for _, bytesMax := range []int{1 << 30, 2000} {
+			replay := tables.NewReplay(layout, bytesMax)
 			e := s.spec.rules.Evaluator()
 			for _, data := range log {
 				changes, err := e.Changes(rules.Transaction{Data: []byte(data)})
@@ -208,9 +212,10 @@ derived: [{ view: bodies, materialized: true, sql: "SELECT id, body FROM item" }
 					require.NoError(t, replay.Add(tables.Origin{}, &c))
 				}
 			}
-			require.NoError(t, replay.Finish(t.Context().Err))
-			require.NoError(t, replay.Close())
-			require.True(t, maps.Equal(source, replayed), "%v and %v", source, replayed)
+			result, _, err := replay.Compare(t.Context(), item, stored, nil)
+			replay.Close()
+			require.NoError(t, err)
+			require.Empty(t, result.Lines())
 		}
 	})
 }

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/void"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -16,19 +17,18 @@ import (
 // comparison compares the rows of the tables with those from the log.
 type comparison struct {
 	*verifier
-	replay   *tables.Replay
-	results  map[*rules.View]*Verified
-	one      map[*rules.View]uint64 // a sample has one of so many keys
-	unknown  map[uint64]bool        // hashes of keys whose rows have values from a row outside the sample
-	compared int
+	replay  *tables.Replay
+	results map[*rules.View]*Verified
+	one     map[*rules.View]uint64 // a sample has one of so many keys
+	unknown map[uint64]bool        // hashes of keys whose rows have values from a row outside the sample
 }
 
 // compare returns a result for each table.
-func (v *verifier) compare(ctx context.Context) (out []Verified, err error) {
+func (v *verifier) compare(ctx context.Context) ([]Verified, error) {
 	c := &comparison{verifier: v, results: map[*rules.View]*Verified{}, one: map[*rules.View]uint64{}, unknown: map[uint64]bool{}}
-	c.replay = tables.NewReplay(v.layout, v.bytesMax, c.note)
-	defer func() { err = errors.Join(err, c.replay.Close()) }()
-	out = make([]Verified, len(v.sink.rules.Views))
+	c.replay = tables.NewReplay(v.layout, v.bytesMax)
+	defer c.replay.Close()
+	out := make([]Verified, len(v.sink.rules.Views))
 	for i, view := range v.sink.rules.Views {
 		out[i], c.results[view] = Verified{Check: "table " + view.Table, Wrong: []string{}}, &out[i]
 		if err := c.chooseSample(ctx, view); err != nil {
@@ -39,11 +39,11 @@ func (v *verifier) compare(ctx context.Context) (out []Verified, err error) {
 		return nil, err
 	}
 	for _, view := range v.sink.rules.Views {
-		if err := c.readTable(ctx, view); err != nil {
+		if err := c.compareTable(ctx, view); err != nil {
 			return nil, err
 		}
 	}
-	return out, c.replay.Finish(ctx.Err)
+	return out, nil
 }
 
 // chooseSample decides how many rows of a table are compared.
@@ -144,74 +144,27 @@ func (v *comparison) addChange(from tables.Origin, c *rules.Change) error {
 	return v.replay.Add(from, c)
 }
 
-// progressRows is the number of rows between two lines of progress.
-const progressRows = 10_000
+// compareTable compares the chosen rows of a table with the replay.
+func (v *comparison) compareTable(ctx context.Context, view *rules.View) error {
+	stored := func(each func(rowdiff.Row) error) error {
+		return sqltable.Standard(v.tx).Query(ctx, v.layout.SelectUnsorted(view), nil, func(rows sqltable.Scanner) error {
+			return tables.EachRow(view, rows, func(cells []rules.Value) error {
+				if !v.chosen(view, cells) {
+					return nil
+				}
+				return each(cells)
+			})
+		})
+	}
+	progress := func(rows int) {
+		v.options.Progress(fmt.Sprintf("table %s: %d rows of both sides read", view.Table, rows))
+	}
 
-func (v *comparison) readTable(ctx context.Context, view *rules.View) error {
-	rows, err := v.tx.QueryContext(ctx, v.layout.SelectUnsorted(view))
+	result, rows, err := v.replay.Compare(ctx, view, stored, progress)
 	if err != nil {
-		return fmt.Errorf("read table %s: %w", view.Table, err)
+		return fmt.Errorf("compare table %s: %w", view.Table, err)
 	}
-	defer rows.Close()
-	read := 0
-	err = tables.EachRow(view, rows, func(cells []rules.Value) error {
-		if read++; read%progressRows == 0 {
-			v.options.Progress(fmt.Sprintf("table %s: %d rows read", view.Table, read))
-		}
-		if !v.chosen(view, cells) {
-			return nil
-		}
-		return v.replay.Compare(view, cells)
-	})
-	if err != nil {
-		return err
-	}
-	return rows.Err()
-}
-
-// note adds the result for one key to that of its table.
-func (v *comparison) note(c tables.Compared) {
-	out, keys := v.results[c.View], c.View.Keys
-	out.Rows++
-	if v.compared++; v.compared%progressRows == 0 {
-		v.options.Progress(fmt.Sprintf("%d rows compared", v.compared))
-	}
-	wrong := func(row []rules.Value, format string, args ...any) {
-		if len(out.Wrong) < wrongMax {
-			out.Wrong = append(out.Wrong, "row "+describe(c.View, row, 0, keys)+" "+fmt.Sprintf(format, args...))
-		}
-	}
-	const differs = "has %s, and from the log %s"
-	switch {
-	case c.Conflict != "":
-		wrong(c.Want, "%s", c.Conflict)
-	case c.Want == nil:
-		wrong(c.Got, differs, describeValues(c.View, c.Got), "it does not exist")
-	case c.Got == nil:
-		wrong(c.Want, differs, "nothing", describeValues(c.View, c.Want))
-	}
-	for _, i := range c.Columns {
-		wrong(c.Got, differs, describe(c.View, c.Got, i, i+1), describe(c.View, c.Want, i, i+1))
-	}
-}
-
-// describeValues describes the columns of a row that are not in its key.
-func describeValues(v *rules.View, cells []rules.Value) string {
-	if len(cells) == v.Keys {
-		return "only its key"
-	}
-	return describe(v, cells, v.Keys, len(cells))
-}
-
-// describe returns columns with their values.
-func describe(v *rules.View, cells []rules.Value, from, to int) string {
-	var all []string
-	for i := from; i < to; i++ {
-		text := "null"
-		if !cells[i].Null {
-			text = cells[i].Format(&v.Columns[i].Type)
-		}
-		all = append(all, v.Columns[i].Name+" "+text)
-	}
-	return strings.Join(all, ", ")
+	v.results[view].Rows = int(rows + result.Missing)
+	v.results[view].Wrong = result.Lines()
+	return nil
 }

@@ -138,7 +138,7 @@ func (v *sourceVerifier) prepare(ctx context.Context) error {
 	for i, m := range shown.binding.Mirrors {
 		table := shown.rules.Views[i]
 		stored := "SELECT " + v.o.Dialect.List(table.Names()...) + " FROM " + v.o.Dialect.Quote(v.layout.Table(table))
-		v.o.Mirrors = append(v.o.Mirrors, crosscheck.Mirror{Table: m.Table.TableName, Columns: m.Sources(), Stored: stored})
+		v.o.Mirrors = append(v.o.Mirrors, crosscheck.Mirror{Table: m.Table.TableName, Columns: m.Sources(), Keys: table.Keys, Stored: stored})
 	}
 	v.schema, err = v.registry.Catalog().Schema(ctx)
 	v.selects = v.layout.Definitions(v.schema)

@@ -159,10 +159,9 @@ func TestVerifyComparesWithASourceThatIsWritten(t *testing.T) {
 		mirror, result := a.stored("kinds", "branches")
 		a.target.exec("UPDATE "+mirror+" SET note = 'by hand' WHERE note = ''", "DELETE FROM "+result)
 		results := a.verify(nil)
-		for _, name := range []string{"table kinds", "view every_kind"} {
-			require.Len(t, results[name].Wrong, 2, name)
-			require.Contains(t, strings.Join(results[name].Wrong, "\n"), "note by hand is not in the", name)
-		}
+		require.Regexp(t, `^row \(id=\S+\) has note="by hand" instead of ""$`, strings.Join(results["table kinds"].Wrong, "\n"))
+		require.Len(t, results["view every_kind"].Wrong, 2)
+		require.Contains(t, strings.Join(results["view every_kind"].Wrong, "\n"), "note by hand is not in the")
 		require.Len(t, results["view branches"].Wrong, 3)
 		require.Len(t, results["view overall"].Wrong, 2, "no rounding gives null")
 		require.Empty(t, results["view tied"].Wrong)

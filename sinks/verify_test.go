@@ -55,9 +55,9 @@ views: [{ table: many, each: { id: d.ids }, key: { id: id }, count: n }]
 	w.exec("UPDATE many__v1 SET n = 9 WHERE id = 7", "DELETE FROM many__v1 WHERE id = 2999", "INSERT INTO many__v1 VALUES (-1, 1)")
 	for _, bytesMax := range []int{replayBytesMax, 100_000, 17_000} {
 		require.ElementsMatch(t, []string{
-			"row id 7 has n 9, and from the log n 2",
-			"row id 2999 has nothing, and from the log n 2",
-			"row id -1 has n 1, and from the log it does not exist",
+			"row (id=7) has n=9 instead of 2",
+			"row (id=2999) is missing",
+			"row (id=-1) is surplus",
 		}, findings(t, s, c, bytesMax), "%d bytes", bytesMax)
 	}
 	left, err := os.ReadDir(folder)
@@ -118,7 +118,7 @@ views: [{ table: docs, key: { id: 1 }, set: { doc: d.doc }, add: { x: d.x }, acc
 			`doc = '{"n": 9007199254740993, "b": [100, null, "ä"]}', x = 0.600001`:                2,
 		} {
 			w.exec("UPDATE docs__v1 SET " + changed)
-			require.Len(t, findings(t, s, c, replayBytesMax), wrong, changed)
+			require.Equal(t, wrong, strings.Count(strings.Join(findings(t, s, c, replayBytesMax), "\n"), " instead of "), changed)
 		}
 	})
 }
@@ -193,7 +193,7 @@ func TestVerifyFindsAChangeFromAnotherPartition(t *testing.T) {
 	catchUp(t, s, c)
 	w.exec("UPDATE users__v1 SET id = -id")
 	for _, bytesMax := range []int{replayBytesMax, 1} {
-		require.Equal(t, []string{"row id 2 belongs to partition 0, but transaction 1 of partition 1 is for it, too (SINK_PARTITION)"}, findings(t, s, c, bytesMax))
+		require.Equal(t, []string{"row (id=2) is in partition 0, but transaction 1 of partition 1 is for it, too (SINK_PARTITION)"}, findings(t, s, c, bytesMax))
 	}
 }
 

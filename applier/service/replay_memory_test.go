@@ -148,7 +148,7 @@ func TestAPlanReadsTheLogOnce(t *testing.T) {
 	s.after([]service.Event{onPlainCards}, addA)
 	verify := func(s site) { s.requireVerified(onPlainCards) }
 	once := s.bytesFromLog(verify)
-	s.MemoryMax = 40 << 10
+	s.MemoryMax = 20 << 10
 
 	require.Less(t, s.bytesFromLog(verify), once*13/10)
 	require.Less(t, s.bytesFromLog(func(s site) {

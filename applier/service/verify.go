@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/preflight"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
@@ -116,7 +117,7 @@ type VerifiedTable struct {
 	Missing   int64           `json:"missing"` // only the replay has them
 	Surplus   int64           `json:"surplus"` // only the database has them
 	Differing int64           `json:"differing"`
-	Examples  []RowDifference `json:"examples,omitempty"` // at most 10
+	Examples  []RowDifference `json:"examples,omitempty"` // at most 20
 }
 
 // RowDifference names a row that differs from the replay.
@@ -145,8 +146,8 @@ type VerifiedKind struct {
 
 func (v *Verification) addTable(t *replay.Table) {
 	v.Tables = append(v.Tables, VerifiedTable{
-		Name: t.Name, Rows: t.Stored, Missing: t.Wrong[replay.Missing], Surplus: t.Wrong[replay.Surplus], Differing: t.Wrong[replay.Differing],
-		Examples: xslices.Map(t.Examples, func(e replay.Example) RowDifference { return RowDifference{e.Key, string(e.Mismatch), e.Columns} }),
+		Name: t.Name, Rows: t.Stored, Missing: t.Result.Missing, Surplus: t.Result.Surplus, Differing: t.Result.Different,
+		Examples: xslices.Map(t.Result.Examples, func(d rowdiff.Difference) RowDifference { return RowDifference{d.Key, d.Problem, d.Columns} }),
 	})
 	for _, excuse := range slices.Sorted(maps.Keys(t.Excused)) {
 		v.leaveOut("table "+t.Name, preflight.ExcusedRows(t, excuse))
@@ -232,11 +233,11 @@ func (v *Verification) String() string {
 
 func (v *Verification) differences() (lines []string) {
 	for _, t := range v.Tables {
-		if t.Missing+t.Surplus+t.Differing > 0 {
-			lines = append(lines, fmt.Sprintf("table %s: %d missing, %d surplus, %d differing", t.Name, t.Missing, t.Surplus, t.Differing))
+		if counts := (rowdiff.Result{Missing: t.Missing, Surplus: t.Surplus, Different: t.Differing}); counts.Wrong() > 0 {
+			lines = append(lines, fmt.Sprintf("table %s: %s", t.Name, counts))
 		}
 		for _, e := range t.Examples {
-			lines = append(lines, strings.TrimRight(fmt.Sprintf("  %.100q: %s %s", e.Key, e.Problem, strings.Join(e.Columns, ", ")), " "))
+			lines = append(lines, "  "+rowdiff.Difference{Key: e.Key, Problem: e.Problem, Columns: e.Columns}.String())
 		}
 	}
 	for _, ix := range v.Indexes {

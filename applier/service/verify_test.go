@@ -61,11 +61,11 @@ func TestVerifyFindsEveryRowThatWasChangedByHand(t *testing.T) {
 		s.changeByHand(`UPDATE cards SET n = 9 WHERE id = '1'`, `DELETE FROM cards WHERE id = '2'`, `INSERT INTO cards (id, n) VALUES ('11', 1), ('x', 1)`)
 		for _, s.MemoryMax = range []int{0, 700} {
 			require.Equal(t, `service test, version 1: compared 12 rows in 1 table with a replay of 31 transactions
-table cards: 1 missing, 2 surplus, 1 differing
-  "1": differing n
-  "11": surplus
-  "2": missing
-  "x": surplus
+table cards: 1 missing, 2 surplus, 1 different
+  row ("1") differs in n
+  row ("11") is surplus
+  row ("2") is missing
+  row ("x") is surplus
 the tables differ from the log: if a function was edited, run plan for the remedy; otherwise undo the change and verify again, or raise Options.Version, which builds new tables
 `, s.verified(onPlainCards).String())
 		}

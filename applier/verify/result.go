@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
 	"github.com/waltz-log/waltz/internal/text/plural"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -12,8 +13,8 @@ import (
 // ErrDiffers means that a view's tables are not what its handlers make of the log.
 var ErrDiffers = errors.New("the view differs from the log")
 
-// DifferencesMax is how many rows of a table a result describes. It counts all of them.
-const DifferencesMax = 20
+// DifferencesMax is how many rows of a table a result describes: 20. It counts all of them.
+const DifferencesMax = rowdiff.ExamplesMax
 
 // Result is what a verification has found. It may have values of rows.
 type Result struct {
@@ -100,7 +101,7 @@ func (t Table) write(b *strings.Builder) {
 	if len(t.Differences) == 0 {
 		fmt.Fprintf(b, "\n  ok     %s: %s", t.Name, plural.Count(t.Rows, "row"))
 	} else {
-		fmt.Fprintf(b, "\n  WRONG  %s: %d missing, %d surplus, %d different", t.Name, t.Missing, t.Surplus, t.Different)
+		fmt.Fprintf(b, "\n  WRONG  %s: %s", t.Name, rowdiff.Result{Missing: t.Missing, Surplus: t.Surplus, Different: t.Different})
 	}
 	if len(t.Unchecked) > 0 {
 		fmt.Fprintf(b, "; not compared: %s", strings.Join(t.Unchecked, ", "))

@@ -34,9 +34,9 @@ func TestVerifyNamesTheRowsThatDiffer(t *testing.T) {
   WRONG  accounts: 1 missing, 1 surplus, 1 different
          row (id=1) has balance=16 instead of 15, note="a\tb" instead of NULL
          row (id=2) is missing
-         row (id=9) does not follow from the log
+         row (id=9) is surplus
   WRONG  moves: 0 missing, 1 surplus, 0 different; not compared: run
-         row (amount=10) does not follow from the log`, result.String())
+         row (amount=10) is surplus`, result.String())
 	})
 }
 

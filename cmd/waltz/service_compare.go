@@ -37,7 +37,7 @@ position of the log. It changes no row, and prints no values but keys. If a data
 several services, name both in the order of --db. With --log, the services can take
 traffic, and their OwnColumns are skipped. Then the result is also stored with the log,
 so waltz status reports the columns that differ and forgets those that agree, and plan
-admits their repair.
+admits their repair. Large tables need temporary files, in $TMPDIR.
 The exit code is 1 if rows differ, if the comparison did not finish, or if it can't
 compare a table or a column that --skip does not name.`,
 		Example: "  waltz service compare --db postgres://app@localhost/ledger --db mysql://app@localhost/cards --log waltz://127.0.0.1:7171",
@@ -130,7 +130,7 @@ func printComparison(to io.Writer, report *servicediff.Report) error {
 		fmt.Fprintf(w, "%s (%s): %s compared, %d different, %d unsettled\n",
 			oneLine(t.Name), strings.Join(t.Columns, ", "), counted(t.Rows, "row"), t.Different, t.Unsettled)
 		for _, key := range slices.Sorted(maps.Keys(t.Examples)) {
-			fmt.Fprintf(w, "  %q\t%s\n", key, oneLine(t.Examples[key]))
+			fmt.Fprintf(w, "  %s\n", oneLine(t.Examples[key]))
 		}
 	}
 	for _, text := range report.NotChecked {

@@ -72,13 +72,13 @@ func TestServiceCompareFindsTheRowsThatDiffer(t *testing.T) {
 		require.NoError(th, sqldb.Exec(th.Context(), b.db,
 			"UPDATE chairs SET sales = 4711, price = '2.501' WHERE id = 'é98'", "UPDATE chairs SET id = 'B0' WHERE id = 'b0'"))
 		out := a.compare(b, 1)
-		require.Regexp(th, `3 different.*\n +"B0" +missing in booth\n +"b0" +missing in web\n +"é98" +price, sales\n`, out)
+		require.Regexp(th, `3 different.*\n +row \("B0"\) is missing in booth\n +row \("b0"\) is missing in web\n +row \("é98"\) differs in price, sales\n`, out)
 		require.NotContains(th, out, "4711")
 
 		own := seatsBuild("web")
 		own.Tables[0].OwnColumns = []string{"price"}
 		publish(th.T, b.client, own)
-		require.Regexp(th, `"é98" +sales\n`, a.compare(b, 1, "booth", "web", "--log", a.log))
+		require.Regexp(th, `"é98"\) differs in sales\n`, a.compare(b, 1, "booth", "web", "--log", a.log))
 	})
 }
 

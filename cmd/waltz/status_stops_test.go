@@ -208,7 +208,7 @@ func discardedInOneSite(m *market) {
 	require.Contains(m, problem.Text, "on an empty database")
 	output, err := m.paste(problem.Command)
 	require.Error(m, err)
-	require.Regexp(m, `"2" +missing in "shop" .* site "b"`, output)
+	require.Regexp(m, `"2"\) is missing in "shop" .* site "b"`, output)
 	require.Contains(m, m.turns(health.Bad, "disagree on the values of sales.").Text, "where they were discarded")
 	b.rebuild()
 }

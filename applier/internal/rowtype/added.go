@@ -1,6 +1,9 @@
 package rowtype
 
-import "github.com/waltz-log/waltz/internal/sql/schema"
+import (
+	"github.com/waltz-log/waltz/internal/sql/rowpack"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+)
 
 // HasValue reports whether a row exists, and a column outside the key is not null in it.
 func (t *Type) HasValue(row Row, column int) bool {
@@ -9,9 +12,9 @@ func (t *Type) HasValue(row Row, column int) bool {
 	}
 	rest := row[1:]
 	for range column - t.Keys {
-		_, rest = next(rest)
+		_, rest = rowpack.Cut(rest)
 	}
-	v, _ := next(rest)
+	v, _ := rowpack.Cut(rest)
 	return !v.Null
 }
 

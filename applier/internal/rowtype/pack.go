@@ -1,22 +1,17 @@
 package rowtype
 
 import (
-	"encoding/binary"
 	"fmt"
 	"reflect"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/rowkey"
+	"github.com/waltz-log/waltz/internal/sql/rowpack"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
-// Row is a packed row without its key. It begins with a byte 1. Then each column has one of these:
-//
-//	0                   null
-//	1, varint           Value.Int
-//	2, uvarint, bytes   Value.Text
-//
-// It is never stored.
+// Row is a packed row without its key. It begins with a byte 1, and then has the values as package rowpack writes
+// them. It is never stored.
 type Row string
 
 // Missing stands for a row that does not exist.
@@ -98,12 +93,7 @@ func (t *Type) Form(column int) (form string, isJSON bool) {
 }
 
 func unpack(to []schema.Value, row Row) []schema.Value {
-	for rest := row[min(1, len(row)):]; rest != ""; {
-		var v schema.Value
-		v, rest = next(rest)
-		to = append(to, v)
-	}
-	return to
+	return rowpack.Unpack(to, string(row[min(1, len(row)):]))
 }
 
 // Changed appends the names of the columns in which two rows differ. If a row has no values, that is all columns.
@@ -115,8 +105,8 @@ func (t *Type) Changed(to []string, before, after Row) []string {
 	for i := range t.Columns {
 		var was, is schema.Value
 		if !whole && i >= t.Keys {
-			was, before = next(before)
-			is, after = next(after)
+			was, before = rowpack.Cut(before)
+			is, after = rowpack.Cut(after)
 		}
 		if whole || was != is {
 			to = append(to, t.Columns[i].Name)
@@ -131,32 +121,7 @@ func (t *Type) OfCells(cells []schema.Value) (key string, row Row) {
 }
 
 func pack(cells []schema.Value) Row {
-	packed := append(make([]byte, 0, usualRowBytes), 1)
-	for _, v := range cells {
-		switch {
-		case v.Null:
-			packed = append(packed, 0)
-		case v.Text == "":
-			packed = binary.AppendVarint(append(packed, 1), v.Int)
-		default:
-			packed = append(binary.AppendUvarint(append(packed, 2), uint64(len(v.Text))), v.Text...)
-		}
-	}
-	return Row(packed)
-}
-
-func next(r Row) (v schema.Value, rest Row) {
-	head := []byte(r[1:min(len(r), 1+binary.MaxVarintLen64)])
-	switch r[0] {
-	case 0:
-		return schema.Null, r[1:]
-	case 1:
-		n, size := binary.Varint(head)
-		return schema.Value{Int: n}, r[1+size:]
-	}
-	n, size := binary.Uvarint(head)
-	r = r[1+size:]
-	return schema.Value{Text: string(r[:n])}, r[n:]
+	return Row(rowpack.Append(append(make([]byte, 0, usualRowBytes), 1), cells))
 }
 
 // Pack packs a row, which must be addressable. Its error says which value fits no column, and does not have the value.

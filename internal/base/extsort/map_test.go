@@ -2,10 +2,8 @@ package extsort
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -13,11 +11,10 @@ import (
 )
 
 func add(m *Map, pairs map[string]string) error {
-	return m.Add(len(pairs), func(yield func(key, value []byte) bool) {
-		for _, key := range slices.Sorted(maps.Keys(pairs)) {
-			yield([]byte(key), []byte(pairs[key]))
-		}
-	})
+	for key, value := range pairs {
+		m.Put([]byte(key), []byte(value))
+	}
+	return m.Spill()
 }
 
 func TestMapEqualsOneInMemory(t *testing.T) {
@@ -27,27 +24,31 @@ func TestMapEqualsOneInMemory(t *testing.T) {
 		m := &Map{FilterBytes: indexBytes}
 		want := map[string]string{}
 
-		for range 90 {
-			pairs := map[string]string{}
+		for spills := range 91 { // the last pairs stay in memory
 			for range random.IntN(60) {
 				key := anyKey()
-				require.Equal(t, want[key], string(m.Get([]byte(key), false)))
-				pairs[key] = strings.Repeat(anyKey(), random.IntN(150))
+				require.Equal(t, want[key], m.Get([]byte(key)))
+				want[key] = strings.Repeat(anyKey(), max(0, random.IntN(200)-50))
+				m.Put([]byte(key), []byte(want[key]))
 			}
-			require.NoError(t, add(m, pairs))
-			maps.Copy(want, pairs)
+			if spills < 90 {
+				require.NoError(t, m.Spill())
+			}
 		}
-		for _, key := range slices.Sorted(maps.Keys(want))[:500] {
-			require.Equal(t, want[key], string(m.Get([]byte(key), true)))
+		for _, number := range random.Perm(2000)[:500] {
+			key := fmt.Sprint(number)
+			require.Equal(t, want[key], m.Take([]byte(key)))
 			delete(want, key)
 		}
 
-		var keys []string
 		for key, value := range m.Rest() {
-			keys = append(keys, string(key))
-			require.Equal(t, want[string(key)], string(value))
+			require.Equal(t, want[key], value)
+			delete(want, key)
 		}
-		require.Equal(t, slices.Sorted(maps.Keys(want)), keys)
+		for key, value := range want {
+			require.Empty(t, value, "key %s was left out", key)
+		}
+		require.Zero(t, m.HeldBytes())
 		require.Len(t, m.segments, 1+3+2, "90 is 132 in base 8")
 		require.NoError(t, m.Err())
 		m.Close()
@@ -68,9 +69,9 @@ func TestMapHidesItsFilesAndReportsTheirErrors(t *testing.T) {
 	require.NoError(t, os.Remove(folder), "it is empty already, so a kill would leave nothing")
 
 	require.ErrorContains(t, add(&m, map[string]string{"b": "3"}), "set TMPDIR")
-	require.Equal(t, "2", string(m.Get([]byte("b"), false)))
+	require.Equal(t, "3", m.Get([]byte("b")))
 
 	require.NoError(t, m.segments[1].file.Truncate(0))
-	require.Nil(t, m.Get([]byte("a"), false))
+	require.Empty(t, m.Get([]byte("a")))
 	require.Error(t, m.Err())
 }

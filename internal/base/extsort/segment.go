@@ -41,9 +41,9 @@ type block struct {
 }
 
 const (
-	blockBytes    = 16 << 10
-	blockOverhead = 64 // bytes of memory, besides the first key
-	bitsPerKeyMax = 16 // such a filter lets one of 1,700 missing keys pass
+	blockBytes    = 4 << 10 // each lookup reads and searches one block
+	blockOverhead = 64      // bytes of memory, besides the first key
+	bitsPerKeyMax = 16      // such a filter lets one of 1,700 missing keys pass
 )
 
 // writeSegment writes a file. Its filter takes at most filterBytes, or one bit for each key. Only a searchable one
@@ -59,7 +59,7 @@ func writeSegment(keysMax, filterBytes int, searchable bool, pairs iter.Seq2[[]b
 	// Where an open file can be removed, even a killed process leaves nothing behind.
 	s.removed = os.Remove(file.Name()) == nil
 
-	w := bufio.NewWriterSize(file, 8*blockBytes)
+	w := bufio.NewWriterSize(file, 32*blockBytes)
 	var offset int64
 	for key, value := range pairs {
 		if s.keys == 0 || s.blocks[len(s.blocks)-1].size >= blockBytes {

@@ -28,7 +28,7 @@ func (s *Sorter) Add(record string) error {
 func (s *Sorter) spill() error {
 	slices.Sort(s.held)
 	s.spilled.duplicates = true
-	err := s.spilled.Add(len(s.held), func(yield func(key, value []byte) bool) {
+	err := s.spilled.add(len(s.held), func(yield func(key, value []byte) bool) {
 		for _, record := range s.held {
 			if !yield([]byte(record), nil) {
 				return
@@ -44,7 +44,7 @@ func (s *Sorter) spill() error {
 
 // Each calls do for all strings, in ascending order. Call it once.
 func (s *Sorter) Each(do func(string) error) error {
-	if s.spilled.Bytes() > 0 {
+	if len(s.spilled.segments) > 0 {
 		return s.merge(do)
 	}
 	slices.Sort(s.held)
@@ -60,7 +60,7 @@ func (s *Sorter) merge(do func(string) error) error {
 	if err := s.spill(); err != nil {
 		return err
 	}
-	for record := range s.spilled.Rest() {
+	for record := range s.spilled.merge(s.spilled.segments) {
 		if err := do(string(record)); err != nil {
 			return err
 		}

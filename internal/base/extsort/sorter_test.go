@@ -41,11 +41,12 @@ func TestSorterNeedsLittleMemory(t *testing.T) {
 
 func TestSorterKeepsNoLargeRecordInMemory(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	s := &Sorter{BytesMax: 4 * blockBytes}
+	const recordBytes = 4 * blockBytes
+	s := &Sorter{BytesMax: 4 * recordBytes}
 	for i := range 100 {
-		require.NoError(t, s.Add(fmt.Sprint(i, strings.Repeat("x", blockBytes))))
+		require.NoError(t, s.Add(fmt.Sprint(i, strings.Repeat("x", recordBytes))))
 	}
 
-	require.Less(t, s.spilled.Bytes(), blockBytes)
+	require.Less(t, s.spilled.IndexBytes(), recordBytes)
 	require.NoError(t, s.Close())
 }

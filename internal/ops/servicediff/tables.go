@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -24,11 +25,11 @@ type Table struct {
 	Examples map[string]string `json:"examples"`
 
 	in        [2]sqltable.Table
-	kinds     []txn.Header // that change it
-	postponed [][]schema.Value
-	differing []string // columns
-	followed  bool     // it has no locks
-	unscanned bool     // it is followed, and has changed between the marks of all snapshots so far
+	kinds     []txn.Header           // that change it
+	postponed map[string]rowdiff.Row // keys, by their texts
+	differing []string               // columns
+	followed  bool                   // it has no locks
+	unscanned bool                   // it is followed, and has changed between the marks of all snapshots so far
 }
 
 // findTables finds the shared tables and columns in the deploy metadata.
@@ -50,6 +51,7 @@ func (c *comparison) addTables(first, second map[string]viewstate.Locked, follow
 		}
 
 		t := &Table{Name: lock, Examples: map[string]string{}, kinds: slices.Concat(ours.Kinds, theirs.Kinds), followed: followed}
+		t.postponed = map[string]rowdiff.Row{}
 		key := columnlist.Key(a.Columns[ours.Table])
 		t.in = [2]sqltable.Table{{Name: ours.Table, Keys: len(key)}, {Name: theirs.Table, Keys: len(key)}}
 		switch {

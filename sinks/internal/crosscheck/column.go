@@ -1,11 +1,8 @@
 package crosscheck
 
 import (
-	"bytes"
 	"crypto/sha256"
-	"database/sql"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,6 +10,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/verify"
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // kind says how the values of a column are brought into one form.
@@ -49,15 +48,15 @@ const cellBytesMax = 200
 
 // cell returns the text that a value has in every database. printed says that PostgreSQL has printed it.
 // A value that is not of the column's kind stays as it is.
-func (c *column) cell(value any, printed bool) sql.NullString {
+func (c *column) cell(value any, printed bool) schema.Value {
 	if value == nil {
-		return sql.NullString{}
+		return schema.Null
 	}
 	text := c.normal(textOf(value), printed)
 	if len(text) > cellBytesMax && c.precision == verify.Exact {
 		text = fmt.Sprintf("%s… (%d bytes, SHA-256 %.12x)", strings.ToValidUTF8(text[:cellBytesMax/2], ""), len(text), sha256.Sum256([]byte(text)))
 	}
-	return sql.NullString{String: text, Valid: true}
+	return schema.Value{Text: text}
 }
 
 func textOf(value any) string {
@@ -97,7 +96,7 @@ func (c *column) normal(text string, printed bool) string {
 	case asPadded:
 		return strings.TrimRight(text, " ")
 	case asJSON:
-		return sortedJSON(text)
+		return rowdiff.NormalJSON(text, shortDecimal)
 	}
 	return text
 }
@@ -143,39 +142,6 @@ func inUTC(text string) string {
 		}
 	}
 	return text
-}
-
-// sortedJSON returns JSON without spaces, with sorted keys and short numbers.
-func sortedJSON(text string) string {
-	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.UseNumber()
-	var value any
-	if !json.Valid([]byte(text)) || decoder.Decode(&value) != nil {
-		return text
-	}
-	var out bytes.Buffer
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(false)
-	if encoder.Encode(shortNumbers(value)) != nil {
-		return text
-	}
-	return strings.TrimSuffix(out.String(), "\n")
-}
-
-func shortNumbers(value any) any {
-	switch v := value.(type) {
-	case json.Number:
-		return json.Number(shortDecimal(string(v)))
-	case []any:
-		for i := range v {
-			v[i] = shortNumbers(v[i])
-		}
-	case map[string]any:
-		for key := range v {
-			v[key] = shortNumbers(v[key])
-		}
-	}
-	return value
 }
 
 // precisionOf returns how exact a column of a view is. typ is its type in the source, and floats says that the

@@ -2,7 +2,6 @@ package crosscheck
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"strings"
 
@@ -10,15 +9,16 @@ import (
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/matview/verify"
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
-
-// wrongMax is the largest number of differing rows that are described.
-const wrongMax = 20
 
 // Mirror is the copy of some columns of a table.
 type Mirror struct {
 	Table   capture.TableName
 	Columns []*capture.Column // with the key first
+	Keys    int               // the number of columns in the key
 	Stored  string            // the target's query for these columns
 }
 
@@ -50,42 +50,35 @@ func (s *Session) Mirror(ctx context.Context, m *Mirror) (out Result, err error)
 	if err != nil {
 		return out, err
 	}
-	c := &comparison{Session: s, subject: "table " + m.Table.String()}
+	c := s.newComparison("table " + m.Table.String())
+	c.Keys, c.ShowValues = m.Keys, true
 	for _, t := range types {
 		k := kinds[t.DatabaseTypeName()]
 		if s.o.Dialect == postgres || k == asJSON {
 			k = asText
 		}
 		c.columns = append(c.columns, column{name: t.Name(), kind: k})
+		c.Columns = append(c.Columns, sqltable.Column{Name: t.Name(), Type: shownAs(t.DatabaseTypeName())})
 	}
-	var same bool
-	same, out.Rows, err = c.same(ctx, source, target)
+
+	got, want := c.rows(ctx, target), c.rows(ctx, source)
+	same, rows, err := c.Same(ctx, got, want)
+	out.Rows = int(rows)
 	if same || err != nil {
 		return out, err
 	}
-	var extra, missing int
-	err = c.unequal(ctx, source, target, func(times int, cells []sql.NullString) {
-		extra += max(0, times)
-		missing += max(0, -times)
-		verdict := " is missing"
-		if times > 0 {
-			verdict = " is not in the source"
-		}
-		if len(out.Wrong) < wrongMax {
-			out.Wrong = append(out.Wrong, "row "+c.describe(cells)+verdict)
-		}
-	})
-	out.Note = fmt.Sprintf("rows only in the mirror: %d, only in the source: %d; waltz sink rebuild copies the tables again", extra, missing)
+
+	var result rowdiff.Result
+	_, err = c.Compare(ctx, got, want, result.Add)
+	out.Wrong = result.Lines()
+	out.Note = result.String() + "; waltz sink rebuild copies the tables again"
 	return out, err
 }
 
-func (c *comparison) describe(cells []sql.NullString) string {
-	all := make([]string, len(cells))
-	for i, cell := range cells {
-		all[i] = c.columns[i].name + " null"
-		if cell.Valid {
-			all[i] = c.columns[i].name + " " + cell.String
-		}
+// shownAs returns the type with which a difference shows the values of a PostgreSQL type. All but numbers get quotes.
+func shownAs(typ string) schema.Type {
+	if kinds[typ] == asDecimal {
+		return schema.Type{}
 	}
-	return strings.Join(all, ", ")
+	return schema.Type{Kind: schema.Text}
 }

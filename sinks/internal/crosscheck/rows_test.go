@@ -49,26 +49,24 @@ func TestRowsAreCounted(t *testing.T) {
 	tx, err := db.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, tx.Rollback()) }()
-	c := &comparison{
-		Session: &Session{o: Options{Progress: func(string) {}, BytesMax: 100}},
-		columns: []column{{name: "x", kind: asDouble, precision: verify.Float}, {name: "k"}},
-	}
+	c := (&Session{o: Options{Progress: func(string) {}, BytesMax: 100}}).newComparison("rows")
+	c.columns = []column{{name: "x", kind: asDouble, precision: verify.Float}, {name: "k"}}
 	const source = "(1.5, 'a'), (1.5, 'a'), (-2, 'b'), (NULL, '')"
 	for target, want := range map[string]string{
 		"(NULL, ''), (1.5, 'a'), (-2, 'b'), (1.5, 'a')":   "",
-		"(1.5, 'a'), (-2, 'b'), (NULL, '')":               "-1 x 1.5, k a; ",
-		"(1.5, 'a'), (1.5, 'a'), (-3, 'b'), (NULL, '')":   "1 x -3, k b; -1 x -2, k b; ",
-		"(1.5, 'a'), (1.5, 'a'), (NULL, 'b'), (NULL, '')": "1 x null, k b; -1 x -2, k b; ",
-		"(1.5, 'a'), (1.5, 'a'), (-2, 'b'), (NULL, NULL)": "1 x null, k null; -1 x null, k ; ",
+		"(1.5, 'a'), (-2, 'b'), (NULL, '')":               "-1 [{1.5 true} {a true}]; ",
+		"(1.5, 'a'), (1.5, 'a'), (-3, 'b'), (NULL, '')":   "1 [{-3 true} {b true}]; -1 [{-2 true} {b true}]; ",
+		"(1.5, 'a'), (1.5, 'a'), (NULL, 'b'), (NULL, '')": "1 [{ false} {b true}]; -1 [{-2 true} {b true}]; ",
+		"(1.5, 'a'), (1.5, 'a'), (-2, 'b'), (NULL, NULL)": "1 [{ false} { false}]; -1 [{ false} { true}]; ",
 	} {
 		first := side{tx, sqldialect.SQLite, "VALUES " + source, "source"}
 		second := side{tx, sqldialect.SQLite, "VALUES " + target, "target"}
-		same, _, err := c.same(t.Context(), first, second)
+		same, _, err := c.Same(t.Context(), c.rows(t.Context(), second), c.rows(t.Context(), first))
 		require.NoError(t, err)
 		assert.Equal(t, want == "", same, target)
 		got := ""
 		err = c.unequal(t.Context(), first, second, func(times int, cells []sql.NullString) {
-			got += fmt.Sprintf("%d %s; ", times, c.describe(cells))
+			got += fmt.Sprintf("%d %v; ", times, cells)
 		})
 		require.NoError(t, err)
 		assert.Equal(t, want, got)

@@ -9,8 +9,8 @@
 //  5. It lets the sink continue to that position, takes a snapshot of the target, and releases the sink.
 //
 // Rows are compared as texts. Each side is first reduced to a checksum, which needs no memory. Only if the
-// checksums differ, the rows are read again and sorted, in a temporary file if necessary. The package shares
-// no code with the writers of the mirrors, so it does not repeat their mistakes.
+// checksums differ, the rows are read again and sorted, in a temporary file if necessary. The package converts
+// the values of mirrors without the code of their writers, so it does not repeat their mistakes.
 package crosscheck
 
 import (

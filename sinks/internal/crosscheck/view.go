@@ -13,6 +13,8 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/matview/verify"
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 )
@@ -72,12 +74,12 @@ func (s *Session) view(ctx context.Context, v View) (out Result, err error) {
 		out.Wrong = []string{fmt.Sprintf("it has %d columns, and its SELECT has %d", len(stored), len(types))}
 		return out, nil
 	}
-	c := &comparison{Session: s, subject: "view " + v.Name}
+	c := s.newComparison("view " + v.Name)
 	for _, t := range types {
 		c.columns = append(c.columns, column{name: t.Name(), kind: kinds[t.DatabaseTypeName()]})
 	}
-	var same bool
-	same, out.Rows, err = c.same(ctx, source, target)
+	same, rows, err := c.Same(ctx, c.rows(ctx, target), c.rows(ctx, source))
+	out.Rows = int(rows)
 	if same || err != nil {
 		return out, err
 	}
@@ -116,14 +118,13 @@ func (c *comparison) findPrecisions(ctx context.Context, target side, types []*s
 	floats := make([]bool, len(types))
 	cut := make([]bool, len(types))
 	if target.dialect != postgres {
-		err = target.each(ctx, len(types), func(values []any) error {
-			for i, value := range values {
-				_, is := value.(float64)
-				floats[i] = floats[i] || is
-				cut[i] = cut[i] || longFraction.MatchString(textOf(value))
-			}
-			return nil
-		})
+		note := func(i int, value any) schema.Value {
+			_, is := value.(float64)
+			floats[i] = floats[i] || is
+			cut[i] = cut[i] || longFraction.MatchString(textOf(value))
+			return schema.Null
+		}
+		err = target.each(ctx, len(types), note, func(rowdiff.Row) error { return nil })
 	}
 	collated := slices.ContainsFunc(c.o.Mirrors, func(m Mirror) bool {
 		return slices.ContainsFunc(m.Columns, func(c *capture.Column) bool { return c.Type.Collation != nil && c.Type.Collation.Nondeterministic })

@@ -3,13 +3,11 @@ package tables
 import (
 	"encoding/binary"
 	"encoding/json"
-	"maps"
 	"math"
 	"math/big"
-	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -18,14 +16,7 @@ import (
 // appendKey appends the key of a row. Keys that are the same to the database have the same bytes.
 func appendKey(d sqldialect.Dialect, key []byte, v *rules.View, cells []rules.Value) []byte {
 	for i, c := range cells[:v.Keys] {
-		switch kind := v.Columns[i].Type.Kind; {
-		case kind == schema.Float64 && c.Float() == 0: // also -0
-			c.Int = 0
-		case kind == schema.JSON && d == sqldialect.PostgreSQL:
-			if value, ok := decodeJSON(c.Text); ok {
-				c.Text = string(appendJSON(nil, value))
-			}
-		}
+		c = normalKey(d, v.Columns[i].Type.Kind, c)
 		key = binary.AppendVarint(key, c.Int)
 		key = binary.AppendUvarint(key, uint64(len(c.Text)))
 		key = append(key, c.Text...)
@@ -33,29 +24,15 @@ func appendKey(d sqldialect.Dialect, key []byte, v *rules.View, cells []rules.Va
 	return key
 }
 
-// appendJSON appends a decoded value in a form that is the same for equal values.
-func appendJSON(b []byte, value any) []byte {
-	switch v := value.(type) {
-	case map[string]any:
-		b = append(b, '{')
-		for _, name := range slices.Sorted(maps.Keys(v)) {
-			b = appendJSON(strconv.AppendQuote(b, name), v[name])
-		}
-	case []any:
-		b = append(b, '[')
-		for _, element := range v {
-			b = appendJSON(b, element)
-		}
-	case json.Number:
-		b = append(b, canonical(string(v))...)
-	case string:
-		b = strconv.AppendQuote(b, v)
-	case bool:
-		b = strconv.AppendBool(b, v)
-	default:
-		b = append(b, "null"...)
+// normalKey returns one value for all that are the same in a column of a key.
+func normalKey(d sqldialect.Dialect, kind schema.Kind, c rules.Value) rules.Value {
+	switch {
+	case kind == schema.Float64 && c.Float() == 0: // also -0
+		c.Int = 0
+	case kind == schema.JSON && d == sqldialect.PostgreSQL:
+		c.Text = rowdiff.NormalJSON(c.Text, canonical)
 	}
-	return append(b, ';')
+	return c
 }
 
 // equal reports whether two values are the same. Databases write JSON in their own form, so it is
@@ -67,32 +44,9 @@ func equal(d sqldialect.Dialect, t *schema.Type, a, b rules.Value) bool {
 	if t.Kind != schema.JSON || a.Null || b.Null {
 		return false
 	}
-	x, okX := decodeJSON(a.Text)
-	y, okY := decodeJSON(b.Text)
-	return okX && okY && equalJSON(d, x, y)
-}
-
-func decodeJSON(text string) (value any, ok bool) {
-	d := json.NewDecoder(strings.NewReader(text))
-	d.UseNumber()
-	err := d.Decode(&value)
-	return value, err == nil && strings.TrimSpace(text[d.InputOffset():]) == ""
-}
-
-func equalJSON(d sqldialect.Dialect, a, b any) bool {
-	same := func(x, y any) bool { return equalJSON(d, x, y) }
-	switch a := a.(type) {
-	case map[string]any:
-		b, is := b.(map[string]any)
-		return is && maps.EqualFunc(a, b, same)
-	case []any:
-		b, is := b.([]any)
-		return is && slices.EqualFunc(a, b, same)
-	case json.Number:
-		b, is := b.(json.Number)
-		return is && (canonical(string(a)) == canonical(string(b)) || d == sqldialect.MySQL && sameDouble(a, b))
-	}
-	return a == b
+	return rowdiff.SameJSON(a.Text, b.Text, func(a, b json.Number) bool {
+		return canonical(string(a)) == canonical(string(b)) || d == sqldialect.MySQL && sameDouble(a, b)
+	})
 }
 
 // canonical writes a JSON number as its significant digits and an exponent.

@@ -82,7 +82,7 @@ func (e *Evidence) Report(found *findings.List) {
 
 // reportAppliedVoid names the cause of the rows that differ in tables with a void transaction.
 func (e *Evidence) reportAppliedVoid(found *findings.List) {
-	i := slices.IndexFunc(e.Replay.Tables, func(t *replay.Table) bool { return t.WrongRows() > 0 })
+	i := slices.IndexFunc(e.Replay.Tables, func(t *replay.Table) bool { return t.Result.Wrong() > 0 })
 	replaced := e.Rebuild && e.nextFence() == e.Fence
 	if len(e.Replay.AppliedVoids) == 0 || i < 0 || replaced {
 		return
@@ -311,9 +311,9 @@ func (e *Evidence) reportTable(found *findings.List, t *replay.Table) {
 	case t.ByHand > 0:
 		found.Add(findings.Warning, findings.Table, t.Name, fmt.Sprintf("somebody has changed %s of the table %s by hand, and decisions read such rows: verify lists them, and %s",
 			plural.Count(t.ByHand, "row"), t.Name, rebuild))
-	case unexplained && t.WrongRows() > 0:
+	case unexplained && t.Result.Wrong() > 0:
 		err := fmt.Errorf("no function of the program writes %s of the table %s, so a function has changed, or rows were inserted by hand: %s",
-			plural.Count(t.WrongRows(), "row"), t.Name, rebuild)
+			plural.Count(t.Result.Wrong(), "row"), t.Name, rebuild)
 		found.Refuse(findings.Table, t.Name, findings.WithEdit(err, findings.Edit{Version: e.NextVersion}))
 	}
 	if n := t.Excused[replay.Withdrawn]; n > 0 {
@@ -323,7 +323,7 @@ func (e *Evidence) reportTable(found *findings.List, t *replay.Table) {
 	for _, entries := range t.Entries {
 		name := entries.Index.String()
 		reported := func(f findings.Finding) bool {
-			byHand := f.Level == findings.Warning && t.WrongRows() > 0
+			byHand := f.Level == findings.Warning && t.Result.Wrong() > 0
 			return (f.Level == findings.Refusal || byHand) && f.Part == findings.Index && f.Name == name
 		}
 		if entries.Missing == 0 && entries.Surplus == 0 || slices.ContainsFunc(found.All, reported) {

@@ -12,20 +12,20 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
+	"github.com/waltz-log/waltz/internal/sql/rowdiff"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 const (
-	pageRows    = 2000    // that one query reads
-	examplesMax = 10      // for each table
-	unnamedMax  = 100_000 // surplus rows whose locks are searched in the log
+	pageRows   = 2000    // that one query reads
+	unnamedMax = 100_000 // surplus rows whose locks are searched in the log
 )
 
 // compareAll compares the tables that the database has with the program's columns.
 func (p *pass) compareAll(ctx context.Context, v model.View) error {
-	progress := &Progress{Logger: p.Scan.Logger, Doing: "comparing the tables with the replay", Total: p.rows.existing}
+	progress := &Progress{Logger: p.Scan.Logger, Doing: "comparing the tables with the replay", Total: p.existing}
 	compared := map[*model.Table]*Table{}
 	for _, table := range p.Program.Tables {
 		was := p.state.record.Tables[table.Name]
@@ -45,7 +45,7 @@ func (p *pass) compareAll(ctx context.Context, v model.View) error {
 			if p.Rewrite == nil {
 				indexes = completeIndexes(table, p.state.record)
 			}
-			t = &Table{Table: table, Wrong: map[Mismatch]int64{}, Excused: map[Excuse]int64{}, Shares: map[Function]*Share{}, Entries: indexes}
+			t = &Table{Table: table, Excused: map[Excuse]int64{}, Shares: map[Function]*Share{}, Entries: indexes}
 			p.Tables = append(p.Tables, t)
 		}
 		t.excuse = p.excuses[table]
@@ -125,8 +125,8 @@ func (p *pass) judge(t *Table, id model.RowID, e entry, stored rowtype.Row) {
 	for _, w := range e.writers {
 		valueOf(t.Shares, w.Function).Rows++
 	}
-	example := t.difference(id.Key, e.row, stored)
-	if example.Mismatch == "" {
+	d := t.difference(id.Key, e.row, stored)
+	if d.Problem == "" {
 		return
 	}
 	if p.Rewrite != nil {
@@ -141,10 +141,7 @@ func (p *pass) judge(t *Table, id model.RowID, e entry, stored rowtype.Row) {
 		t.Excused[excuse]++
 		return
 	}
-	t.Wrong[example.Mismatch]++
-	t.Examples = append(t.Examples, example)
-	slices.SortFunc(t.Examples, func(a, b Example) int { return cmp.Compare(a.Key, b.Key) })
-	t.Examples = t.Examples[:min(len(t.Examples), examplesMax)]
+	t.Result.Add(d)
 	switch {
 	case len(e.writers) == 0:
 		if len(p.unnamed) < unnamedMax {
@@ -159,25 +156,21 @@ func (p *pass) judge(t *Table, id model.RowID, e entry, stored rowtype.Row) {
 	}
 }
 
-// difference returns an example without a Mismatch if two rows are equal.
-func (t *Table) difference(key string, replayed, stored rowtype.Row) Example {
-	e := Example{Key: key}
-	switch {
-	case replayed == stored:
-	case replayed == rowtype.Missing:
-		e.Mismatch = Surplus
-	case stored == rowtype.Missing:
-		e.Mismatch = Missing
-	default:
-		want := t.Rows.Cells(nil, key, replayed)
-		for i, cell := range t.Rows.Cells(nil, key, stored) {
-			if name := t.Rows.Columns[i].Name; cell != want[i] && !slices.Contains(t.unused, name) {
-				e.Mismatch = Differing
-				e.Columns = append(e.Columns, name)
-			}
-		}
+// difference compares the two rows of a key. The result has no values, because they may be personal data.
+func (t *Table) difference(key string, replayed, stored rowtype.Row) rowdiff.Difference {
+	if replayed == stored {
+		return rowdiff.Difference{}
 	}
-	return e
+
+	cells := func(row rowtype.Row) rowdiff.Row {
+		if row == rowtype.Missing {
+			return nil
+		}
+		return t.Rows.Cells(nil, key, row)
+	}
+	unused := func(column int, _, _ rowdiff.Row) bool { return slices.Contains(t.unused, t.Rows.Columns[column].Name) }
+	c := rowdiff.Comparison{Columns: t.Rows.Columns, Keys: t.Rows.Keys, Equal: unused}
+	return c.Judge(cells(stored), cells(replayed))
 }
 
 func (t *Table) lockOf(key string) waltz.LockID {
@@ -226,8 +219,8 @@ func (p *pass) explain(row unnamed, c *waltz.Committed, terms *fence.Terms, f Fu
 	parsed, _ := Parse(f, c) // the pass has counted the error
 	if excuse := p.excuse(c, terms, parsed, f.Kind.FromNowOn); excuse != "" {
 		t.Excused[excuse]++
-		t.Wrong[Surplus]--
-		t.Examples = slices.DeleteFunc(t.Examples, func(e Example) bool { return e.Key == row.key })
+		t.Result.Surplus--
+		t.Result.Examples = slices.DeleteFunc(t.Result.Examples, func(d rowdiff.Difference) bool { return d.Key == row.key })
 		return
 	}
 	share := valueOf(t.Shares, f)

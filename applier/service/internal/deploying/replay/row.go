@@ -174,14 +174,10 @@ func (r *Row) Doubt() string {
 		remedy = fmt.Sprintf("the tables have applied %s; waltz status says how to rebuild them", voids)
 	}
 
-	switch e := (&Table{Table: r.use.Of.Table}).difference(r.use.Key, r.value, r.stored); e.Mismatch {
-	case "":
-		return r.doubt
-	case Differing:
-		return fmt.Sprintf("the table's row differs in %s: %s", strings.Join(e.Columns, ", "), cmp.Or(r.doubt, remedy))
-	default:
-		return fmt.Sprintf("the table's row is %s: %s", e.Mismatch, cmp.Or(r.doubt, remedy))
+	if d := (&Table{Table: r.use.Of.Table}).difference(r.use.Key, r.value, r.stored); d.Problem != "" {
+		return fmt.Sprintf("the table's row %s: %s", d.Verdict(), cmp.Or(r.doubt, remedy))
 	}
+	return r.doubt
 }
 
 // ofRow words an excuse for a single row.

@@ -2,10 +2,8 @@ package replay
 
 import (
 	"log/slog"
-	"maps"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -25,7 +23,7 @@ type Memory struct {
 func (m *Memory) NewRows() *Rows { return m.rowsFrom(0) }
 
 func (m *Memory) rowsFrom(first uint64) *Rows {
-	r := &Rows{memory: m, first: first, last: math.MaxUint64, all: map[model.RowID]entry{}}
+	r := &Rows{memory: m, first: first, last: math.MaxUint64}
 	m.open = append(m.open, r)
 	return r
 }
@@ -43,11 +41,8 @@ type Rows struct {
 	NoFiles bool // no further rows go to files
 
 	memory      *Memory
-	first, last uint64                // both are in the range
-	all         map[model.RowID]entry // an entry hides the one in the files, also if it is empty
-	bytes       int
-	existing    int64 // rows, for the progress
-	spill       spill
+	first, last uint64 // both are in the range
+	all         packed
 }
 
 // entry is a row, with what a comparison needs to explain a difference.
@@ -63,8 +58,7 @@ type remarks struct {
 }
 
 func (r *Rows) close() {
-	r.all = nil
-	r.spill.Close()
+	r.all.Close()
 	r.memory.open = slices.DeleteFunc(r.memory.open, func(other *Rows) bool { return other == r })
 }
 
@@ -81,7 +75,7 @@ func (r *Rows) Next() *Rows {
 }
 
 // Err returns an error if a file could not be read. All results since then are invalid.
-func (r *Rows) Err() error { return r.spill.Err() }
+func (r *Rows) Err() error { return r.all.Err() }
 
 // Details describes the pass for the lines on its progress.
 func (r *Rows) Details() []any {
@@ -97,82 +91,41 @@ func (r *Rows) inRange(id model.RowID) bool {
 }
 
 func (r *Rows) get(id model.RowID) entry {
-	e, has := r.all[id]
-	if !has && r.spill.Bytes() > 0 && r.inRange(id) {
-		e = r.spill.decode(r.spill.Get(r.spill.keyOf(id), false))
-		r.store(id, e)
+	if !r.inRange(id) {
+		return entry{}
 	}
-	return e
+	return r.all.decode(r.all.Get(r.all.keyOf(id)))
 }
 
 // Set stores a row, unless the row is outside the range.
 func (r *Rows) Set(id model.RowID, row rowtype.Row) { r.put(id, entry{row: row}) }
 
 func (r *Rows) put(id model.RowID, e entry) {
-	if !r.inRange(id) {
-		return
+	if r.inRange(id) {
+		r.all.Put(r.all.keyOf(id), r.all.encode(e))
 	}
-	if e.empty() {
-		e = entry{}
-	}
-
-	if r.store(id, e).row != rowtype.Missing {
-		r.existing--
-	}
-	if e.row != rowtype.Missing {
-		r.existing++
-	}
-}
-
-// store replaces an entry in memory, and returns the old one.
-func (r *Rows) store(id model.RowID, e entry) entry {
-	old, had := r.all[id]
-	if had {
-		r.bytes -= old.size(id)
-	}
-	if e.empty() && r.spill.Bytes() == 0 {
-		delete(r.all, id)
-		return old
-	}
-
-	id.Key = strings.Clone(id.Key) // it may share memory with its transaction
-	r.all[id] = e
-	r.bytes += e.size(id)
-	return old
 }
 
 // take removes an entry, and returns it. From then on, no row may be changed.
-func (r *Rows) take(id model.RowID) entry {
-	spilled := r.spill.Get(r.spill.keyOf(id), true)
-	if e, has := r.all[id]; has {
-		delete(r.all, id)
-		return e
-	}
-	return r.spill.decode(spilled)
-}
+func (r *Rows) take(id model.RowID) entry { return r.all.decode(r.all.Take(r.all.keyOf(id))) }
 
 // takeRest calls each with the entries that were not taken. Some may be empty.
 func (r *Rows) takeRest(each func(model.RowID, entry)) {
-	for id := range r.all {
-		each(id, r.take(id))
-	}
-	for key, value := range r.spill.Rest() {
-		if id := r.spill.idOf(key); r.inRange(id) {
-			each(id, r.spill.decode(value))
+	for key, value := range r.all.Rest() {
+		if id := r.all.idOf(key); r.inRange(id) {
+			each(id, r.all.decode(value))
 		}
 	}
 }
 
-// makeRoom keeps the rows within their share of the memory. It spills all of them, because a busy row returns with one read.
+// makeRoom keeps the rows within their share of the memory.
 func (r *Rows) makeRoom() {
 	share := r.memory.BytesMax / len(r.memory.open)
-	bytesMax := max(share-r.spill.Bytes(), share/4)
-	if r.bytes > bytesMax && !r.NoFiles {
-		r.spill.FilterBytes = share
-		err := r.spill.add(r.all)
+	bytesMax := max(share-r.all.IndexBytes(), share/4)
+	if r.all.HeldBytes() > bytesMax && !r.NoFiles {
+		r.all.FilterBytes = share
+		err := r.all.Spill()
 		if err == nil {
-			clear(r.all)
-			r.bytes = 0
 			return
 		}
 
@@ -182,25 +135,8 @@ func (r *Rows) makeRoom() {
 		}
 	}
 
-	for r.bytes > bytesMax && len(r.all) > 1 && r.first < r.last {
-		r.halve()
+	for r.all.HeldBytes() > bytesMax && r.all.Held() > 1 && r.first < r.last {
+		r.last = r.first + (r.last-r.first)/2
+		r.all.Forget(func(key string) bool { return !r.inRange(r.all.idOf(key)) })
 	}
-}
-
-func (r *Rows) halve() {
-	r.last = r.first + (r.last-r.first)/2
-	maps.DeleteFunc(r.all, func(id model.RowID, e entry) bool {
-		if r.inRange(id) {
-			return false
-		}
-		r.bytes -= e.size(id)
-		return true
-	})
-}
-
-func (e entry) empty() bool { return e.row == rowtype.Missing && len(e.writers) == 0 }
-
-func (e entry) size(id model.RowID) int {
-	const slotBytes, writerBytes = 128, 32
-	return slotBytes + len(id.Key) + len(e.row) + writerBytes*cap(e.writers)
 }

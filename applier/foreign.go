@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -157,13 +158,7 @@ func (p *partition) timeOf(ctx context.Context, id waltz.ID) time.Time {
 
 // peek returns the first transaction from an ID on that the log delivers, or the zero value if there is none.
 func peek(ctx context.Context, log Log, p waltz.Partition, id waltz.ID) (waltz.Committed, error) {
-	feed, err := log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: id, BufferBytes: peekBytes})
-	if err != nil {
-		return waltz.Committed{}, err
-	}
-	defer func() { _ = feed.Close() }() // it was only read
-	for {
-		in, err := feed.Next(ctx, 1)
+	for in, err := range logscan.Batches(ctx, log, waltz.SubscribeOptions{Partition: p, From: id, BufferBytes: peekBytes}, logscan.Endless, 1) {
 		if err != nil {
 			return waltz.Committed{}, err
 		}
@@ -171,7 +166,8 @@ func peek(ctx context.Context, log Log, p waltz.Partition, id waltz.ID) (waltz.C
 			return in.Transactions[0], nil
 		}
 		if in.Omitted > 0 && in.HighWaterMark >= in.Committed { // the feed of a verification leaves out discards
-			return waltz.Committed{}, nil
+			break
 		}
 	}
+	return waltz.Committed{}, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/timely"
 	"github.com/waltz-log/waltz/internal/decision"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/void"
@@ -149,19 +150,14 @@ func (a *engine) readLocks(ctx context.Context, p waltz.Partition, after, last w
 	if log == nil {
 		return nil, errors.ErrUnsupported
 	}
-	feed, err := log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: []waltz.Header{void.Header}, OmitNone: true, BufferBytes: peekBytes})
+
+	o := waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: []waltz.Header{void.Header}, OmitNone: true, BufferBytes: peekBytes}
+	_, err := logscan.Read(ctx, log, o, last, func(c *waltz.Committed) bool {
+		all = append(all, *c)
+		return c.ID < last
+	})
 	if err != nil {
 		return nil, err
-	}
-	defer func() { _ = feed.Close() }() // it was only read
-
-	for mark := after; mark < last; {
-		in, err := feed.Next(ctx, int(last-mark))
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, in.Transactions...)
-		mark = in.HighWaterMark
 	}
 	return all, nil
 }

@@ -67,19 +67,9 @@ func (a *engine) fetch(ctx context.Context, p waltz.Partition, id waltz.ID) (_ w
 		return waltz.Committed{}, false, err
 	}
 
-	var in waltz.Batch
-	feed, err := a.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: id})
-	if err == nil {
-		defer func() { _ = feed.Close() }() // it was only read
-	}
-	for err == nil && len(in.Transactions) == 0 {
-		in, err = feed.Next(ctx, 1)
-	}
+	c, err := peek(ctx, a.log, p, id)
 	if errors.Is(err, waltz.ErrTrimmed) {
 		return waltz.Committed{}, false, nil
 	}
-	if err != nil {
-		return waltz.Committed{}, false, err
-	}
-	return in.Transactions[0], true, nil
+	return c, err == nil, err
 }

@@ -2,10 +2,10 @@ package sinks
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/sql/rowdiff"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/void"
@@ -85,21 +85,15 @@ func (v *comparison) readLog(ctx context.Context) error {
 			return err
 		}
 
-		feed, err := v.client.Subscribe(ctx, waltz.SubscribeOptions{Partition: waltz.Partition(p), From: start + 1, Headers: headersOf(v.sink.rules)})
-		if err != nil {
-			return err
-		}
-		for mark := start; mark < end && err == nil; {
-			var b waltz.Batch
-			if b, err = feed.Next(ctx, 1000); err != nil {
-				break
+		o := waltz.SubscribeOptions{Partition: waltz.Partition(p), From: start + 1, Headers: headersOf(v.sink.rules)}
+		for b, err := range logscan.Batches(ctx, v.client, o, end, 1000) {
+			if err != nil {
+				return err
 			}
-			mark = b.HighWaterMark
-			err = v.add(e, slices.DeleteFunc(b.Transactions, func(c waltz.Committed) bool { return voids.Hides(&c) }), end)
-			v.options.Progress(fmt.Sprintf("partition %d: %d of %d transactions read", p, min(mark, end)-start, end-start))
-		}
-		if err = errors.Join(err, feed.Close()); err != nil {
-			return err
+			if err := v.add(e, slices.DeleteFunc(b.Transactions, func(c waltz.Committed) bool { return voids.Hides(&c) }), end); err != nil {
+				return err
+			}
+			v.options.Progress(fmt.Sprintf("partition %d: %d of %d transactions read", p, min(b.HighWaterMark, end)-start, end-start))
 		}
 	}
 	for view, result := range v.results {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -51,20 +52,11 @@ func (p *partition[S]) findGap(ctx context.Context, e entity, last waltz.ID) (wa
 
 // keyedChanges returns the last transactions of a range that change an entity and have a key.
 func (p *partition[S]) keyedChanges(ctx context.Context, e entity, after, last waltz.ID) (found []keyed, _ error) {
-	if after >= last {
-		return nil, nil
-	}
-	feed, err := p.v.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: after + 1, Headers: p.v.o.Headers})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = feed.Close() }() // it was only read
-	for after < last {
-		b, err := feed.Next(ctx, int(last-after))
+	o := waltz.SubscribeOptions{Partition: p.number, From: after + 1, Headers: p.v.o.Headers}
+	for b, err := range logscan.Batches(ctx, p.v.log, o, last, int(last-after)) {
 		if err != nil {
 			return nil, err
 		}
-		after = b.HighWaterMark
 		for _, c := range b.Transactions {
 			if c.ID > last || c.Key == "" || c.Skipped {
 				continue

@@ -1,9 +1,11 @@
-// Package logscan reads a part of a partition once, for a caller that looks for something in it.
+// Package logscan reads a part of a partition once. It owns the subscription, so a caller only handles what arrives.
 package logscan
 
 import (
 	"context"
 	"errors"
+	"iter"
+	"math"
 
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -14,10 +16,15 @@ type Feed interface {
 	Close() error
 }
 
+// Source starts feeds.
+type Source[F Feed] interface {
+	Subscribe(ctx context.Context, o waltz.SubscribeOptions) (F, error)
+}
+
 // Log is a *waltz.Client or an applier.Log.
 type Log[F Feed] interface {
+	Source[F]
 	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
-	Subscribe(ctx context.Context, o waltz.SubscribeOptions) (F, error)
 }
 
 // Mark is the last transaction that a scan has passed. Its stamp is 0 if that is not known.
@@ -29,21 +36,37 @@ type Mark struct {
 // batchMax is the limit for Next. A program's own feed may rely on one, because the applier always passes one.
 const batchMax = 1 << 16
 
+// Endless is the end for a caller that follows the log.
+const Endless waltz.ID = math.MaxInt64
+
+// Batches returns the batches of a subscription, until one has reached end. That one may have later transactions, too.
+// most is the limit for [Feed.Next]. An error comes last. If the subscription would begin after end, there is none.
+func Batches[F Feed](ctx context.Context, log Source[F], o waltz.SubscribeOptions, end waltz.ID, most int) iter.Seq2[waltz.Batch, error] {
+	return func(yield func(waltz.Batch, error) bool) {
+		if o.From > end {
+			return
+		}
+		feed, err := log.Subscribe(ctx, o)
+		if err != nil {
+			yield(waltz.Batch{}, err)
+			return
+		}
+		defer func() { _ = feed.Close() }() // it was only read
+
+		for {
+			b, err := feed.Next(ctx, most)
+			if !yield(b, err) || err != nil || b.HighWaterMark >= end {
+				return
+			}
+		}
+	}
+}
+
 // Read calls visit for the transactions of a subscription, at least up to end, or until visit returns false. It returns
 // how far it has come, also after an error.
-func Read[F Feed](ctx context.Context, log Log[F], o waltz.SubscribeOptions, end waltz.ID, visit func(*waltz.Committed) bool) (Mark, error) {
+func Read[F Feed](ctx context.Context, log Source[F], o waltz.SubscribeOptions, end waltz.ID, visit func(*waltz.Committed) bool) (Mark, error) {
 	mark := Mark{o.From - 1, o.Stamp}
-	if mark.ID >= end {
-		return mark, nil
-	}
-	feed, err := log.Subscribe(ctx, o)
-	if err != nil {
-		return mark, err
-	}
-	defer func() { _ = feed.Close() }() // it was only read
-
-	for mark.ID < end {
-		b, err := feed.Next(ctx, batchMax)
+	for b, err := range Batches(ctx, log, o, end, batchMax) {
 		if err != nil {
 			return mark, err
 		}

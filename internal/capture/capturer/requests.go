@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -33,13 +34,8 @@ func newInbox(answered waltz.ID) *inbox {
 // run reads requests from the log, until that fails or ctx ends.
 func (in *inbox) run(ctx context.Context, o *Options, from waltz.ID) error {
 	header := o.Name.Header(capture.KindRequest)
-	feed, err := o.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: capture.Partition, From: from, Headers: []waltz.Header{header}})
-	if err != nil {
-		return fmt.Errorf("read requests from the log: %w", err)
-	}
-	defer func() { _ = feed.Close() }() // it was only read
-	for {
-		batch, err := feed.Next(ctx, 0)
+	wanted := waltz.SubscribeOptions{Partition: capture.Partition, From: from, Headers: []waltz.Header{header}}
+	for batch, err := range logscan.Batches(ctx, o.Log, wanted, logscan.Endless, 0) {
 		if err != nil {
 			return fmt.Errorf("read requests from the log: %w", err)
 		}
@@ -58,6 +54,7 @@ func (in *inbox) run(ctx context.Context, o *Options, from waltz.ID) error {
 		}
 		in.put(requests, batch.HighWaterMark)
 	}
+	return nil
 }
 
 func (in *inbox) put(requests []capture.Request, mark waltz.ID) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
@@ -283,17 +284,8 @@ func (a *admission) unapplied(ctx context.Context, p *PartitionFence, r *release
 
 // firstOf returns the first transaction with one of some kinds after one ID and up to another, or None.
 func (f *Fence) firstOf(ctx context.Context, kinds map[waltz.Header]bool, p waltz.Partition, after, last waltz.ID) (waltz.ID, error) {
-	if after >= last {
-		return waltz.None, nil
-	}
 	headers := slices.Collect(maps.Keys(kinds))
-	feed, err := f.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: headers})
-	if err != nil {
-		return waltz.None, err
-	}
-	defer func() { _ = feed.Close() }() // it can't fail
-	for after < last {
-		b, err := feed.Next(ctx, 0)
+	for b, err := range logscan.Batches(ctx, f.Log, waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: headers}, last, 0) {
 		if err != nil {
 			return waltz.None, fmt.Errorf("read the end of partition %d: %w", p, err)
 		}
@@ -302,7 +294,6 @@ func (f *Fence) firstOf(ctx context.Context, kinds map[waltz.Header]bool, p walt
 				return c.ID, nil
 			}
 		}
-		after = b.HighWaterMark
 	}
 	return waltz.None, nil
 }

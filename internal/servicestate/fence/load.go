@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -63,16 +64,8 @@ func (h *History) Load(ctx context.Context, view viewstate.Store, log Fetcher, p
 // Scan returns the history with the records that a partition has after one transaction, up to
 // another. It reads the log, and calls reached with its position.
 func (h *History) Scan(ctx context.Context, log *waltz.Client, p waltz.Partition, after, last waltz.ID, reached func(waltz.ID)) (*History, error) {
-	if after >= last {
-		return h, nil
-	}
-	feed, err := log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: []waltz.Header{Header}})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = feed.Close() }() // it can't fail
-	for {
-		b, err := feed.Next(ctx, 0)
+	o := waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: []waltz.Header{Header}}
+	for b, err := range logscan.Batches(ctx, log, o, last, 0) {
 		if err != nil {
 			return nil, fmt.Errorf("search partition %d for the fence: %w", p, err)
 		}
@@ -80,8 +73,6 @@ func (h *History) Scan(ctx context.Context, log *waltz.Client, p waltz.Partition
 			h = h.With(&b.Transactions[i])
 		}
 		reached(b.HighWaterMark)
-		if b.HighWaterMark >= last {
-			return h, nil
-		}
 	}
+	return h, nil
 }

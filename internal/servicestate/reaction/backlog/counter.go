@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -159,14 +160,9 @@ func (l *lane) readCauses(ctx context.Context, log *waltz.Client, x *reaction.In
 	if l.read >= end || len(l.tasks) >= limit {
 		return nil
 	}
-	feed, err := log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: l.read + 1, HeadersOnly: true, BufferBytes: 256 << 10})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = feed.Close() }()
 	causes := l.Causes(&l.Claim)
-	for l.read < end && len(l.tasks) < limit {
-		batch, err := feed.Next(ctx, 1000)
+	o := waltz.SubscribeOptions{Partition: l.Partition, From: l.read + 1, HeadersOnly: true, BufferBytes: 256 << 10}
+	for batch, err := range logscan.Batches(ctx, log, o, end, 1000) {
 		if err != nil {
 			return err
 		}
@@ -181,6 +177,9 @@ func (l *lane) readCauses(ctx context.Context, log *waltz.Client, x *reaction.In
 		}
 		l.tasks = append(l.tasks, found...)
 		l.read = min(batch.HighWaterMark, end)
+		if len(l.tasks) >= limit {
+			break
+		}
 	}
 	return nil
 }

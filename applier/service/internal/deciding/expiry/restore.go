@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -66,16 +67,8 @@ func (m *mover) warnOfLoss(p waltz.Partition, last *horizon.Record, restoredAt t
 // findRest looks for the first probe that has begun the rest, up to a transaction.
 func (m *mover) findRest(ctx context.Context, p waltz.Partition, end waltz.ID) error {
 	r := &m.rests[p]
-	if r.next > end {
-		return nil
-	}
-	feed, err := m.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: r.next, Headers: []waltz.Header{horizon.Header}})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = feed.Close() }() // it can't fail
-	for r.next <= end {
-		b, err := feed.Next(ctx, 0)
+	o := waltz.SubscribeOptions{Partition: p, From: r.next, Headers: []waltz.Header{horizon.Header}}
+	for b, err := range logscan.Batches(ctx, m.Log, o, end, 0) {
 		if err != nil {
 			return err
 		}

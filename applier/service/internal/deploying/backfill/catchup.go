@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/running/lifecycle"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -197,13 +198,7 @@ func (c *changedRows) addRange(ctx context.Context, p waltz.Partition, after, la
 			headers = append(headers, kind.Header)
 		}
 	}
-	feed, err := c.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: headers})
-	if err != nil {
-		return after, err
-	}
-	defer func() { _ = feed.Close() }() // it can't fail
-	for after < last && c.room > 0 {
-		b, err := feed.Next(ctx, 0)
+	for b, err := range logscan.Batches(ctx, c.Log, waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: headers}, last, 0) {
 		if err != nil {
 			return after, err
 		}
@@ -216,6 +211,9 @@ func (c *changedRows) addRange(ctx context.Context, p waltz.Partition, after, la
 			}
 		}
 		after = min(b.HighWaterMark, last)
+		if c.room <= 0 {
+			break
+		}
 	}
 	return after, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/internal/base/shape"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -111,13 +112,10 @@ func (p *past) search(ctx context.Context, h waltz.Header, n waltz.Partition, fi
 	if last = min(last, end); err != nil || first > last {
 		return false, err
 	}
-	feed, err := p.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: n, From: first, Headers: []waltz.Header{h}})
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = feed.Close() }() // it can't fail
-	for told := time.Now(); ; {
-		b, err := feed.Next(ctx, 0)
+
+	told := time.Now()
+	o := waltz.SubscribeOptions{Partition: n, From: first, Headers: []waltz.Header{h}}
+	for b, err := range logscan.Batches(ctx, p.log, o, last, 0) {
 		if err != nil {
 			return false, err
 		}
@@ -130,14 +128,12 @@ func (p *past) search(ctx context.Context, h waltz.Header, n waltz.Partition, fi
 				return found, err
 			}
 		}
-		if b.HighWaterMark >= last {
-			return false, nil
-		}
-		if time.Since(told) > progressEvery {
+		if b.HighWaterMark < last && time.Since(told) > progressEvery {
 			told = time.Now()
 			p.options.Logger.Info("searching the log for transactions that this deploy concerns", "header", h, "partition", n, "at", b.HighWaterMark, "of", last)
 		}
 	}
+	return false, nil
 }
 
 func (p *past) answers(q question, c *waltz.Committed) bool {

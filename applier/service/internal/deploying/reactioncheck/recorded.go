@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
@@ -76,35 +77,22 @@ func (r *Recorded) mark() waltz.ID {
 }
 
 func (r *Recorded) search(ctx context.Context, after, end waltz.ID) error {
-	if after >= end {
-		return nil
-	}
-	feed, err := r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: r.partition, From: after + 1, HeadersOnly: true, BufferBytes: 256 << 10})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = feed.Close() }() // it can't fail
-	for after < end {
-		b, err := feed.Next(ctx, 0)
-		if err != nil {
-			return err
+	o := waltz.SubscribeOptions{Partition: r.partition, From: after + 1, HeadersOnly: true, BufferBytes: 256 << 10}
+	_, err := logscan.Read(ctx, r.Log, o, end, func(c *waltz.Committed) bool {
+		lane, is := reaction.LaneOf(c.Key, r.partition)
+		if is {
+			r.latest[lane] = c.ID
+		} else if c.Header == reaction.Header {
+			r.hold.NoteKey(c.Key, r.Service, r.LogIDs...)
+			r.adopted.NoteKey(c.Key, r.Service)
 		}
-		for _, c := range b.Transactions {
-			lane, is := reaction.LaneOf(c.Key, r.partition)
-			if is {
-				r.latest[lane] = c.ID
-			} else if c.Header == reaction.Header {
-				r.hold.NoteKey(c.Key, r.Service, r.LogIDs...)
-				r.adopted.NoteKey(c.Key, r.Service)
-			}
-			if is && !slices.Contains(r.lanes, lane) {
-				r.lanes = append(r.lanes, lane)
-				r.later[lane] = c.ID
-			}
+		if is && !slices.Contains(r.lanes, lane) {
+			r.lanes = append(r.lanes, lane)
+			r.later[lane] = c.ID
 		}
-		after = b.HighWaterMark
-	}
-	return nil
+		return true
+	})
+	return err
 }
 
 func (r *Recorded) has(name string) bool { return slices.Contains(r.lanes, r.lane(name)) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -31,13 +32,9 @@ func (l *lane) load(ctx context.Context, last waltz.ID) error {
 func (l *lane) scan(ctx context.Context, first, last waltz.ID, take func(*waltz.Committed) bool) (waltz.ID, error) {
 	end := first - 1
 	causes := l.causes.Load()
-	feed, err := l.r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: first, Headers: causes.Headers(), BufferBytes: feedBytes})
-	if err != nil {
-		return end, err
-	}
-	defer func() { _ = feed.Close() }() // it can't fail
-	for began := time.Now(); ; {
-		b, err := feed.Next(ctx, 0)
+	o := waltz.SubscribeOptions{Partition: l.Partition, From: first, Headers: causes.Headers(), BufferBytes: feedBytes}
+	began := time.Now()
+	for b, err := range logscan.Batches(ctx, l.r.Log, o, last, 0) {
 		if err != nil {
 			return end, err
 		}
@@ -47,10 +44,11 @@ func (l *lane) scan(ctx context.Context, first, last waltz.ID, take func(*waltz.
 				return c.ID - 1, nil
 			}
 		}
-		if end == last || time.Since(began) > loadMax {
-			return end, nil
+		if time.Since(began) > loadMax {
+			break
 		}
 	}
+	return end, nil
 }
 
 // catchUp waits until the index has all that is committed about the lane.

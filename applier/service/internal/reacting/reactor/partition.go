@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -363,19 +364,14 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 	job := retry.Job{Name: fmt.Sprint("follow partition ", p.number, " for its reactions"), Logger: p.Logger, Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
 	defer job.Reset()
 	read := func() error {
-		feed, err := p.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: at + 1, Headers: p.headers(), BufferBytes: feedBytes})
-		if err != nil {
-			return err
-		}
-		defer func() { _ = feed.Close() }() // it can't fail
-		for {
-			b, err := feed.Next(ctx, 0)
+		o := waltz.SubscribeOptions{Partition: p.number, From: at + 1, Headers: p.headers(), BufferBytes: feedBytes}
+		for b, err := range logscan.Batches(ctx, p.Log, o, logscan.Endless, 0) {
 			if err != nil {
 				return err
 			}
 			job.Reset()
 			if p.watchKinds(&b) {
-				return nil // the next feed begins at the same transaction
+				break // the next feed begins at the same transaction
 			}
 			p.clock.observe(&b)
 			for i := range b.Transactions { // claims come first, so that nobody starts what belongs to the next owner
@@ -391,6 +387,7 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 			}
 			at = b.HighWaterMark
 		}
+		return nil
 	}
 	for ctx.Err() == nil {
 		if err := read(); err != nil {

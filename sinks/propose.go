@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -45,7 +46,7 @@ type ProposeOptions struct {
 // to find out which kinds and fields they have, and proposes the table that says most about them: for
 // a ledger, the balance of each account.
 func Propose(ctx context.Context, client *waltz.Client, o ProposeOptions) ([]byte, error) {
-	ends, err := endsOfLog(ctx, client)
+	ends, err := logscan.Ends(ctx, client)
 	if err != nil {
 		return nil, err
 	}
@@ -123,17 +124,6 @@ func proposeFor(ctx context.Context, sample []waltz.Committed, options propose.O
 type piece struct {
 	partition   waltz.Partition
 	first, last waltz.ID
-}
-
-// endsOfLog returns the high-water mark of each partition.
-func endsOfLog(ctx context.Context, client *waltz.Client) (ends []waltz.ID, err error) {
-	ends = make([]waltz.ID, client.Partitions())
-	for p := range ends {
-		if ends[p], err = client.HighWaterMark(ctx, waltz.Partition(p)); err != nil {
-			return nil, err
-		}
-	}
-	return ends, nil
 }
 
 // sampleOf returns transactions from all over a log, and whether it has read all of them.

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/logbench"
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/text/fileurl"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -46,7 +47,7 @@ func checkDisposable(ctx context.Context, cmd *invocation, c *waltz.Client) erro
 	}
 	ctx, cancel := withLogTimeout(ctx)
 	defer cancel()
-	ends, err := logEnds(ctx, c)
+	ends, err := logscan.Ends(ctx, c)
 	if err == nil && slices.Max(ends) >= 0 {
 		err = errors.New("the log has transactions, and would keep those of the benchmark forever: remove --log to use a temporary log, or add --disposable if nobody needs this log")
 	}

@@ -85,17 +85,6 @@ func onLog(ctx context.Context, cmd *invocation, do func(c *waltz.Client) error,
 	return errors.Join(do(c), c.Close())
 }
 
-// logEnds returns the high-water mark of each partition.
-func logEnds(ctx context.Context, c *waltz.Client) (ends []waltz.ID, err error) {
-	ends = make([]waltz.ID, c.Partitions())
-	for p := range ends {
-		if ends[p], err = c.HighWaterMark(ctx, waltz.Partition(p)); err != nil {
-			return nil, err
-		}
-	}
-	return ends, nil
-}
-
 // partitionFlag adds --partition.
 func partitionFlag(cmd *command) {
 	cmd.Flags().Int32Var(&cmd.partition, "partition", 0, "partition, from 0")

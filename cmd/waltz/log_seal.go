@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -61,7 +62,7 @@ func setSealed(ctx context.Context, cmd *invocation, sealed bool) error {
 		if sealed {
 			r.HighWaterMarks, err = c.Seal(ctx)
 		} else if err = c.Unseal(ctx); err == nil {
-			r.HighWaterMarks, err = logEnds(ctx, c)
+			r.HighWaterMarks, err = logscan.Ends(ctx, c)
 		}
 		switch {
 		case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
@@ -112,7 +113,7 @@ func showServices(ctx context.Context, cmd *invocation, args []string, verdict f
 	} else {
 		err = onLog(ctx, cmd, func(c *waltz.Client) (err error) {
 			logID = c.LogID()
-			if out.LogEnds, err = logEnds(ctx, c); err != nil {
+			if out.LogEnds, err = logscan.Ends(ctx, c); err != nil {
 				return err
 			}
 			return out.addFits(ctx, cmd, c, versions)

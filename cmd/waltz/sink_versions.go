@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/logscan"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/ops/sinkfile"
 	"github.com/waltz-log/waltz/internal/viewfit"
@@ -99,7 +100,7 @@ func (out *sinkStatus) askLog(ctx context.Context, cmd *invocation, s *sinks.Sin
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	if out.LogEnds, err = logEnds(ctx, c); err != nil {
+	if out.LogEnds, err = logscan.Ends(ctx, c); err != nil {
 		return err
 	}
 	out.Unfit = map[int]string{}

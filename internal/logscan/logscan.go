@@ -116,3 +116,14 @@ func nextReadable(ctx context.Context, log any, p waltz.Partition, id waltz.ID) 
 	}
 	return id
 }
+
+// Ends returns the high-water mark of each partition.
+func Ends(ctx context.Context, c *waltz.Client) (ends []waltz.ID, err error) {
+	ends = make([]waltz.ID, c.Partitions())
+	for p := range ends {
+		if ends[p], err = c.HighWaterMark(ctx, waltz.Partition(p)); err != nil {
+			return nil, err
+		}
+	}
+	return ends, nil
+}

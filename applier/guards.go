@@ -181,23 +181,18 @@ func (a *engine) discardsAt(ctx context.Context, p waltz.Partition, epoch int64)
 	}
 
 	d := &discards{epochs: epochs, all: map[waltz.ID]bool{}, applied: waltz.None}
-	for q := (LetterQuery{Limit: 1000, OnlyDiscarded: true}); ; {
-		letters, err := a.db.List(ctx, part.ref, q)
+	q := LetterQuery{Limit: 1000, OnlyDiscarded: true}
+	for l, err := range q.All(ctx, a.db.List, part.ref) {
 		if err != nil {
 			return nil, fmt.Errorf("view %s: read the void transactions: %w", a.o.Name, err)
 		}
-		for _, l := range letters {
-			d.all[l.ID] = l.State == LetterDiscarded
-			if l.Code == viewstate.CodeVoidApplied && d.applied == waltz.None {
-				d.applied = l.ID
-			}
-			q.From = l.ID + 1
-		}
-		if len(letters) < q.Limit {
-			part.discards.Store(d)
-			return d, nil
+		d.all[l.ID] = l.State == LetterDiscarded
+		if l.Code == viewstate.CodeVoidApplied && d.applied == waltz.None {
+			d.applied = l.ID
 		}
 	}
+	part.discards.Store(d)
+	return d, nil
 }
 
 // IsVoid is for transaction contexts and services. It reports whether a transaction was declared void or discarded.

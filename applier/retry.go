@@ -64,26 +64,21 @@ func (a *engine) Retry(ctx context.Context, p waltz.Partition, first, last waltz
 
 // outcome counts the letters that are left after a retry.
 func (p *partition) outcome(ctx context.Context, first, last waltz.ID) (r Retried, err error) {
-	for from := first; ; {
-		page, err := p.a.db.List(ctx, p.ref, LetterQuery{From: from, Limit: lettersListed})
+	q := LetterQuery{From: first, Limit: lettersListed}
+	for l, err := range q.All(ctx, p.a.db.List, p.ref) {
 		if err != nil {
 			return r, err
 		}
-		for i := range page {
-			from = page[i].ID + 1
-			switch {
-			case page[i].ID > last:
-				return r, nil
-			case page[i].State == LetterDead:
-				r.Failed++
-			case page[i].State == LetterRetry:
-				r.Waiting++
-			}
-		}
-		if len(page) < lettersListed {
+		switch {
+		case l.ID > last:
 			return r, nil
+		case l.State == LetterDead:
+			r.Failed++
+		case l.State == LetterRetry:
+			r.Waiting++
 		}
 	}
+	return r, nil
 }
 
 // Discard gives up a letter for good. It stays in the table with the reason, but the

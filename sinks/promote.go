@@ -273,23 +273,21 @@ func (p promoter) inheritDiscards(ctx context.Context) (last map[waltz.Partition
 // copyDiscards repeats the discards of one version's partition in another version. It returns the last one that had an effect, or None.
 func copyDiscards(ctx context.Context, letters driver.Letters, from, to driver.Ref) (waltz.ID, error) {
 	last := waltz.None
-	for q := (driver.LetterQuery{Limit: 1000, Discarded: true}); ; {
-		page, err := letters.List(ctx, from, q)
-		if err != nil || len(page) == 0 {
+	q := driver.LetterQuery{Limit: 1000, Discarded: true}
+	for l, err := range q.All(ctx, letters.List, from) {
+		if err != nil {
 			return last, err
 		}
-		for _, l := range page {
-			q.From = l.ID + 1
-			if l.State != driver.LetterDiscarded {
-				continue
-			}
-			found, err := letters.Discard(ctx, to, l.ID, l.Reason, l.ChangedBy)
-			if err != nil {
-				return last, err
-			}
-			if found {
-				last = l.ID
-			}
+		if l.State != driver.LetterDiscarded {
+			continue
+		}
+		found, err := letters.Discard(ctx, to, l.ID, l.Reason, l.ChangedBy)
+		if err != nil {
+			return last, err
+		}
+		if found {
+			last = l.ID
 		}
 	}
+	return last, nil
 }

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/waltz-log/waltz/waltz"
@@ -67,6 +68,29 @@ type LetterQuery struct {
 	Discarded bool     // include letters that were discarded
 
 	OnlyDiscarded bool // return those letters, and no others
+}
+
+// All returns all letters that a query selects. It reads q.Limit of them at a time with list, which is like
+// [Letters.List]. An error comes last.
+func (q LetterQuery) All(ctx context.Context, list func(context.Context, Ref, LetterQuery) ([]Letter, error), r Ref) iter.Seq2[Letter, error] {
+	return func(yield func(Letter, error) bool) {
+		for next := q; ; {
+			page, err := list(ctx, r, next)
+			if err != nil {
+				yield(Letter{}, err)
+				return
+			}
+			for _, l := range page {
+				if !yield(l, nil) {
+					return
+				}
+				next.From = l.ID + 1
+			}
+			if len(page) < q.Limit {
+				return
+			}
+		}
+	}
 }
 
 // LetterState is what happens to a letter next.

@@ -193,21 +193,15 @@ func ReadLetter(ctx context.Context, db LetterStore, r driver.Ref, id waltz.ID, 
 // EachLetter calls visit for the letters of a partition, until visit returns false.
 func EachLetter(ctx context.Context, db LetterStore, r driver.Ref, q applier.LetterQuery, visit func(applier.Letter) bool) error {
 	q.Limit = lettersPage
-	for {
-		page, err := db.List(ctx, r, q)
+	for l, err := range q.All(ctx, db.List, r) {
 		if err != nil {
 			return fmt.Errorf("read waltz_dead_letters: %w", err)
 		}
-		for i := range page {
-			if !visit(page[i]) {
-				return nil
-			}
-			q.From = page[i].ID + 1
-		}
-		if len(page) < q.Limit {
-			return nil
+		if !visit(l) {
+			break
 		}
 	}
+	return nil
 }
 
 // lettersPage is the number of letters that are read at once.

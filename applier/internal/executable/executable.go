@@ -2,6 +2,8 @@
 package executable
 
 import (
+	"cmp"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"os"
@@ -29,6 +31,9 @@ func Hash() string {
 	}
 	return fmt.Sprintf("%x", hash.Sum128().Bytes())
 }
+
+// Identity is like [Hash], but random if the executable can't be read. So no other process counts as the same then.
+func Identity() string { return cmp.Or(Hash(), rand.Text()) }
 
 // head returns the start of the file, which usually has Go's build ID.
 func head() ([]byte, error) {

@@ -1,8 +1,6 @@
 package values
 
 import (
-	"cmp"
-	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,7 +19,7 @@ type Function struct {
 }
 
 // thisExecutable identifies the running program. If its file can't be read, no other process counts as the same.
-var thisExecutable = sync.OnceValue(func() string { return cmp.Or(executable.Hash(), rand.Text()) })
+var thisExecutable = sync.OnceValue(executable.Identity)
 
 // digest returns a text that two instances share only if their functions do the same. Nothing can tell that of two
 // executables, so they count as different unless their authors give the values a revision.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/executable"
 	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
@@ -77,7 +78,7 @@ type Keeper struct {
 	leftovers bool             // entries of a removed index wait to be deleted
 	fresh     bool             // an index was not complete at the start
 
-	build func() string // of this program
+	build func() string // of this program; instances with the same one have the same functions
 }
 
 // lookup is an index of the program, with what the keeper knows about it.
@@ -96,7 +97,7 @@ type lookup struct {
 
 // New returns the keeper of a program's indexes. It reads nothing yet.
 func New(o Options) *Keeper {
-	k := &Keeper{Options: o, state: newState(), build: sync.OnceValue(thisBuild)}
+	k := &Keeper{Options: o, state: newState(), build: sync.OnceValue(executable.Identity)}
 	for _, ix := range o.Program.Indexes() {
 		k.indexes = append(k.indexes, &lookup{Index: ix, recorded: ix.Recorded()})
 	}

@@ -16,7 +16,7 @@ func (r *Reader) Gaps(ctx context.Context, ids hole.Range, take func(record.Fram
 	for id := ids.First; id <= ids.Last; {
 		var next txn.ID
 		err := r.search(ctx, p, id, func(s *Source, e entry) error {
-			next = min(e.Last, s.cut(p)) + 1
+			next = min(e.Last, s.Cut(p)) + 1
 			if take != nil {
 				return s.Scan(ctx, e.Pack, take)
 			}
@@ -38,7 +38,7 @@ func (r *Reader) Gaps(ctx context.Context, ids hole.Range, take func(record.Fram
 // nextPack returns the first ID above id at which a pack of any archive begins, but at most limit.
 func (r *Reader) nextPack(ctx context.Context, p txn.Partition, id, limit txn.ID) (txn.ID, error) {
 	for _, s := range r.sources {
-		if id >= s.cut(p) {
+		if id >= s.Cut(p) {
 			continue
 		}
 		for name, err := range s.names(ctx, s.dataDir(p), id+1, pageNames) {

@@ -56,7 +56,7 @@ func (r *Reader) At(ctx context.Context, p txn.Partition, t txn.Timestamp, last 
 		if err != nil {
 			return txn.None, err
 		}
-		end := min(k.Last, s.cut(p), high)
+		end := min(k.Last, s.Cut(p), high)
 		if k.FirstTime >= t {
 			high = k.First - 1
 			continue

@@ -22,7 +22,8 @@ type Source struct {
 	Cuts []txn.ID
 }
 
-func (s *Source) cut(p txn.Partition) txn.ID {
+// Cut returns the last transaction of a partition that can be of this log.
+func (s *Source) Cut(p txn.Partition) txn.ID {
 	switch {
 	case s.Cuts == nil:
 		return math.MaxInt64
@@ -78,7 +79,7 @@ func (r *Reader) Read(ctx context.Context, p txn.Partition, first, last txn.ID, 
 	if p < 0 || first < 0 || first > last {
 		return nil, fmt.Errorf("read transactions %d to %d of partition %d from the archive: there is no such range", first, last, p)
 	}
-	e := r.cache.get(false, func(e *extent) bool { return e.records != nil && e.has(p, first) && first <= e.source.cut(p) })
+	e := r.cache.get(false, func(e *extent) bool { return e.records != nil && e.has(p, first) && first <= e.source.Cut(p) })
 	if e == nil {
 		var err error
 		if e, err = r.fetch(ctx, p, first, last, bytesMax); err != nil {
@@ -86,7 +87,7 @@ func (r *Reader) Read(ctx context.Context, p txn.Partition, first, last txn.ID, 
 		}
 	}
 	skip := e.blocks[e.blocks.of(first)].offset - e.blocks[0].offset
-	return slices.Clone(part(e.records[skip:], first, min(last, e.source.cut(p)), bytesMax)), nil
+	return slices.Clone(part(e.records[skip:], first, min(last, e.source.Cut(p)), bytesMax)), nil
 }
 
 // fetch returns an extent with the record first, and caches it.
@@ -110,7 +111,7 @@ func (r *Reader) fetch(ctx context.Context, p txn.Partition, first, last txn.ID,
 		r.cache.put(found)
 		return nil
 	}
-	whole := r.cache.get(false, func(e *extent) bool { return e.records == nil && e.has(p, first) && first <= e.source.cut(p) })
+	whole := r.cache.get(false, func(e *extent) bool { return e.records == nil && e.has(p, first) && first <= e.source.Cut(p) })
 	if whole != nil {
 		switch err := read(whole); {
 		case err == nil:
@@ -138,7 +139,7 @@ func (r *Reader) search(ctx context.Context, p txn.Partition, id txn.ID, use fun
 	var failure error
 	gaps := map[*Source]*DamageError{}
 	for _, s := range r.sources {
-		if id > s.cut(p) {
+		if id > s.Cut(p) {
 			continue
 		}
 		e, err := s.find(ctx, p, id)

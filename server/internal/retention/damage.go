@@ -72,7 +72,7 @@ func (set *setting) examine(ctx context.Context, p txn.Partition, id, start txn.
 	gap := &archive.DamageError{Object: "the catalog", Reason: "has a gap", Partition: p, First: id, Last: start - 1}
 	var away error
 	for _, source := range set.sources {
-		if id > cutOf(source, p) {
+		if id > source.Cut(p) {
 			continue
 		}
 		if err := source.Probe(ctx); err != nil {
@@ -89,7 +89,7 @@ func (set *setting) examine(ctx context.Context, p txn.Partition, id, start txn.
 			if err == nil {
 				err = a.Verify(ctx, k)
 			}
-			return min(k.Last, cutOf(source, p)), err // only the first pack counts
+			return min(k.Last, source.Cut(p)), err // only the first pack counts
 		}
 	}
 	if away != nil || id >= start {
@@ -104,9 +104,9 @@ func (set *setting) reach(ctx context.Context, p txn.Partition, id, start txn.ID
 	for before := txn.None; id > before; {
 		before = id
 		for _, source := range set.sources {
-			if id = lost.Next(p, id); id < start && id <= cutOf(source, p) {
+			if id = lost.Next(p, id); id < start && id <= source.Cut(p) {
 				next, _ := source.Reach(ctx, p, id) // examine meets the same error
-				id = min(next-1, cutOf(source, p)) + 1
+				id = min(next-1, source.Cut(p)) + 1
 			}
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/archive"
@@ -77,7 +76,7 @@ func (s *step) packs(ctx context.Context, next txn.ID) iter.Seq2[listed, error] 
 		// After an archive has given some packs, all are asked again.
 		for i := 0; i < len(s.set.sources) && s.set.store != nil; i++ {
 			source := s.set.sources[i]
-			cut := cutOf(source, s.Partition)
+			cut := source.Cut(s.Partition)
 			if next > cut {
 				continue
 			}
@@ -105,17 +104,6 @@ func (s *step) packs(ctx context.Context, next txn.ID) iter.Seq2[listed, error] 
 		}
 		yield(listed{}, failure)
 	}
-}
-
-// cutOf returns the last transaction of a source that can be of this log.
-func cutOf(source archive.Source, p txn.Partition) txn.ID {
-	switch {
-	case source.Cuts == nil:
-		return math.MaxInt64
-	case int(p) >= len(source.Cuts):
-		return txn.None
-	}
-	return source.Cuts[p]
 }
 
 // behind returns the error for a transaction that no pack has.

@@ -144,13 +144,11 @@ func (r *reactions) mayServe(ctx context.Context, p waltz.Partition) error {
 	return r.by.gate.Await(ctx)
 }
 
-func (r *reactions) stats() (all []ReactionStats) {
-	if r != nil {
-		for _, s := range r.Stats() {
-			all = append(all, ReactionStats(s))
-		}
+func (r *reactions) stats() []ReactionStats {
+	if r == nil {
+		return nil
 	}
-	return all
+	return r.Stats()
 }
 
 // Commit implements reactor.Host. The record is not signed, so instances that don't know its kind leave it out.

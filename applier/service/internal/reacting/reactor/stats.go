@@ -4,21 +4,14 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/servicestats"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // Stats describes a reaction in one instance.
-type Stats struct {
-	Name               string
-	Outcomes, Failures int64
-	Running, SetAside  int
-	Late               time.Duration // since the oldest open task of this instance's lanes is due
-	Held               bool          // the instance or the reaction is paused
-	Hung               int           // calls that ignore their context
-	AwaitsRelease      bool          // the log was restored
-}
+type Stats = servicestats.Reaction
 
 // Stats returns the state of all reactions.
 func (r *Reactor) Stats() []Stats {

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // folderLog is the log in a folder, from the moment at which this process opens the folder. A standby does that only
@@ -22,10 +23,7 @@ func newFolderLog() *folderLog { return &folderLog{changed: make(chan struct{}, 
 // opened implements embedded.Options.Opened.
 func (f *folderLog) opened(w *embedded.Waltz) {
 	f.log.Store(w)
-	select {
-	case f.changed <- struct{}{}:
-	default:
-	}
+	parallel.Wake(f.changed)
 }
 
 // awaitFailure returns the error with which the log fails, or nil when ctx ends.

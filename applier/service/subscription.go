@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/google/uuid"
@@ -16,8 +15,8 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reacting/reactor"
 	"github.com/waltz-log/waltz/applier/service/internal/running/extension"
-	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/concern"
 	"github.com/waltz-log/waltz/internal/fingerprint"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -126,10 +125,7 @@ func headerOfKind(p *model.Program, name string) waltz.Header {
 	if k := xslices.Find(p.Kinds, func(k *model.Kind) bool { return k.Name == name }); k != nil {
 		return k.Header
 	}
-	if number, err := strconv.ParseInt(name, 10, 32); err == nil {
-		return waltz.Header(number)
-	}
-	return txn.HeaderOf(name)
+	return concern.HeaderOf(name)
 }
 
 func newMessage(l records.Lane, t *model.Transaction) Message {

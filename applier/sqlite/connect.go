@@ -10,6 +10,8 @@ import (
 	"time"
 
 	sqlite3 "modernc.org/sqlite"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // connector opens connections to a file that other processes may open at the same time.
@@ -58,11 +60,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 			}
 			return nil, err
 		}
-		t := time.NewTimer(connectPause)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if retry.Sleep(ctx, connectPause) != nil {
 			return nil, ctx.Err()
 		}
 	}

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"math"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/waltz-log/waltz/applier/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -37,10 +37,7 @@ func patterns(byDialect ...string) (all [3]*regexp.Regexp) {
 
 // find returns a column, or the zero value.
 func find(columns []sqlcatalog.Column, name string) sqlcatalog.Column {
-	if i := slices.IndexFunc(columns, func(c sqlcatalog.Column) bool { return strings.EqualFold(c.Name, name) }); i >= 0 {
-		return columns[i]
-	}
-	return sqlcatalog.Column{}
+	return xslices.Find(columns, func(c sqlcatalog.Column) bool { return strings.EqualFold(c.Name, name) })
 }
 
 var decimalType = regexp.MustCompile(`^(?:numeric|decimal)(\(\d+,(\d+)\))`)

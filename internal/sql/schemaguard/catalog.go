@@ -231,17 +231,9 @@ func shapeOf(sql string) string {
 			all = append(all, t.Content())
 		case sqllex.Word, sqllex.Symbol:
 			if !t.Is("(", ")") {
-				all = append(all, strings.Map(lowerASCII, t.Text))
+				all = append(all, sqldialect.FoldPostgreSQL(t.Text))
 			}
 		}
 	}
 	return strings.Join(slices.Compact(all), "\x01")
-}
-
-// lowerASCII folds a letter as PostgreSQL does in a name without quotes.
-func lowerASCII(r rune) rune {
-	if 'A' <= r && r <= 'Z' {
-		return r + 'a' - 'A'
-	}
-	return r
 }

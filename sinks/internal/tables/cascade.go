@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -58,11 +59,7 @@ func (b *Batch) parents(ctx context.Context) (map[*rules.View][]*rules.View, err
 	})
 	for child, all := range parents {
 		for i := 0; i < len(all); i++ {
-			for _, above := range parents[all[i]] {
-				if !slices.Contains(all, above) {
-					all = append(all, above)
-				}
-			}
+			all = xslices.AppendNew(all, parents[all[i]]...)
 		}
 		parents[child] = all
 	}

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/contract"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -47,11 +47,7 @@ func (o *Observed) marshal() []byte {
 
 // AddPatterns records the patterns that are new.
 func (o *Observed) AddPatterns(patterns ...string) {
-	for _, pattern := range patterns {
-		if !slices.Contains(o.Patterns, pattern) {
-			o.Patterns = append(o.Patterns, pattern)
-		}
-	}
+	o.Patterns = xslices.AppendNew(o.Patterns, patterns...)
 }
 
 // Skipped returns the kinds whose transactions the tables have skipped. If complete is false, there may be others.

@@ -106,3 +106,12 @@ func checkPartitions(n, least int) error {
 	}
 	return nil
 }
+
+// askLog is like [onLog], for work that must end within --timeout once the log is connected.
+func askLog(ctx context.Context, cmd *invocation, do func(ctx context.Context, c *waltz.Client) error) error {
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		ctx, cancel := cmd.withTimeout(ctx)
+		defer cancel()
+		return do(ctx, c)
+	})
+}

@@ -90,9 +90,7 @@ func recordRepair(ctx context.Context, cmd *invocation, db *servicedb.Letters, r
 		return viewedit.Repaired(ctx, nil, address, r, id, reason, whoami())
 	}
 
-	return onLog(ctx, cmd, func(c *waltz.Client) error {
-		ctx, cancel := cmd.withTimeout(ctx)
-		defer cancel()
+	return askLog(ctx, cmd, func(ctx context.Context, c *waltz.Client) error {
 		return viewedit.Repaired(ctx, c, address, r, id, reason, whoami())
 	})
 }
@@ -106,9 +104,7 @@ func discardNext(ctx context.Context, cmd *invocation, db *servicedb.Letters, r 
 
 	address := db.Address(r.Ref)
 	r.Version, _ = db.Stored(r.Ref)
-	err := onLog(ctx, cmd, func(c *waltz.Client) error {
-		ctx, cancel := cmd.withTimeout(ctx)
-		defer cancel()
+	err := askLog(ctx, cmd, func(ctx context.Context, c *waltz.Client) error {
 		return viewedit.DiscardNext(ctx, c, address, r, reason, whoami())
 	})
 	if err != nil {

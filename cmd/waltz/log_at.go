@@ -43,9 +43,7 @@ func runLogAt(ctx context.Context, cmd *invocation, args []string) error {
 	if err != nil {
 		return usagef("time %v", err)
 	}
-	return onLog(ctx, cmd, func(c *waltz.Client) error {
-		ctx, cancel := cmd.withTimeout(ctx)
-		defer cancel()
+	return askLog(ctx, cmd, func(ctx context.Context, c *waltz.Client) error {
 		id, err := c.At(ctx, p, t)
 		if err != nil {
 			return err

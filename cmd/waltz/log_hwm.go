@@ -50,9 +50,7 @@ func runLogHWM(ctx context.Context, cmd *invocation, _ []string) error {
 	if err != nil {
 		return err
 	}
-	return onLog(ctx, cmd, func(c *waltz.Client) error {
-		ctx, cancel := cmd.withTimeout(ctx)
-		defer cancel()
+	return askLog(ctx, cmd, func(ctx context.Context, c *waltz.Client) error {
 		if !cmd.given("partition") {
 			return allHWMs(ctx, cmd, c)
 		}

@@ -60,9 +60,7 @@ func (flags *promoteFlags) run(ctx context.Context, cmd *invocation, _ []string)
 		return usagef("--move-to: want the address that the instances will have, such as postgres://app@green/app")
 	}
 
-	return onLog(ctx, cmd, func(c *waltz.Client) error {
-		ctx, cancel := cmd.withTimeout(ctx)
-		defer cancel()
+	return askLog(ctx, cmd, func(ctx context.Context, c *waltz.Client) error {
 		before, err := dbidentity.Of(c).Read(ctx)
 		if err != nil {
 			return err

@@ -55,9 +55,7 @@ func runLogUnseal(ctx context.Context, cmd *invocation, _ []string) error {
 }
 
 func setSealed(ctx context.Context, cmd *invocation, sealed bool) error {
-	return onLog(ctx, cmd, func(c *waltz.Client) (err error) {
-		ctx, cancel := cmd.withTimeout(ctx)
-		defer cancel()
+	return askLog(ctx, cmd, func(ctx context.Context, c *waltz.Client) (err error) {
 		r := sealResult{ClusterKey: c.LogID(), Sealed: sealed}
 		if sealed {
 			r.HighWaterMarks, err = c.Seal(ctx)

@@ -79,9 +79,7 @@ func retireService(c *contract.Catalog, name string, force bool) error {
 
 // listServices prints the catalog after a change.
 func listServices(ctx context.Context, cmd *invocation, change func(*contract.Catalog) error) error {
-	return onLog(ctx, cmd, func(c *waltz.Client) error {
-		ctx, cancel := cmd.withTimeout(ctx)
-		defer cancel()
+	return askLog(ctx, cmd, func(ctx context.Context, c *waltz.Client) error {
 		catalog, err := contract.Update(ctx, c, change)
 		if err != nil {
 			return err

@@ -46,9 +46,7 @@ func (flags *viewCrossFlags) run(ctx context.Context, cmd *invocation, _ []strin
 		if len(rows) == 0 || slices.ContainsFunc(rows, func(r driver.Row) bool { return r.Identity != rows[0].Identity }) {
 			return usagef("choose one version of one view with --view and --version; to see what there is: waltz dead list")
 		}
-		return onLog(ctx, cmd, func(c *waltz.Client) error {
-			ctx, cancel := cmd.withTimeout(ctx)
-			defer cancel()
+		return askLog(ctx, cmd, func(ctx context.Context, c *waltz.Client) error {
 			holes, err := db.Cross(ctx, c, rows, whoami())
 			if err != nil {
 				return err

@@ -46,7 +46,7 @@ func (t *tables) storeActivation(ctx context.Context, records int) {
 	ctx, release := grace.Context(ctx) // an instance may stop right after its first decision
 	defer release()
 
-	if records > 0 && t.HasAside() {
+	if records > 0 {
 		err := t.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
 			return t.metadata.MarkAdmitted(ctx, tx, records)
 		})

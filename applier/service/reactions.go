@@ -244,9 +244,6 @@ func (r *reactions) Lacks(name string) {
 
 // StoreFailure implements reactor.Host.
 func (r *reactions) StoreFailure(ctx context.Context, t records.Task, f *records.Failure) error {
-	if !r.by.tables.HasAside() {
-		return nil
-	}
 	return r.by.tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
 		return records.StoreFailure(ctx, tx.Conn(), tx.Dialect, t, f)
 	})

@@ -80,9 +80,6 @@ func (t *tables) Served(ctx context.Context) (served bool, err error) {
 
 // MarkServed implements takeover.Tables.
 func (t *tables) MarkServed(ctx context.Context) error {
-	if !t.HasAside() {
-		return nil // this instance remembers it
-	}
 	return t.Aside(ctx, true, t.metadata.MarkServed)
 }
 

@@ -67,7 +67,7 @@ func (k *Copier) Observe(c *waltz.Committed) {
 func (k *Copier) Run(ctx context.Context, tables *store.Store) {
 	job := retry.Job{Name: "copy the records that a start needs", Logger: k.logger.Logger, Pauses: retry.Backoff{Min: copyPauseMin, Max: copyPauseMax}}
 	defer job.Reset()
-	for pause := copyPauseMin; tables.HasAside() && retry.Sleep(ctx, pause) == nil; {
+	for pause := copyPauseMin; retry.Sleep(ctx, pause) == nil; {
 		began := time.Now()
 		if err := k.round(ctx, tables); err != nil {
 			pause = job.Failed(ctx, err)

@@ -83,9 +83,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	if k.For > 0 {
 		moving.Go(func() { newMover(k).run(ctx) })
 	}
-	if k.Tables.HasAside() {
-		k.sweepAll(ctx)
-	}
+	k.sweepAll(ctx)
 }
 
 // Settled returns up to which cause the tasks of a lane may have lost their keys, or None. Each of

@@ -25,7 +25,6 @@ import (
 type Tables interface {
 	CatchUp(ctx context.Context) ([]waltz.ID, error)
 	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
-	HasAside() bool
 	Aside(ctx context.Context, keep bool, work func(context.Context, model.View) error) error
 	Fault(err error) (applier.Fault, bool)
 	Retryable(ctx context.Context, err error) error
@@ -73,7 +72,7 @@ type Decision struct {
 func New(o Options) *Checker {
 	c := &Checker{Options: o, indexes: map[*model.Table][]sqlIndex{}}
 	c.dry = dryrun.Tables{Dialect: o.Dialect, Fault: o.Tables.Fault, LogEnd: o.Log.HighWaterMark, WaitFor: o.Tables.WaitFor}
-	if o.NoDryRuns || !o.Tables.HasAside() {
+	if o.NoDryRuns {
 		return c
 	}
 	c.dryRuns = map[*model.Kind]*dryRuns{}
@@ -91,8 +90,7 @@ func New(o Options) *Checker {
 
 // NeedsInspection reports whether the service has its own SQL that can be checked.
 func (c *Checker) NeedsInspection() bool {
-	ownSQL := c.Program.HasOwnSQL()
-	return ownSQL && c.Tables.HasAside()
+	return c.Program.HasOwnSQL()
 }
 
 // Inspect inspects the schema, whose tables exist now. What it may not read there only costs a warning.

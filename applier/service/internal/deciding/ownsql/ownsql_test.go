@@ -30,7 +30,6 @@ var errTooLong = errors.New("too long")
 
 func (*site) CatchUp(context.Context) ([]waltz.ID, error)              { return nil, nil }
 func (*site) WaitFor(context.Context, waltz.Partition, waltz.ID) error { return nil }
-func (*site) HasAside() bool                                           { return true }
 func (*site) Retryable(_ context.Context, err error) error             { return err }
 
 func (*site) HighWaterMark(context.Context, waltz.Partition) (waltz.ID, error) {

@@ -30,7 +30,7 @@ const logWait = 2 * time.Second
 // changed since the search is a duplicate.
 func (k *Keeper) seal(ctx context.Context) error {
 	unique := k.unchecked()
-	if !k.fresh && len(k.removed)+len(unique) == 0 || !k.Tables.HasAside() {
+	if !k.fresh && len(k.removed)+len(unique) == 0 {
 		return nil
 	}
 	err := k.catchUp(ctx, k.indexes, unique, func(ctx context.Context, tx model.View, r *registry.Record) error {

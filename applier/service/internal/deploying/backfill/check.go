@@ -27,9 +27,6 @@ func (k *Keeper) Check(ctx context.Context, planned *registry.Record) error {
 	if len(k.indexes)+len(k.removed) == 0 {
 		return nil
 	}
-	if (k.fresh || len(k.removed) > 0) && !k.Tables.HasAside() {
-		return fmt.Errorf("this database's driver can't add or remove an index in place: %s", registry.Rebuild(k.Version))
-	}
 	return k.checkRemoved(ctx)
 }
 

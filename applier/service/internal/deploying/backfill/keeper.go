@@ -121,7 +121,7 @@ func (k *Keeper) Removes() bool { return len(k.removed) > 0 }
 // Tidy waits until the indexes are ready, and then deletes superfluous entries. It returns when nothing is left to
 // do, or ctx ends. An error means that the instance must end.
 func (k *Keeper) Tidy(ctx context.Context) error {
-	if len(k.indexes) == 0 && !k.leftovers && len(k.removed) == 0 || !k.Tables.HasAside() {
+	if len(k.indexes) == 0 && !k.leftovers && len(k.removed) == 0 {
 		return nil
 	}
 

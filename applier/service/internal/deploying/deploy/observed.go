@@ -39,7 +39,7 @@ func (m *Metadata) TryNote(ctx context.Context, tables *store.Store, change func
 	}
 	changed := was.Clone()
 	change(&changed)
-	if changed.Equal(&was) || !tables.HasAside() {
+	if changed.Equal(&was) {
 		return nil
 	}
 	wait := noteWait
@@ -84,5 +84,5 @@ func (m *Metadata) noteNow(tables *store.Store, change func(*registry.Record)) (
 			return nil
 		})
 	}
-	return tables.HasAside() && tables.Aside(ctx, true, note) == nil
+	return tables.Aside(ctx, true, note) == nil
 }

@@ -75,9 +75,6 @@ func (m *Metadata) Releases(ctx context.Context, tables *store.Store) (all relea
 
 // Remember stores that a release serves, or is about to. A restart of the last release writes nothing.
 func (m *Metadata) Remember(ctx context.Context, tables *store.Store, r *release.Release) error {
-	if !tables.HasAside() {
-		return nil
-	}
 	stored, err := m.Releases(ctx, tables)
 	if err != nil || stored.EndsWith(r) {
 		return err
@@ -96,9 +93,6 @@ func (m *Metadata) Remember(ctx context.Context, tables *store.Store, r *release
 
 // Lacks reports whether the metadata should say that a release serves under a fence with some records, and does not.
 func (m *Metadata) Lacks(ctx context.Context, tables *store.Store, serving *release.Release, records int) (lacks bool, _ error) {
-	if !tables.HasAside() {
-		return false, nil
-	}
 	err := m.poll(ctx, tables, func(r *registry.Record) error {
 		lacksBuilds := records > 0 && len(m.declared.Indexes) > 0 && len(r.IndexBuilds) == 0 // an earlier release drops them
 		lacks = r.Format > 0 && (r.Building || lacksBuilds || r.Admitted < records || r.Releases.Lacks(serving))

@@ -22,7 +22,7 @@ import (
 func (m *Metadata) Announce(ctx context.Context, tables *store.Store, p waltz.Partition, rows []model.ChangedRow, admit func(context.Context, waltz.Partition) error) error {
 	for i, c := range m.added.all {
 		sets := func(r model.ChangedRow) bool { return c.In(r.Of, r.After) }
-		if m.added.used[i].Load() || !slices.ContainsFunc(rows, sets) || !tables.HasAside() {
+		if m.added.used[i].Load() || !slices.ContainsFunc(rows, sets) {
 			continue
 		}
 		// If the tables lack a value already, the snapshot fails, and the old release remains usable.

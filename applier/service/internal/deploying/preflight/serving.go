@@ -93,7 +93,7 @@ func checkSnapshots(ctx context.Context, c *openInstance) error {
 // transaction, which no earlier release can apply either.
 func checkWritable(ctx context.Context, c *openInstance) error {
 	d := c.Tables.Dialect
-	if d == sqldialect.SQLite || !c.Tables.HasAside() {
+	if d == sqldialect.SQLite {
 		return nil
 	}
 

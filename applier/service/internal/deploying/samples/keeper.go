@@ -18,7 +18,6 @@ import (
 // Tables is what a [Keeper] needs of the service's store.
 type Tables interface {
 	AnySnapshot(ctx context.Context, read func(context.Context, model.View) error) error
-	HasAside() bool
 	Aside(ctx context.Context, keep bool, work func(context.Context, model.View) error) error
 }
 

@@ -33,7 +33,7 @@ func (k *Keeper) Start(ctx context.Context) (stop func()) {
 		job := retry.Job{Name: "refresh the samples that show edited functions", Logger: k.Logger, Pauses: retry.Backoff{Min: pauseMin, Max: 10 * pauseMin}}
 		defer job.Reset()
 		for pause := pauseMin; ; pause = min(4*pause, pauseMax) {
-			if u != nil && k.Tables.HasAside() {
+			if u != nil {
 				err = k.complete(ctx, record, u)
 			}
 			if err != nil {

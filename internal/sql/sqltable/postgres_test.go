@@ -42,7 +42,7 @@ func TestPostgreSQLUsesThePrimaryKey(t *testing.T) {
 				require.NoError(t, table.Insert(t.Context(), c, some))
 				others := fmt.Sprintf(`SELECT CAST(sum(pg_stat_get_xact_numscans(oid)) AS text) FROM pg_class WHERE relname ~ '^%s(_[0-9])?$'`, table.Name)
 				before := ask(t, c, others)
-				require.NoError(t, table.Update(t.Context(), c, some))
+				require.NoError(t, table.Put(t.Context(), c, some))
 				require.NoError(t, table.Load(t.Context(), c, some, func([]schema.Value) error { return nil }))
 				require.Equal(t, usual, ask(t, c, settings))
 				require.NoError(t, table.Delete(t.Context(), c, some))

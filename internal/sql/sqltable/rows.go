@@ -57,16 +57,7 @@ func (t *Table) Insert(ctx context.Context, c Conn, rows [][]schema.Value) error
 	return t.insert(ctx, c, rows, "")
 }
 
-// Update overwrites rows that exist. It is the same as Put, because a server finds the row of an upsert
-// by its primary key, whatever its statistics say. So it does not notice a row that is missing.
-func (t *Table) Update(ctx context.Context, c Conn, rows [][]schema.Value) error {
-	if t.Keys == len(t.Columns) {
-		return nil
-	}
-	return t.Put(ctx, c, rows)
-}
-
-// UpdateEach is like Update, with one UPDATE for each row. So it fires no trigger of an INSERT, and uses up no number of a sequence.
+// UpdateEach overwrites rows that exist, with one UPDATE for each row. So it fires no trigger of an INSERT, and uses up no number of a sequence.
 func (t *Table) UpdateEach(ctx context.Context, c Conn, rows [][]schema.Value) error {
 	if t.Keys == len(t.Columns) {
 		return nil

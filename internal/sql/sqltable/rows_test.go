@@ -84,7 +84,7 @@ func play(t *testing.T, db *database, table *sqltable.Table) {
 				delete(model, key)
 			}
 		}
-		write := []func(context.Context, sqltable.Conn, rows) error{table.Insert, table.Update, table.Put, table.Delete}[round%4] // the first Put only overwrites
+		write := []func(context.Context, sqltable.Conn, rows) error{table.Insert, table.Put, table.Put, table.Delete}[round%4] // the first Put only overwrites
 		require.NoError(t, db.write(func(c sqltable.Conn) error { return write(t.Context(), c, some) }))
 		require.NoError(t, write(t.Context(), nil, nil), "no rows need no statement")
 		found := map[string][]schema.Value{}

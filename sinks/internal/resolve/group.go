@@ -31,8 +31,6 @@ func (r *resolver) groupBy(s *scope, elements []*ast.Node, selected []field) {
 		}
 		if at, has := g.key(o.table); has {
 			r.dependents = append(r.dependents, dependent{at, o})
-		} else if len(elements) > 0 && slices.ContainsFunc(selected, func(f field) bool { return f.direct && f.origin == o }) {
-			r.Ungrouped = true
 		}
 	}
 }

@@ -35,8 +35,6 @@ type Result struct {
 	Bound    bool      // it comes from [Environment.Names]
 	Renamed  []Problem // the bound names that the source no longer has
 
-	Ungrouped bool // it selects a column that GROUP BY lacks, which only other databases allow
-
 	// Values has what a node of the tree stands for: the column of a ColumnRef, the columns of a SelectStmt, and
 	// those of a JoinExpr's USING.
 	Values map[any][]*Value

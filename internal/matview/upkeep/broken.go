@@ -89,13 +89,10 @@ func (s Store) BrokenIn(ctx context.Context, c sqltable.Conn, stored *ivm.Plan) 
 
 // Mark stores views as broken. One that is broken already keeps its time.
 func (s Store) Mark(ctx context.Context, c sqltable.Conn, broken Broken) error {
-	conflict := "ON CONFLICT (result) DO UPDATE SET reason = excluded.reason"
-	if s.Dialect == sqldialect.MySQL {
-		conflict = "ON DUPLICATE KEY UPDATE reason = VALUES(reason)"
-	}
+	conflict := s.Dialect.OrUpdate("result")
 	for _, result := range slices.Sorted(maps.Keys(broken)) {
 		f := broken[result]
-		statement := fmt.Sprintf("INSERT INTO %s (result, reason, since, %s) VALUES ('%s', %s, %d, 1) %s",
+		statement := fmt.Sprintf("INSERT INTO %s (result, reason, since, %s) VALUES ('%s', %s, %d, 1) %s reason = %[4]s",
 			s.Dialect.Quote(s.brokenName()), brokenColumn, result, s.Dialect.QuoteText(f.Reason), f.Since.UnixMilli(), conflict)
 		if err := sqltable.ExecAll(ctx, c, statement); err != nil {
 			return err

@@ -43,10 +43,7 @@ func (s Store) SetClock(ctx context.Context, c sqltable.Conn, table string, at t
 	if s.Dialect == sqldialect.PostgreSQL {
 		text += "Z"
 	}
-	conflict := "ON CONFLICT (id) DO UPDATE SET"
-	if s.Dialect == sqldialect.MySQL {
-		conflict = "ON DUPLICATE KEY UPDATE"
-	}
+	conflict := s.Dialect.OrUpdate("id")
 	return sqltable.ExecAll(ctx, c, fmt.Sprintf("INSERT INTO %s (id, %s) VALUES (1, '%s') %s %[2]s = '%[3]s'", s.Dialect.Quote(table), s.Dialect.Quote("now"), text, conflict))
 }
 

@@ -132,12 +132,9 @@ func (s Store) loadSettings(ctx context.Context, c sqltable.Conn) (all map[strin
 }
 
 func (s Store) saveSettings(ctx context.Context, c sqltable.Conn, all map[string]string) error {
-	conflict := "ON CONFLICT (id) DO UPDATE SET plan = excluded.plan"
-	if s.Dialect == sqldialect.MySQL {
-		conflict = "ON DUPLICATE KEY UPDATE plan = VALUES(plan)"
-	}
+	conflict := s.Dialect.OrUpdate("id")
 	text, _ := json.Marshal(all) // it consists of strings
-	const upsert = "INSERT INTO %s (id, plan) VALUES (%d, %s) %s"
+	const upsert = "INSERT INTO %s (id, plan) VALUES (%d, %s) %s plan = %[3]s"
 	return sqltable.ExecAll(ctx, c, fmt.Sprintf(upsert, s.Dialect.Quote(s.Prefix), settingsRow, s.Dialect.QuoteText(string(text)), conflict))
 }
 

@@ -24,3 +24,11 @@ func GuardUpsert(value, table string, key []string, inserted func(column string)
 
 // Inserted returns the expression for a column of the row that an upsert of MySQL could not insert.
 func Inserted(column string) string { return "VALUES(" + column + ")" }
+
+// OrUpdate returns the words between the rows and the assignments of an upsert by a key.
+func (d Dialect) OrUpdate(key string) string {
+	if d == MySQL {
+		return "ON DUPLICATE KEY UPDATE"
+	}
+	return "ON CONFLICT (" + key + ") DO UPDATE SET"
+}

@@ -169,7 +169,7 @@ func (r Reports) StandBy(ctx context.Context, instance, program string) error {
 // lease stores a lease. first and later are the expressions for the start of a new and of an existing one.
 func (r Reports) lease(ctx context.Context, instance, program, first, later string) error {
 	const format = "INSERT INTO %s (id, program, started, seen) VALUES (?, ?, %s, %s) %s started = %s, seen = %[3]s"
-	upsert := fmt.Sprintf(format, r.InstancesTable, first, r.dialect.Now(), r.orUpdate("id"), later)
+	upsert := fmt.Sprintf(format, r.InstancesTable, first, r.dialect.Now(), r.dialect.OrUpdate("id"), later)
 	return r.exec(ctx, r.InstancesTable, upsert, instance, program)
 }
 
@@ -204,18 +204,10 @@ func (r Reports) Views(ctx context.Context) (map[string]string, error) {
 // SetView returns the statement that stores an entry of [Reports.Views].
 func (r Reports) SetView(name, digest string) string {
 	const upsert = "INSERT INTO %s (name, digest) VALUES (%s, %s) %s digest = %[3]s"
-	return fmt.Sprintf(upsert, r.NamesTable, r.dialect.QuoteText(name), r.dialect.QuoteText(digest), r.orUpdate("name"))
+	return fmt.Sprintf(upsert, r.NamesTable, r.dialect.QuoteText(name), r.dialect.QuoteText(digest), r.dialect.OrUpdate("name"))
 }
 
 // ForgetView returns the statement that deletes an entry of [Reports.Views].
 func (r Reports) ForgetView(name string) string {
 	return "DELETE FROM " + r.NamesTable + " WHERE name = " + r.dialect.QuoteText(name)
-}
-
-// orUpdate returns the words before the assignments of an upsert.
-func (s Store) orUpdate(key string) string {
-	if s.dialect == sqldialect.MySQL {
-		return "ON DUPLICATE KEY UPDATE"
-	}
-	return "ON CONFLICT (" + key + ") DO UPDATE SET"
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
@@ -104,10 +103,5 @@ func (h *history) folded(name sqllex.Token) string {
 	if h.dialect == sqldialect.MySQL || h.dialect == sqldialect.PostgreSQL && name.Kind == sqllex.Quoted {
 		return name.Content()
 	}
-	return strings.Map(func(r rune) rune {
-		if r > unicode.MaxASCII {
-			return r
-		}
-		return unicode.ToLower(r)
-	}, name.Content())
+	return sqldialect.FoldPostgreSQL(name.Content()) // SQLite also ignores only the case of ASCII letters
 }

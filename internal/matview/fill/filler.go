@@ -126,11 +126,6 @@ func (f *Filler) ChangePlan(ctx context.Context, change func(tx *sql.Tx, stored 
 	return guard, err
 }
 
-// beginner is a pool or a connection.
-type beginner interface {
-	BeginTx(ctx context.Context, options *sql.TxOptions) (*sql.Tx, error)
-}
-
 // limitIdle returns the statements that make a server end a transaction whose process has stopped or
 // vanished. Its locks would keep the batches of all other instances waiting. A user's limit stays.
 func limitIdle(d sqldialect.Dialect) []string {
@@ -144,7 +139,7 @@ func limitIdle(d sqldialect.Dialect) []string {
 	return nil
 }
 
-func (f *Filler) transaction(ctx context.Context, db beginner, do func(*sql.Tx) error) error {
+func (f *Filler) transaction(ctx context.Context, db sqltable.Beginner, do func(*sql.Tx) error) error {
 	options := &sql.TxOptions{Isolation: sql.LevelReadCommitted}
 	if f.Dialect == sqldialect.SQLite {
 		options = nil

@@ -42,7 +42,7 @@ type Job struct {
 
 // session is a connection, or on PostgreSQL the pool. There a job keeps nothing in a session, and connections may be scarce.
 type session interface {
-	beginner
+	sqltable.Beginner
 	sqltable.Handle
 }
 

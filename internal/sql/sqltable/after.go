@@ -20,14 +20,8 @@ func (t *Table) LoadAfter(ctx context.Context, c Conn, after []schema.Value, lim
 	}
 	where := fmt.Sprintf("(%s) > %s", strings.Join(names[:len(after)], ", "), places(len(after)))
 	args := t.appendCells(nil, first(len(after)), after)
-	if t.Dialect == sqldialect.MySQL { // it makes no range of a comparison of rows
-		args = nil
-		alternatives := make([]string, len(after))
-		for i := range after {
-			alternatives[i] = strings.Join(names[:i+1], " = ? AND ") + " > ?"
-			args = t.appendCells(args, first(i+1), after)
-		}
-		where = strings.Join(alternatives, " OR ")
+	if t.Dialect == sqldialect.MySQL {
+		where, args = t.beyondMySQL(names[:len(after)], ">", after)
 	}
 	query := fmt.Sprintf("SELECT %s FROM %s AS t WHERE %s ORDER BY %s LIMIT %d",
 		t.Texts(), t.Dialect.Quote(t.Name), where, strings.Join(names, ", "), limit)

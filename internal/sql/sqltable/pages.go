@@ -72,12 +72,18 @@ func (t *Table) beyond(key []string, operator string, after []schema.Value) (con
 		}
 		return own + " (" + strings.Join(values, ", ") + ")", args
 	case sqldialect.MySQL:
-		alternatives := make([]string, t.Keys)
-		for i := range alternatives {
-			alternatives[i] = strings.Join(key[:i+1], " = ? AND ") + " " + operator + " ?"
-			args = t.appendCells(args, first(i+1), after)
-		}
-		return "(" + strings.Join(alternatives, " OR ") + ")", args
+		condition, args = t.beyondMySQL(key, operator, after)
+		return "(" + condition + ")", args
 	}
 	return own + " " + places(t.Keys), t.AppendKeys(nil, after)
+}
+
+// beyondMySQL compares the first columns one by one, because MySQL makes no range of a comparison of rows.
+func (t *Table) beyondMySQL(columns []string, operator string, after []schema.Value) (condition string, args []any) {
+	alternatives := make([]string, len(columns))
+	for i := range alternatives {
+		alternatives[i] = strings.Join(columns[:i+1], " = ? AND ") + " " + operator + " ?"
+		args = t.appendCells(args, first(i+1), after)
+	}
+	return strings.Join(alternatives, " OR "), args
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -111,11 +110,6 @@ func (f *foreign) checkUTC(ctx context.Context, s Select, v *compiled) error {
 	if !depends {
 		return err
 	}
-	var at spot
-	tokens := tokensOf(s.Original)
-	if i := slices.IndexFunc(tokens, func(t token) bool { return timeWithoutZone.MatchString(t.text) }); i >= 0 {
-		at.literal = tokens[i].text
-	}
-	f.report(s, at, "a time without a zone depends on %s: write its offset, as in '2026-03-01 09:30+01'", how)
+	f.report(s, s.literalLike(timeWithoutZone), "a time without a zone depends on %s: write its offset, as in '2026-03-01 09:30+01'", how)
 	return err
 }

@@ -157,18 +157,16 @@ func hasOnlyHours(e *pgtree.Node) bool {
 	return e.Type() == intervalType && bytes.HasSuffix(e.Bytes(), make([]byte, 8))
 }
 
+// literalLike returns the spot of the first literal that has a form, if there is one.
+func (s Select) literalLike(form *regexp.Regexp) spot {
+	found := xslices.Find(tokensOf(s.Original), func(t token) bool { return form.MatchString(t.text) })
+	return spot{literal: found.text}
+}
+
 // checkLiterals reports the dates and times whose meaning depends on a setting.
 func (c *checker) checkLiterals(ctx context.Context, s Select, v *compiled) error {
 	if len(constantsOf(v.tree)) == 0 {
 		return nil
-	}
-	find := func(form *regexp.Regexp) spot {
-		for _, t := range tokensOf(s.Original) {
-			if form.MatchString(t.text) {
-				return spot{literal: t.text}
-			}
-		}
-		return spot{}
 	}
 	for _, order := range []string{"ISO, DMY", "ISO, MDY"} {
 		depends, err := c.dependsOn(ctx, v, "DateStyle", order)
@@ -176,7 +174,7 @@ func (c *checker) checkLiterals(ctx context.Context, s Select, v *compiled) erro
 			return err
 		}
 		if depends {
-			c.report(s, find(dateWithYearLast), "the meaning of a date depends on the setting DateStyle: write it as in '2026-03-01'")
+			c.report(s, s.literalLike(dateWithYearLast), "the meaning of a date depends on the setting DateStyle: write it as in '2026-03-01'")
 			return nil
 		}
 	}
@@ -190,7 +188,7 @@ func (c *checker) checkLiterals(ctx context.Context, s Select, v *compiled) erro
 			return err
 		}
 		if depends {
-			c.report(s, find(negativeInterval), "the meaning of an interval depends on %s: give each field a sign, as in '-1 day -2 hours'", how)
+			c.report(s, s.literalLike(negativeInterval), "the meaning of an interval depends on %s: give each field a sign, as in '-1 day -2 hours'", how)
 		}
 	}
 	how := c.otherZone(s)
@@ -200,7 +198,7 @@ func (c *checker) checkLiterals(ctx context.Context, s Select, v *compiled) erro
 	const unusedZone = "<+0517>-05:17"
 	depends, err := c.dependsOn(ctx, v, "TimeZone", unusedZone)
 	if depends {
-		c.report(s, find(timeWithoutZone), "a time without a zone depends on %s: write it as in %s", how, literal("2026-03-01 00:00 "+c.Database.TimeZone))
+		c.report(s, s.literalLike(timeWithoutZone), "a time without a zone depends on %s: write it as in %s", how, literal("2026-03-01 00:00 "+c.Database.TimeZone))
 	}
 	return err
 }

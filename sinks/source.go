@@ -68,10 +68,6 @@ func (logSource) preview(context.Context, *waltz.Client) (*Sink, error) { return
 
 func (src logSource) shown(ctx context.Context) (*spec, error) { return src.current(ctx) }
 
-func (src logSource) planned(partitions int) (tables.Layout, error) {
-	return src.plannedLayout(partitions)
-}
-
 func (logSource) rebuild(context.Context, func() (*waltz.Client, error), applier.Options) (int, error) {
 	return 0, errors.New("the sink's source is not captured: give the file a higher version, and run that")
 }

@@ -97,7 +97,7 @@ func (src *captureSource) planned(int) (tables.Layout, error) {
 	if err := src.requireTables(askSource); err != nil {
 		return tables.Layout{}, err
 	}
-	return src.previewed.plannedLayout(1) // a capture is in one partition
+	return src.previewed.planned(1) // a capture is in one partition
 }
 
 func (src *captureSource) mirrored(table string) string {

@@ -120,8 +120,8 @@ func (s *spec) layout(d sqldialect.Dialect, partitions int) tables.Layout {
 	}
 }
 
-// plannedLayout returns the layout for the sink's database, or an error if that database can't keep the views.
-func (s *spec) plannedLayout(partitions int) (tables.Layout, error) {
+// planned returns the layout for the sink's database, or an error if that database can't keep the views.
+func (s *spec) planned(partitions int) (tables.Layout, error) {
 	d, err := s.db.dialect()
 	if err != nil {
 		return tables.Layout{}, err

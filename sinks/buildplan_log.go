@@ -172,7 +172,7 @@ func (p *buildPlanner) countEvents(ctx context.Context, r logRange, v *Version) 
 			return err
 		}
 		mark := waltz.ID(r.start[n])
-		if at, has := v.partition(n); has {
+		if at := v.partition(n); at != nil {
 			mark = max(mark, at.HighWaterMark)
 		}
 		p.plan.Events += int64(max(end-mark, 0))

@@ -175,8 +175,8 @@ func (p promoter) complete(ctx context.Context, start []int64) error {
 		return err
 	}
 	for _, was := range shown.Partitions {
-		own, has := next.partition(was.Partition)
-		if !has {
+		own := next.partition(was.Partition)
+		if own == nil {
 			continue
 		}
 		if skipped := was.Skipped; own.Skipped > skipped { // which ones is not stored

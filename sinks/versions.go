@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -79,13 +80,9 @@ func (v *Version) set() (set partset.Set) {
 	return set
 }
 
-// partition returns how far the version is in a partition, if it has that one.
-func (v *Version) partition(p waltz.Partition) (_ Partition, has bool) {
-	i := slices.IndexFunc(v.Partitions, func(own Partition) bool { return own.Partition == p })
-	if i < 0 {
-		return Partition{}, false
-	}
-	return v.Partitions[i], true
+// partition returns how far the version is in a partition, or nil if it lacks that one.
+func (v *Version) partition(p waltz.Partition) *Partition {
+	return xslices.FindPointer(v.Partitions, func(own Partition) bool { return own.Partition == p })
 }
 
 // transactions returns how many transactions the version has, in all partitions.
@@ -100,7 +97,7 @@ func (v *Version) transactions() (n int64) {
 func (v *Version) behind(other *Version) error {
 	for _, p := range other.Partitions {
 		mark := waltz.None
-		if own, has := v.partition(p.Partition); has {
+		if own := v.partition(p.Partition); own != nil {
 			mark = own.HighWaterMark
 		} else if len(v.Partitions) > 0 { // it has another set, and waiting would not help
 			continue

@@ -128,14 +128,10 @@ func (c *Catalog) Find(name TableName) *Table {
 
 // Column returns the column with a name, or nil.
 func (t *Table) Column(name string) *Column {
-	return t.columnWhere(func(c Column) bool { return c.Name == name })
+	return xslices.FindPointer(t.Columns, func(c Column) bool { return c.Name == name })
 }
 
 // Numbered returns the column with a number, or nil.
 func (t *Table) Numbered(number int) *Column {
-	return t.columnWhere(func(c Column) bool { return c.Number == number })
-}
-
-func (t *Table) columnWhere(is func(Column) bool) *Column {
-	return xslices.FindPointer(t.Columns, is)
+	return xslices.FindPointer(t.Columns, func(c Column) bool { return c.Number == number })
 }

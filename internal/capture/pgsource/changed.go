@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -116,12 +117,7 @@ func byOID(relations []capture.Relation) map[uint32]capture.Relation {
 }
 
 func columnIdentity(t *capture.Table, number int) capture.ColumnIdentity {
-	for _, c := range t.Identity.Columns {
-		if c.Number == number {
-			return c
-		}
-	}
-	return capture.ColumnIdentity{}
+	return xslices.Find(t.Identity.Columns, func(c capture.ColumnIdentity) bool { return c.Number == number })
 }
 
 // keepsValues reports whether a column's values have the same text in its present type, unless the table was

@@ -3,11 +3,11 @@ package viewstate
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 )
 
@@ -94,9 +94,5 @@ func (s Store) EndAppliedVoids(ctx context.Context, v View, all []UnsettledVoid)
 // FirstAppliedVoid returns the first transaction with [CodeVoidApplied], or nil.
 func (s Store) FirstAppliedVoid(ctx context.Context, v View) (*UnsettledVoid, error) {
 	all, err := s.UnsettledVoids(ctx, v)
-	i := slices.IndexFunc(all, func(u UnsettledVoid) bool { return u.Applied })
-	if i < 0 {
-		return nil, err
-	}
-	return &all[i], err
+	return xslices.FindPointer(all, func(u UnsettledVoid) bool { return u.Applied }), err
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
@@ -31,12 +32,7 @@ func Columns(schema []byte) []Field {
 	if json.Unmarshal(schema, &envelope) != nil {
 		return nil
 	}
-	for _, f := range envelope.Fields {
-		if f.Name == "after" {
-			return f.Fields
-		}
-	}
-	return nil
+	return xslices.Find(envelope.Fields, func(f Field) bool { return f.Name == "after" }).Fields
 }
 
 // Unit returns the unit of a date or time that is a number since 1970, and otherwise 0.

@@ -5,6 +5,7 @@ import (
 
 	"cel.dev/cel-go/common/types"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
@@ -27,12 +28,8 @@ var scalars = map[schema.Kind]*types.Type{
 
 // kindOf returns the kind of column for a type, or 0 if there is none.
 func kindOf(t *types.Type) schema.Kind {
-	for _, kind := range []schema.Kind{schema.Int64, schema.Text, schema.Bool, schema.Float64, schema.Decimal, schema.Date, schema.Timestamp, schema.Bytes} {
-		if t.IsExactType(scalars[kind]) {
-			return kind
-		}
-	}
-	return 0
+	kinds := []schema.Kind{schema.Int64, schema.Text, schema.Bool, schema.Float64, schema.Decimal, schema.Date, schema.Timestamp, schema.Bytes}
+	return xslices.Find(kinds, func(kind schema.Kind) bool { return t.IsExactType(scalars[kind]) })
 }
 
 // ofField returns the type of a field.

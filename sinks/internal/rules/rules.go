@@ -187,12 +187,8 @@ type Check struct{ Name, SQL string }
 
 // View returns a view by the name of its table.
 func (s *Sink) View(table string) (*View, bool) {
-	for _, v := range s.Views {
-		if v.Table == table {
-			return v, true
-		}
-	}
-	return nil, false
+	v := xslices.Find(s.Views, func(v *View) bool { return v.Table == table })
+	return v, v != nil
 }
 
 // Column returns the index of a column, or -1.

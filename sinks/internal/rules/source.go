@@ -25,12 +25,7 @@ type input struct {
 
 // inputOf returns the input for a header, or nil.
 func (s *Sink) inputOf(header int32) *input {
-	for _, in := range s.inputs {
-		if in.headers == nil || in.headers[0] == header {
-			return in
-		}
-	}
-	return nil
+	return xslices.Find(s.inputs, func(in *input) bool { return in.headers == nil || in.headers[0] == header })
 }
 
 // Header returns the header that a number or the name of a kind stands for. It must be one that the sink reads.

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/sqlc-dev/oliphant"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // spot describes a place in a SELECT. PostgreSQL's trees have no offsets.
@@ -87,10 +89,5 @@ func wordAt(query string, position int32) string {
 		return ""
 	}
 	offset := len(string(runes[:position-1]))
-	for _, t := range tokensOf(query) {
-		if t.offset >= offset {
-			return t.text
-		}
-	}
-	return ""
+	return xslices.Find(tokensOf(query), func(t token) bool { return t.offset >= offset }).text
 }

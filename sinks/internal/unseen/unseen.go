@@ -261,12 +261,7 @@ func similarName(name string, candidates []string) string {
 		return near
 	}
 
-	for _, c := range candidates {
-		if extends(c, name) || extends(name, c) {
-			return c
-		}
-	}
-	return ""
+	return xslices.Find(candidates, func(c string) bool { return extends(c, name) || extends(name, c) })
 }
 
 // extends reports whether a name begins or ends with another one, as tip_cents does with tip.

@@ -148,9 +148,8 @@ func (v *sourceVerifier) prepare(ctx context.Context) error {
 // published reports whether readers now see the version, with the views of the file.
 func (v *sourceVerifier) published(ctx context.Context) (bool, error) {
 	all, err := v.registry.Versions(ctx)
-	return slices.ContainsFunc(all, func(found registry.Version) bool {
-		return found.Sink == v.sink.rules.Name && found.Version == v.sink.rules.Version && found.Shown && found.Publishes(v.layout)
-	}), err
+	shown := registry.ShownOf(all, v.sink.rules.Name)
+	return shown.Version == v.sink.rules.Version && shown.Publishes(v.layout), err
 }
 
 // checkUndisturbed returns errDisturbed if one of the databases has had a change that snapshots don't hide.

@@ -180,11 +180,9 @@ func (v *Version) readViews(ctx context.Context, r *registry.Registry) error {
 func (s *Sink) HasOtherViews(ctx context.Context) (other bool, err error) {
 	err = s.read(ctx, func(r reader) error {
 		all, err := r.registry.Versions(ctx)
-		for _, v := range all {
-			if v.Sink == s.Name() && v.Version == r.rules.Version && v.Shown {
-				l := r.layout(r.registry.Dialect, len(v.Start))
-				other = v.Fits(l) == nil && !v.HasViews(l)
-			}
+		if v := registry.ShownOf(all, s.Name()); v.Version == r.rules.Version {
+			l := r.layout(r.registry.Dialect, len(v.Start))
+			other = v.Fits(l) == nil && !v.HasViews(l)
 		}
 		return err
 	})

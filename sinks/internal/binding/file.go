@@ -52,7 +52,7 @@ func Read(decoded *file.File, path string, text []byte, l *mistake.List) *File {
 	for _, d := range decoded.Derived {
 		options := []any{d.Materialized.Value}
 		for _, index := range d.Indexes {
-			options = append(options, xslices.Map(index.Columns, func(c yamlfile.Text) string { return c.Value }))
+			options = append(options, index.Names())
 		}
 		f.add(query{view: d.View.Value, sql: d.SQL}, options)
 	}

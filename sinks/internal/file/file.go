@@ -3,6 +3,7 @@
 package file
 
 import (
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
@@ -128,6 +129,11 @@ type Index struct {
 	_ struct{} `short:"columns"`
 
 	Columns []text `key:"columns" need:"yes" doc:"columns of the index"`
+}
+
+// Names returns the names of the index's columns.
+func (i Index) Names() []string {
+	return xslices.Map(i.Columns, func(name text) string { return name.Value })
 }
 
 // Rule says how a transaction changes rows.

@@ -68,7 +68,6 @@ func CompileCaptured(f *file.File, l *mistake.List) *Sink {
 	c := &compiler{sink: s, list: l}
 	c.name(f.Sink, "a sink", sinkName)
 	c.selects(f)
-	s.MarkBroken = f.Errors.Views.Value != "fail"
 	return s
 }
 
@@ -82,11 +81,7 @@ func (c *compiler) selects(f *file.File) {
 		}
 		derived := Derived{Name: d.View.Value, SQL: strings.TrimRight(strings.TrimSpace(d.SQL.Value), ";"), Materialized: d.Materialized.Value}
 		for _, index := range d.Indexes {
-			var columns []string
-			for _, name := range index.Columns {
-				columns = append(columns, name.Value)
-			}
-			derived.Indexes = append(derived.Indexes, columns)
+			derived.Indexes = append(derived.Indexes, index.Names())
 		}
 		if len(d.Indexes) > 0 && !derived.Materialized {
 			l.Add(d.View.At, yamlfile.CodeMissing, "view %s has indexes, so it needs materialized: true", d.View)
@@ -170,14 +165,12 @@ func (c *compiler) view(f *file.View, before []*View, rulesOf func(*file.Rule, i
 	}
 	b.finish()
 	for _, index := range f.Indexes {
-		var columns []string
 		for _, name := range index.Columns {
 			if v.Column(name.Value) < 0 {
 				c.list.Add(name.At, yamlfile.CodeUnknown, "table %s has no column %q%s", v.Table, name.Value, mistake.Suggestion(name.Value, v.Names()))
 			}
-			columns = append(columns, name.Value)
 		}
-		v.Indexes = append(v.Indexes, columns)
+		v.Indexes = append(v.Indexes, index.Names())
 	}
 	return v
 }

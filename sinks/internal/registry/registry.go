@@ -147,7 +147,7 @@ func (e *MeaningError) Error() string {
 
 // Versions returns all versions of all sinks. If there never was a sink, it returns none.
 func (r *Registry) Versions(ctx context.Context) ([]Version, error) {
-	exists, err := r.exists(ctx)
+	exists, err := r.Catalog().Exists(ctx, viewstate.SinksTable)
 	if err != nil || !exists {
 		return nil, err
 	}
@@ -189,10 +189,6 @@ func (r *Registry) stored(ctx context.Context) ([]Version, error) {
 		all = append(all, v)
 	}
 	return all, rows.Err()
-}
-
-func (r *Registry) exists(ctx context.Context) (bool, error) {
-	return r.Catalog().Exists(ctx, "waltz_sinks")
 }
 
 // Catalog returns the catalog of the registry's database.

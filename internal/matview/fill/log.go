@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -151,11 +152,8 @@ func (s *span) keys(hole string) string {
 	}
 	query := "SELECT * FROM (SELECT DISTINCT " + strings.Join(columns, ", ") + s.rows(l) + ") AS k WHERE 1 = 1"
 	for _, r := range references {
-		var key []string
-		for _, column := range r.Columns {
-			key = append(key, fmt.Sprint("k.k", column+1))
-		}
-		query += " AND (" + strings.Join(key, ", ") + ") NOT IN " + s.keys(r.Table)
+		key := xslices.Join(r.Columns, ", ", func(column int) string { return fmt.Sprint("k.k", column+1) })
+		query += " AND (" + key + ") NOT IN " + s.keys(r.Table)
 	}
 	return "(" + query + ")"
 }
@@ -186,11 +184,8 @@ func (s *span) apply(ctx context.Context, c sqltable.Conn, to copies) error {
 		key := l.dialect.List(l.table.Key...)
 		remove := fmt.Sprintf("DELETE FROM %s WHERE (%s) IN (SELECT %[2]s%s)", target, key, s.rows(l))
 		if l.dialect == sqldialect.MySQL { // it would read the whole table
-			var match []string
-			for _, column := range l.dialect.QuoteAll(l.table.Key) {
-				match = append(match, "t."+column+" = k."+column)
-			}
-			remove = fmt.Sprintf("DELETE t FROM (SELECT DISTINCT %s%s) AS k STRAIGHT_JOIN %s AS t FORCE INDEX (PRIMARY) ON %s", key, s.rows(l), target, strings.Join(match, " AND "))
+			match := xslices.Join(l.dialect.QuoteAll(l.table.Key), " AND ", func(column string) string { return "t." + column + " = k." + column })
+			remove = fmt.Sprintf("DELETE t FROM (SELECT DISTINCT %s%s) AS k STRAIGHT_JOIN %s AS t FORCE INDEX (PRIMARY) ON %s", key, s.rows(l), target, match)
 		}
 		insert := fmt.Sprintf("INSERT INTO %s (%s) SELECT %s FROM %s", target, l.dialect.List(l.columns...), l.selected(), s.numbered(l))
 		insert += " WHERE waltz_age = 1 AND t.waltz_batch % 2 = 0"

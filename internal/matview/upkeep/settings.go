@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -32,11 +33,9 @@ var batchSettings = setLocal(sameEverywhere) + ", " + setLocal(byIndexes)
 
 // setLocal returns a select list that changes settings until the transaction ends.
 func setLocal(settings map[string]string) string {
-	var calls []string
-	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		calls = append(calls, fmt.Sprintf("set_config('%s', '%s', true)", name, settings[name]))
-	}
-	return strings.Join(calls, ", ")
+	return xslices.Join(slices.Sorted(maps.Keys(settings)), ", ", func(name string) string {
+		return fmt.Sprintf("set_config('%s', '%s', true)", name, settings[name])
+	})
 }
 
 // PrepareReads gives a transaction the settings of a batch, for reads that come before [Batch.Run].

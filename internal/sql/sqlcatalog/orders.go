@@ -3,8 +3,8 @@ package sqlcatalog
 import (
 	"context"
 	"fmt"
-	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -56,10 +56,7 @@ func (c Catalog) SelectInSnapshot(tables []string) string {
 	if c.dialect != sqldialect.PostgreSQL || len(tables) == 0 {
 		return ""
 	}
-	names := make([]string, len(tables))
-	for i, table := range tables {
-		names[i] = "to_regclass(" + c.dialect.QuoteText(c.dialect.Quote(table)) + ")"
-	}
+	class := func(table string) string { return "to_regclass(" + c.dialect.QuoteText(c.dialect.Quote(table)) + ")" }
 	const query = `SELECT 'x' FROM pg_class WHERE oid IN (%s) AND relfilenode = coalesce(pg_relation_filenode(oid), 0)`
-	return fmt.Sprintf(query, strings.Join(names, ", "))
+	return fmt.Sprintf(query, xslices.Join(tables, ", ", class))
 }

@@ -2,7 +2,8 @@ package sqldialect
 
 import (
 	"fmt"
-	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // OtherRow is in the message of the error 1292, with which [GuardUpsert] fails.
@@ -15,11 +16,8 @@ const OtherRow = "another row has the same value in a unique index"
 // The cast fails in strict mode, which all connections have. Assigning NULL to the key would be simpler, but needs a
 // privilege for that column, and stores 0 if the column has AUTO_INCREMENT.
 func GuardUpsert(value, table string, key []string, inserted func(column string) string) string {
-	same := make([]string, len(key))
-	for i, column := range key {
-		same[i] = table + "." + column + " <=> " + inserted(column)
-	}
-	return fmt.Sprintf("IF(CAST(IF(%s, '1', '%s') AS SIGNED), %s, NULL)", strings.Join(same, " AND "), OtherRow, value)
+	same := xslices.Join(key, " AND ", func(column string) string { return table + "." + column + " <=> " + inserted(column) })
+	return fmt.Sprintf("IF(CAST(IF(%s, '1', '%s') AS SIGNED), %s, NULL)", same, OtherRow, value)
 }
 
 // Inserted returns the expression for a column of the row that an upsert of MySQL could not insert.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -20,10 +21,7 @@ type Page struct {
 // LoadPage calls each with the rows of a page, in their order. The slice is used again for the next
 // row.
 func (t *Table) LoadPage(ctx context.Context, c Conn, p Page, each func(cells []schema.Value) error) error {
-	key := make([]string, t.Keys)
-	for i := range key {
-		key[i] = "t." + t.Dialect.Quote(t.Columns[i].Name)
-	}
+	key := xslices.Map(t.names()[:t.Keys], func(name string) string { return "t." + t.Dialect.Quote(name) })
 	beyond := ">"
 	direction := ""
 	if p.Descending {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -62,10 +63,7 @@ func (t *Table) keyArgument(v schema.Value) any { return t.Dialect.Argument(v, &
 func (t *Table) loadRangesPostgreSQL(ctx context.Context, c Conn, within string, ranges []Range, limit int, read func(Scanner) error) error {
 	keyType := &t.Columns[0].Type
 	array, cast := ArrayType(keyType)
-	bounds := make([][]schema.Value, len(ranges))
-	for i, r := range ranges {
-		bounds[i] = []schema.Value{r.From, r.Before}
-	}
+	bounds := xslices.Map(ranges, func(r Range) []schema.Value { return []schema.Value{r.From, r.Before} })
 	given := fmt.Sprintf("(SELECT low%s, high%[1]s FROM unnest($1::%[2]s[], $2::%[2]s[]) AS b (low, high)) AS u", cast, array)
 	clauses := fmt.Sprintf("FROM %s, LATERAL (SELECT * %s) AS t", given, within)
 	return t.selectByIndex(ctx, c, clauses, []any{Array(keyType, bounds, 0), Array(keyType, bounds, 1), limit}, read)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -215,11 +216,8 @@ func viewExists(name string) Guard {
 }
 
 // replaceViews returns the statements that replace views in place, with the SQL SECURITY that they have.
-func replaceViews(views []View, found map[string]Object) (statements []string) {
-	for _, v := range views {
-		statements = append(statements, replaceView(v.Name, found[v.Name].security, v.SQL))
-	}
-	return statements
+func replaceViews(views []View, found map[string]Object) []string {
+	return xslices.Map(views, func(v View) string { return replaceView(v.Name, found[v.Name].security, v.SQL) })
 }
 
 func replaceView(name, security, query string) string {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/plain"
@@ -54,11 +53,7 @@ var findObjects = [3]string{
 func (p Publisher) Objects(ctx context.Context, names []string) (map[string]Object, error) {
 	found := map[string]Object{}
 	for some := range slices.Chunk(names, 100) { // SQLite limits the arguments of a function
-		var quoted []string
-		for _, name := range some {
-			quoted = append(quoted, p.Dialect.QuoteText(name))
-		}
-		query := fmt.Sprintf(findObjects[p.Dialect], strings.Join(quoted, ", "))
+		query := fmt.Sprintf(findObjects[p.Dialect], xslices.Join(some, ", ", p.Dialect.QuoteText))
 		var name string
 		var o Object
 		err := sqltable.Each(ctx, sqltable.Standard(p.DB), query, nil, []any{&name, &o.View, &o.OtherDefiner, &o.security, &o.definition}, func() { found[name] = o })

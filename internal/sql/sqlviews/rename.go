@@ -4,9 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -25,11 +25,7 @@ func (r rename) String() string {
 // which it need not wait. Then, and on MySQL, which has no such option, long transactions are waited
 // for on one view at a time.
 func swap(ctx context.Context, db *sql.DB, used, staged []rename) error {
-	var pairs []string
-	for _, r := range slices.Concat(used, staged) {
-		pairs = append(pairs, r.String())
-	}
-	all := "RENAME TABLE " + strings.Join(pairs, ", ")
+	all := "RENAME TABLE " + xslices.Join(slices.Concat(used, staged), ", ", rename.String)
 	if len(used) < 2 {
 		return brieflyMySQL(ctx, db, []string{all})
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -62,11 +63,9 @@ func (l List) ofColumns(columns ...string) string {
 	for _, column := range columns {
 		byHome[l.home(column)] = append(byHome[l.home(column)], column)
 	}
-	var terms []string
-	for _, home := range slices.Sorted(maps.Keys(byHome)) {
-		terms = append(terms, fmt.Sprintf("version = %d AND source_column IN ('%s')", home, strings.Join(byHome[home], "', '")))
-	}
-	return strings.Join(terms, " OR ")
+	return xslices.Join(slices.Sorted(maps.Keys(byHome)), " OR ", func(home int) string {
+		return fmt.Sprintf("version = %d AND source_column IN ('%s')", home, strings.Join(byHome[home], "', '"))
+	})
 }
 
 func (l List) ofTable(table int64) string {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -93,11 +94,8 @@ func (w postgresLoader) write(ctx context.Context, f *Folded) error {
 func (w *postgresWriter) update(v *rules.View, rows []Row) (query string, args []any) {
 	columns := columnsOf(v, rows[0])
 	table, condition, args := w.given(v, columns, rows)
-	var set []string
-	for _, c := range columns[v.Keys:] {
-		set = append(set, fmt.Sprintf("%s = k.%[1]s", w.Dialect.Quote(v.Columns[c].Name)))
-	}
-	return fmt.Sprintf("UPDATE %s AS t SET %s FROM %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), strings.Join(set, ", "), table, condition, w.own(v)), args
+	set := xslices.Join(columns[v.Keys:], ", ", func(c int) string { return fmt.Sprintf("%s = k.%[1]s", w.Dialect.Quote(v.Columns[c].Name)) })
+	return fmt.Sprintf("UPDATE %s AS t SET %s FROM %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), set, table, condition, w.own(v)), args
 }
 
 func (w *postgresWriter) upsert(v *rules.View, rows []Row) (query string, args []any) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -28,11 +29,8 @@ func (w *sqliteWriter) write(ctx context.Context, f *Folded) error {
 
 func (w *sqliteWriter) update(ctx context.Context, v *rules.View, rows []Row) error {
 	columns := columnsOf(v, rows[0])[v.Keys:]
-	set := make([]string, len(columns))
-	for i, c := range columns {
-		set[i] = w.Dialect.Quote(v.Columns[c].Name) + " = ?"
-	}
-	return w.byKey(ctx, v, fmt.Sprintf("UPDATE %s SET %s", w.Dialect.Quote(w.Table(v)), strings.Join(set, ", ")), columns, rows)
+	set := xslices.Join(columns, ", ", func(c int) string { return w.Dialect.Quote(v.Columns[c].Name) + " = ?" })
+	return w.byKey(ctx, v, fmt.Sprintf("UPDATE %s SET %s", w.Dialect.Quote(w.Table(v)), set), columns, rows)
 }
 
 // byKey executes a statement for each row. head takes the values of columns.

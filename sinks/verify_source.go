@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/schemaguard"
@@ -17,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/crosscheck"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -203,10 +205,7 @@ func (v *sourceVerifier) compareAll(ctx context.Context) (all []Verified, err er
 
 // views returns the valid views of the file, with their SELECTs for the source.
 func (v *sourceVerifier) views() (all []crosscheck.View) {
-	var written []plain.View
-	for _, d := range v.bound.compiled.Selects.Selects {
-		written = append(written, plain.View{Name: d.View, SQL: d.Original})
-	}
+	written := xslices.Map(v.bound.compiled.Selects.Selects, sourcetypes.Select.Written)
 	selects := plain.Selects(sqldialect.PostgreSQL, "", written)
 	plan, _ := v.layout.Plan()
 	for i, d := range v.bound.compiled.Selects.Selects {

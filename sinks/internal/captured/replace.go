@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/internal/viewfit"
@@ -125,10 +126,7 @@ func (r *Runner) plan(ctx context.Context, st *state, b *Bound, head *capture.He
 		return plan{}, err
 	}
 	if reason != "" && (!answered || !r.asked.all || r.asked.rebuilds < st.rebuilds) {
-		var all []capture.TableName
-		for i := range b.Mirrors {
-			all = append(all, b.Mirrors[i].Table.TableName)
-		}
+		all := xslices.Map(b.Mirrors, func(m Source) capture.TableName { return m.Table.TableName })
 		return plan{}, r.ask(ctx, request{rebuilds: st.rebuilds, all: true}, reason, all)
 	}
 	parent, err := r.parent(ctx, st, head)

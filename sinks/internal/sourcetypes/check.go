@@ -44,6 +44,9 @@ type Select struct {
 	Objects      []*capture.Object // that it names
 }
 
+// Written returns the view as the user wrote it.
+func (s Select) Written() plain.View { return plain.View{Name: s.View, SQL: s.Original} }
+
 // Problem is a reason why a view would not have the result of its SELECT on the source.
 type Problem struct {
 	View   string // "" if it concerns no single view

@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/pgtree"
 )
@@ -63,7 +62,7 @@ func (f *foreign) checkAll(ctx context.Context) error {
 		return nil
 	}
 	for _, s := range f.Selects {
-		v, refused, err := f.compile(ctx, plain.View{Name: s.View, SQL: s.Original})
+		v, refused, err := f.compile(ctx, s.Written())
 		if err != nil {
 			return err
 		}

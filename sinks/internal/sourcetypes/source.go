@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/sinks/internal/pgtree"
 )
@@ -115,10 +116,7 @@ func (o overload) fits(use call, types map[pgtree.OID]string) bool {
 // checkResult compares the types of a view's columns with those that the source gives them.
 func (c *checker) checkResult(ctx context.Context, source pgx.Tx, i int, v *compiled) error {
 	s := c.Selects[i]
-	var views []plain.View
-	for _, before := range c.Selects[:i+1] {
-		views = append(views, plain.View{Name: before.View, SQL: before.Original})
-	}
+	views := xslices.Map(c.Selects[:i+1], Select.Written)
 	query := plain.Bind(postgres, "", views[i].Reads(views[:i]), views[i])
 	path := strings.Join(postgres.QuoteAll(c.Database.SearchPath), ", ")
 	// No row is read, so a policy must not fail the statement.

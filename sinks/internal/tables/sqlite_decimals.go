@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -53,10 +54,7 @@ func (w *sqliteWriter) upsertByReading(ctx context.Context, v *rules.View, rows 
 		c := rules.Change{Rule: r}
 		return c.Op() == rules.Upsert && !c.NeedsRow()
 	})]
-	changes := make([]rules.Change, len(rows))
-	for i, r := range rows {
-		changes[i] = rules.Change{View: v, Rule: rule, Cells: r.Cells, Has: r.Has}
-	}
+	changes := xslices.Map(rows, func(r Row) rules.Change { return rules.Change{View: v, Rule: rule, Cells: r.Cells, Has: r.Has} })
 	f, err := (&folder{Layout: w.Layout, view: v, readUpserts: true}).fold(changes, make([]*entry, len(changes)), loaderOf(ctx, w))
 	if err != nil {
 		return err

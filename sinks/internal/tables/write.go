@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -79,11 +80,7 @@ func (o *ownedRows) Scan(to ...any) error {
 
 // cellsOf returns the cells of rows.
 func cellsOf(rows []Row) [][]rules.Value {
-	cells := make([][]rules.Value, len(rows))
-	for i := range rows {
-		cells[i] = rows[i].Cells
-	}
-	return cells
+	return xslices.Map(rows, func(r Row) []rules.Value { return r.Cells })
 }
 
 // columnsOf returns the indexes of the columns for which a row has values. Those of the key are

@@ -21,9 +21,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func (p *program) plan(ctx context.Context) error {
-	o := p.options
-	o.Log = withoutStoredSettings(o.Log)
+func (p *program) plan(ctx context.Context, o service.Options) error {
 	plan, err := service.Plan(ctx, o, p.events...)
 	if missing, is := errors.AsType[*embedded.NoLogError](err); is {
 		o.Logger.Warn("the folder has no log, so the first start creates an empty log", "dir", missing.Dir)
@@ -71,12 +69,10 @@ func withoutParameters(address string, unwanted func(name string) bool) string {
 	return strings.TrimSuffix(place+"?"+strings.Join(kept, "&"), "?")
 }
 
-func (p *program) commit(ctx context.Context) error {
+func (p *program) commit(ctx context.Context, o service.Options) error {
 	// The flag counts even if the program has taken its name, so that a dry run never commits.
 	dryRun := p.line.given("dry-run") && p.line.set.Lookup("dry-run").Value.String() != "false"
 
-	o := p.options
-	o.Log = withoutStoredSettings(o.Log)
 	result, err := service.Commit(ctx, o, service.Correction{Kind: p.line.args[0], JSON: []byte(p.line.args[1]), DryRun: dryRun}, p.events...)
 	if result == nil {
 		return err

@@ -59,9 +59,7 @@ func (m *moment) compare(step service.Position) int {
 	return cmp.Compare(step.ID, m.position.ID)
 }
 
-func (p *program) history(ctx context.Context) error {
-	o := p.options
-	o.Log = withoutStoredSettings(o.Log)
+func (p *program) history(ctx context.Context, o service.Options) error {
 	since, at := &p.line.since, &p.line.at
 	if err := p.checkReached(ctx, at); err != nil {
 		return err

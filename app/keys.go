@@ -38,9 +38,7 @@ func (a adopted) String() string {
 	return "The table of keys belongs to this log now, so the instances of " + a.Service + " destroy the keys of erased people."
 }
 
-func (p *program) operateKeys(ctx context.Context) error {
-	o := p.options
-	o.Log = withoutStoredSettings(o.Log)
+func (p *program) operateKeys(ctx context.Context, o service.Options) error {
 	if p.line.args[0] == "adopt" {
 		if err := personal.Adopt(ctx, o, p.events...); err != nil {
 			return err

@@ -109,21 +109,24 @@ func (p *program) run(ctx context.Context, args []string) (err error) {
 	if err := p.checkLog(ctx); err != nil {
 		return err
 	}
+
+	o := p.options // for the commands that must not change the settings of a folder's log
+	o.Log = withoutStoredSettings(o.Log)
 	switch p.line.command {
 	case commandPlan:
-		return p.plan(ctx)
+		return p.plan(ctx, o)
 	case commandVerify:
-		return p.verify(ctx)
+		return p.verify(ctx, o)
 	case commandHistory:
-		return p.history(ctx)
+		return p.history(ctx, o)
 	case commandCommit:
-		return p.commit(ctx)
+		return p.commit(ctx, o)
 	case commandReaction:
 		return p.operateReactions(ctx)
 	case commandResume:
-		return p.resume(ctx)
+		return p.resume(ctx, o)
 	case commandKeys:
-		return p.operateKeys(ctx)
+		return p.operateKeys(ctx, o)
 	}
 	return p.migrate(ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 
+	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/personal"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/ops/resume"
@@ -20,7 +21,7 @@ func (c *commandLine) bindResume() {
 	c.override(&own)
 }
 
-func (p *program) resume(ctx context.Context) error {
+func (p *program) resume(ctx context.Context, o service.Options) error {
 	if p.dbAddress == "" {
 		return usage.Errorf("%w", errOwnDatabase)
 	}
@@ -31,8 +32,6 @@ func (p *program) resume(ctx context.Context) error {
 		Progress: p.progress, Complete: p.advice.Complete, KeepTimersPaused: p.line.keepTimersPaused, AcceptNewKeys: p.line.acceptNewKeys,
 	}
 	if p.hasKeys() {
-		o := p.options
-		o.Log = withoutStoredSettings(o.Log)
 		o.Logger = p.logger // it says why the adoption takes 15 seconds
 		c.Keys = &resume.Keys{
 			Waiting: func(ctx context.Context) (bool, []string, error) { return personal.Waiting(ctx, o, p.events...) },

@@ -30,9 +30,7 @@ func (c *commandLine) bindSkip() {
 	}
 }
 
-func (p *program) verify(ctx context.Context) error {
-	o := p.options
-	o.Log = withoutStoredSettings(o.Log)
+func (p *program) verify(ctx context.Context, o service.Options) error {
 	scratch, err := p.scratchDatabase()
 	if err != nil {
 		return err

@@ -66,11 +66,10 @@ func (r *reporting) activate(ctx context.Context) {
 
 // awaited says for which report a new instance must wait, or returns "".
 func (r *reporting) awaited(ctx context.Context, raises bool) (string, error) {
-	keeper, is := r.keeper.(report.Readiness)
-	if !is || r.site.Migrating {
+	if r.keeper == nil || r.site.Migrating {
 		return "", nil
 	}
-	return keeper.Awaited(ctx, raises)
+	return r.keeper.Awaited(ctx, raises)
 }
 
 // fill returns when the reports are filled.

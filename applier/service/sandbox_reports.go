@@ -97,7 +97,7 @@ func (b *Sandbox) onServer(ctx context.Context, r *model.Report, read func(v mod
 		drop += " CASCADE"
 	}
 	defer func() { err = errors.Join(err, v.SQL.Exec(ctx, drop)) }()
-	setup, source, err := r.Query.(report.ServerQuery).PlainIn(v.Dialect, name, b.decider.program, r, b.Now)
+	setup, source, err := r.Query.(report.Query).PlainIn(v.Dialect, name, b.decider.program, r, b.Now)
 	if err == nil && setup != "" {
 		err = v.SQL.Exec(ctx, setup)
 	}

@@ -100,10 +100,7 @@ func (v *Verification) addReports(ctx context.Context, c candidate) {
 
 	for _, r := range c.program.Reports {
 		check := VerifiedCheck{Name: reportPrefix + r.Name}
-		comparer, is := r.Query.(report.Comparer)
-		if !is {
-			check.Unchecked = []string{"the program has wrapped its query, so only Report.Verify can compare it"}
-		} else if wrong, err := comparer.Compare(ctx, site, r); err != nil {
+		if wrong, err := r.Query.(report.Query).Compare(ctx, site, r); err != nil {
 			check.Unchecked = []string{err.Error()}
 		} else if wrong > 0 { // the output may go to a pipeline's log, so it has no values
 			check.Problems = []string{"the report differs from its SELECT in at least " + plural.Count(wrong, "row") + ", which Report.Verify shows"}

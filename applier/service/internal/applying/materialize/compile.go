@@ -41,7 +41,7 @@ func (q Query) Plain(p *model.Program, r *model.Report, now time.Time) (string, 
 	return query, err
 }
 
-// PlainIn implements report.ServerQuery.
+// PlainIn implements report.Query.
 func (Query) PlainIn(d sqldialect.Dialect, schema string, p *model.Program, r *model.Report, now time.Time) (setup, query string, _ error) {
 	// The other reports may be written for another database.
 	needed := &model.Program{Tables: p.Tables, Reports: p.Sources(r)}

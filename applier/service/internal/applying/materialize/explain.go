@@ -35,7 +35,7 @@ func explain(p *model.Program, problem ivm.Problem) string {
 	return fmt.Sprintf("%s: %s\n\t%s\n\t%s^", place, problem.Text, strings.ReplaceAll(strings.TrimSpace(line), "\t", " "), indent)
 }
 
-// Differences implements report.Compiler.
+// Differences implements report.Query.
 func (Query) Differences(ctx context.Context, s *report.Site, schema string, db *sql.DB) ([]report.Difference, error) {
 	c, err := compile(s, schema)
 	if err != nil {

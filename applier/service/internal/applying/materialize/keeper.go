@@ -129,7 +129,7 @@ func (k *keeper) prepare(ctx context.Context, uncorrected bool) (err error) {
 	return err
 }
 
-// Views implements [report.Compiler].
+// Views implements [report.Query].
 func (Query) Views(s *report.Site, schema string) ([]sqlviews.View, error) {
 	c, err := compile(s, schema)
 	if err != nil {

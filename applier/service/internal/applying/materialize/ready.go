@@ -9,7 +9,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
-// Awaited implements [report.Readiness]. An instance waits for a fill. It waits for a broken report only if its
+// Awaited implements [report.Keeper]. An instance waits for a fill. It waits for a broken report only if its
 // release has added or edited the report, and another release may serve meanwhile.
 func (k *keeper) Awaited(ctx context.Context, raises bool) (string, error) {
 	seen, err := k.look(ctx, sqltable.Standard(k.db))

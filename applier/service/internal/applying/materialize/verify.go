@@ -27,7 +27,7 @@ func (k *keeper) Verify(ctx context.Context, r *model.Report) error {
 	return nil
 }
 
-// Compare implements [report.Comparer]. Its keeper is never started, so it takes no lease.
+// Compare implements [report.Query]. Its keeper is never started, so it takes no lease.
 func (Query) Compare(ctx context.Context, s *report.Site, r *model.Report) (wrong int, _ error) {
 	db, err := s.OpenDB()
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // ErrUnavailable means that a report is being filled, or is broken.
@@ -31,19 +32,15 @@ type Query interface {
 	// Plain checks all reports of a program, and returns a query that computes one of them from the
 	// tables, as it is at some time. It is for SQLite.
 	Plain(p *model.Program, r *model.Report, now time.Time) (string, error)
-}
-
-// ServerQuery is a [Query] that can also be computed on a database server.
-type ServerQuery interface {
 	// PlainIn is like Plain, for the tables in a schema. setup, unless it is "", must be executed first in the same session.
 	PlainIn(d sqldialect.Dialect, schema string, p *model.Program, r *model.Report, now time.Time) (setup, query string, _ error)
-}
-
-// Comparer is a [Query] that can verify a report without an instance.
-type Comparer interface {
 	// Compare returns the least number of rows in which a report differs from its SELECT. An error means that it
 	// can't tell, and names no row. It only reads, and needs no [Site.Tables].
 	Compare(ctx context.Context, s *Site, r *model.Report) (wrong int, _ error)
+	// Views compiles all reports of a site, and returns the SQL views that they would have in a schema. It does no I/O.
+	Views(s *Site, schema string) ([]sqlviews.View, error)
+	// Differences says where the reports differ from what their SELECTs give the readers of a database, which may be nil.
+	Differences(ctx context.Context, s *Site, schema string, db *sql.DB) ([]Difference, error)
 }
 
 // Keeper keeps the reports of one instance. All methods may be called concurrently.
@@ -59,6 +56,9 @@ type Keeper interface {
 	Source(ctx context.Context, v model.View, r *model.Report) (string, error)
 	// Verify compares a report with its SELECT.
 	Verify(ctx context.Context, r *model.Report) error
+	// Awaited says for which report a new instance must wait, or returns "". raises says that the instance
+	// would fence the serving release.
+	Awaited(ctx context.Context, raises bool) (reason string, _ error)
 	// Stats returns what was last seen of each report.
 	Stats() []Stats
 	// Close may be called twice.

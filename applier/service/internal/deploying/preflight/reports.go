@@ -60,8 +60,7 @@ func (c *reportCheck) checkDifferences(ctx context.Context, schema string) error
 		return nil
 	}
 
-	compiler, _ := c.Program.Reports[0].Query.(report.Compiler) // compile has checked that
-	all, err := compiler.Differences(ctx, c.site, schema, cmp.Or(c.own.DB, c.pools[1]))
+	all, err := c.Program.Reports[0].Query.(report.Query).Differences(ctx, c.site, schema, cmp.Or(c.own.DB, c.pools[1]))
 	for _, d := range all {
 		r := xslices.Find(c.Program.Reports, func(r *model.Report) bool { return r.Name == d.Report })
 		switch {
@@ -100,11 +99,7 @@ func (c *reportCheck) compile(schema string) bool {
 	if len(c.Program.Reports) == 0 {
 		return true
 	}
-	compiler, is := c.Program.Reports[0].Query.(report.Compiler)
-	if !is { // the application has wrapped the query
-		return false
-	}
-	views, err := compiler.Views(c.site, schema)
+	views, err := c.Program.Reports[0].Query.(report.Query).Views(c.site, schema)
 	switch {
 	case err == nil:
 		c.wanted = report.Digests(views)

@@ -174,19 +174,12 @@ func (d *decider) withoutAnswer(p waltz.Partition, err error) error {
 		return &waltz.UnknownError{Partition: p, Err: err}
 	case CodeInternal:
 		d.logger.Error("the answer to a repeated request can't be built", "error", err)
-		return &noAnswerError{"there is a mistake in the service"}
+		return keyReusedError(noAnswer + "there is a mistake in the service")
 	}
-	return &noAnswerError{reasonOf(err).Error()}
+	return keyReusedError(noAnswer + reasonOf(err).Error())
 }
 
-// noAnswerError is ErrKeyReused for the same request. It does not wrap its reason, which is a
-// decline.
-type noAnswerError struct{ reason string }
+// noAnswer begins the ErrKeyReused for the same request. That error does not wrap its reason, which is a decline.
+const noAnswer = "this request was done before, and its answer can't be given again: "
 
-func (e *noAnswerError) Error() string {
-	return "this request was done before, and its answer can't be given again: " + e.reason
-}
-
-func (*noAnswerError) Unwrap() error { return ErrKeyReused }
-
-var errOtherKind error = &noAnswerError{"it has committed another kind of transaction than it would now"}
+const errOtherKind = keyReusedError(noAnswer + "it has committed another kind of transaction than it would now")

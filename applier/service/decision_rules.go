@@ -43,7 +43,7 @@ func (d *decider) checkKeyOwner(ctx context.Context, res txcontext.Result) (txco
 		return notDone(res.Partition), err
 	}
 	if d.signature.OtherService(first) {
-		return notDone(res.Partition), errOtherService{}
+		return notDone(res.Partition), errOtherService
 	}
 	if err := d.checkNotVoid(ctx, first); err != nil {
 		return notDone(res.Partition), err
@@ -52,10 +52,4 @@ func (d *decider) checkKeyOwner(ctx context.Context, res txcontext.Result) (txco
 }
 
 // errOtherService is ErrKeyReused for a key of Decide.
-type errOtherService struct{}
-
-func (errOtherService) Error() string {
-	return "another service has used this idempotency key: begin the keys of Decide with the name of the service, or use Do"
-}
-
-func (errOtherService) Unwrap() error { return ErrKeyReused }
+const errOtherService = keyReusedError("another service has used this idempotency key: begin the keys of Decide with the name of the service, or use Do")

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Adoptions has the reactions that have moved to a service, each with the service in which it began.
@@ -47,8 +46,7 @@ func (a Adoptions) Covers(key string) bool {
 // Adoptions returns the adoptions that a partition has recorded.
 func (x *Index) Adoptions(ctx context.Context, p txn.Partition) (Adoptions, error) {
 	all := Adoptions{}
-	keys := viewstate.KeyRange{Numbers: x.numbers[p], From: adoptionKeys(x.service), To: adoptionKeys(x.service) + beyond}
-	return all, x.store.Keys(ctx, keys, func(key string, _ txn.ID) { all.NoteKey(key, x.service) })
+	return all, x.each(ctx, x.numbers[p], adoptionKeys(x.service), func(key string, _ txn.ID) { all.NoteKey(key, x.service) })
 }
 
 // prefixes returns how one sort of keys begins in the service's own lanes, and in the adopted ones. Those keys

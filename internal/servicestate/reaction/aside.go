@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -69,14 +70,6 @@ func (x *Index) asides(ctx context.Context, numbers []viewstate.Number, from, to
 }
 
 func (x *Index) withoutOutcome(ctx context.Context, all []Aside) ([]Aside, error) {
-	done, err := x.store.HasKeys(ctx, x.all, doneKeys(all))
+	done, err := x.store.HasKeys(ctx, x.all, xslices.Map(all, Aside.DoneKey))
 	return slices.DeleteFunc(all, func(a Aside) bool { return done[a.DoneKey()] }), err
-}
-
-func doneKeys(all []Aside) []string {
-	keys := make([]string, len(all))
-	for i := range all {
-		keys[i] = all[i].DoneKey()
-	}
-	return keys
 }

@@ -45,7 +45,5 @@ func clockKeys(service string, step Step) string {
 
 // LastClock returns the transaction with the last [Clock] of a partition, or None.
 func (x *Index) LastClock(ctx context.Context, p txn.Partition) (txn.ID, error) {
-	last := txn.None
-	err := x.last(ctx, p, clockKeys(x.service, Clocked), 1, func(_ string, id txn.ID) { last = id })
-	return last, err
+	return x.lastID(ctx, p, clockKeys(x.service, Clocked))
 }

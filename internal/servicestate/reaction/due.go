@@ -138,12 +138,11 @@ func digest(format string, args ...any) string {
 
 // LastSchedule returns the transactions with a lane's last [Schedule] and its last instant, or None.
 func (x *Index) LastSchedule(ctx context.Context, l Lane) (schedule, instant txn.ID, err error) {
-	schedule = txn.None
-	instant = txn.None
-	err = x.last(ctx, l.Partition, l.prefix(schedulePrefix), 1, func(_ string, id txn.ID) { schedule = id })
-	if err == nil {
-		err = x.last(ctx, l.Partition, l.prefix(duePrefix), 1, func(_ string, id txn.ID) { instant = id })
+	schedule, err = x.lastID(ctx, l.Partition, l.prefix(schedulePrefix))
+	if err != nil {
+		return schedule, txn.None, err
 	}
+	instant, err = x.lastID(ctx, l.Partition, l.prefix(duePrefix))
 	return schedule, instant, err
 }
 

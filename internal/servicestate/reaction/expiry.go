@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Keys is a range of idempotency keys, with both ends.
@@ -68,8 +67,7 @@ func (x *Index) TimerTasks(ctx context.Context, l Lane, d *Due, generation int64
 	prefix := l.timerPrefix(d)
 	suffix := ":" + strconv.FormatInt(generation, 16)
 	all = map[string]txn.ID{}
-	r := viewstate.KeyRange{Numbers: x.numbers[l.Partition], From: prefix, To: prefix + beyond}
-	err := x.store.Keys(ctx, r, func(key string, id txn.ID) {
+	err := x.each(ctx, x.numbers[l.Partition], prefix, func(key string, id txn.ID) {
 		all[key] = id
 		if strings.HasSuffix(key[len(prefix):], suffix) {
 			n++

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -19,7 +20,7 @@ func StoreFailure(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, t 
 
 // Failures returns the failures of a page of tasks, as far as the database has them.
 func (x *Index) Failures(ctx context.Context, page []Aside) (map[Task]Failure, error) {
-	byKey, err := x.store.Failures(ctx, doneKeys(page))
+	byKey, err := x.store.Failures(ctx, xslices.Map(page, Aside.DoneKey))
 	all := map[Task]Failure{}
 	for key, f := range byKey {
 		t, _, _ := parseKey(key)

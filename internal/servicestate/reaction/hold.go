@@ -78,16 +78,14 @@ func ReleaseKey(service, logID string, at time.Time) string {
 
 // Hold returns whether any of some partitions has the records of a hold and of its release, under any ID of the log.
 func (x *Index) Hold(ctx context.Context, logIDs []string, partitions ...txn.Partition) (h Hold, _ error) {
-	var keys viewstate.KeyRange
+	var numbers []viewstate.Number
 	for _, p := range partitions {
-		keys.Numbers = append(keys.Numbers, x.numbers[p]...)
+		numbers = append(numbers, x.numbers[p]...)
 	}
 
 	for _, logID := range logIDs {
 		for _, step := range []Step{Held, Released} {
-			keys.From = serviceKeys(x.service, step, logID)
-			keys.To = keys.From + beyond
-			if err := x.store.Keys(ctx, keys, func(key string, _ txn.ID) { h.NoteKey(key, x.service, logID) }); err != nil {
+			if err := x.each(ctx, numbers, serviceKeys(x.service, step, logID), func(key string, _ txn.ID) { h.NoteKey(key, x.service, logID) }); err != nil {
 				return h, err
 			}
 		}
@@ -121,8 +119,7 @@ func (x *Index) Switches(ctx context.Context, p txn.Partition) (map[string]Switc
 	last := map[string]Switch{}
 	byResume := map[string]txn.ID{}
 	for i := 0; i < len(prefixes) && err == nil; i++ {
-		keys := viewstate.KeyRange{Numbers: x.numbers[p], From: prefixes[i], To: prefixes[i] + beyond}
-		err = x.store.Keys(ctx, keys, func(key string, id txn.ID) {
+		err = x.each(ctx, x.numbers[p], prefixes[i], func(key string, id txn.ID) {
 			_, rest, _ := strings.Cut(key, switchInfix)
 			name, step, _ := strings.Cut(rest, ":")
 			if strings.HasSuffix(step, ForEffectsSuffix) {

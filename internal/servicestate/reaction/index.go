@@ -67,17 +67,27 @@ func (x *Index) Mark(p txn.Partition) txn.ID {
 	return txn.None
 }
 
+// each calls found for the keys of some partitions that have a prefix.
+func (x *Index) each(ctx context.Context, numbers []viewstate.Number, prefix string, found func(key string, id txn.ID)) error {
+	return x.store.Keys(ctx, viewstate.KeyRange{Numbers: numbers, From: prefix, To: prefix + beyond}, found)
+}
+
 // last calls found for the last keys of a partition that have a prefix, the greatest first.
 func (x *Index) last(ctx context.Context, p txn.Partition, prefix string, limit int, found func(key string, id txn.ID)) error {
 	r := viewstate.KeyRange{Numbers: x.numbers[p], From: prefix, To: prefix + beyond, Limit: limit, Descending: true}
 	return x.store.Keys(ctx, r, found)
 }
 
+// lastID returns the transaction with the greatest key of a partition that has a prefix, or None.
+func (x *Index) lastID(ctx context.Context, p txn.Partition, prefix string) (txn.ID, error) {
+	last := txn.None
+	err := x.last(ctx, p, prefix, 1, func(_ string, id txn.ID) { last = id })
+	return last, err
+}
+
 // LastClaim returns the transaction with the last claim of a lane, or None.
 func (x *Index) LastClaim(ctx context.Context, l Lane) (txn.ID, error) {
-	last := txn.None
-	err := x.last(ctx, l.Partition, l.prefix(claimPrefix), 1, func(_ string, id txn.ID) { last = id })
-	return last, err
+	return x.lastID(ctx, l.Partition, l.prefix(claimPrefix))
 }
 
 // LastRequests returns the transactions with the last requests of operators for a lane, in their order.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Losses has the lost tails of the log that were recorded for a service, by name, and
@@ -55,12 +54,9 @@ func (l Losses) Open() (names []string) {
 
 // Losses returns the losses that any partition has recorded.
 func (x *Index) Losses(ctx context.Context) (Losses, error) {
-	keys := viewstate.KeyRange{Numbers: x.all}
 	all := Losses{}
 	for _, step := range []Step{Lost, Accepted} {
-		keys.From = lossKeys(x.service, step)
-		keys.To = keys.From + beyond
-		err := x.store.Keys(ctx, keys, func(key string, _ txn.ID) { all.NoteKey(key, x.service) })
+		err := x.each(ctx, x.all, lossKeys(x.service, step), func(key string, _ txn.ID) { all.NoteKey(key, x.service) })
 		if err != nil || len(all) == 0 {
 			return nil, err
 		}
@@ -78,8 +74,7 @@ func (x *Index) FirstNoticed(ctx context.Context, names []string) (first time.Ti
 	}
 
 	for _, name := range names {
-		prefix := lossKeys(x.service, Lost) + name + ":"
-		if err := x.store.Keys(ctx, viewstate.KeyRange{Numbers: x.all, From: prefix, To: prefix + beyond}, note); err != nil {
+		if err := x.each(ctx, x.all, lossKeys(x.service, Lost)+name+":", note); err != nil {
 			return time.Time{}, err
 		}
 	}

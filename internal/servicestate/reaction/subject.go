@@ -87,7 +87,5 @@ func SubjectKey(service, reaction string, number int64) string {
 // LastSubjectField returns the transaction with a reaction's last [SubjectField], or None. The
 // transaction is in the first partition of the set.
 func (x *Index) LastSubjectField(ctx context.Context, l Lane) (txn.ID, error) {
-	last := txn.None
-	err := x.last(ctx, x.set.First(), serviceKeys(l.Service, Described, l.Reaction), 1, func(_ string, id txn.ID) { last = id })
-	return last, err
+	return x.lastID(ctx, x.set.First(), serviceKeys(l.Service, Described, l.Reaction))
 }

@@ -12,16 +12,11 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Fetcher reads transactions by their IDs, as a *waltz.Client does.
-type Fetcher interface {
-	Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error)
-}
-
 // Reader finds the records of a service by the keys that a view of it has.
 type Reader struct {
 	Service string
 	View    viewstate.Store
-	Log     Fetcher
+	Log     fence.Fetcher
 }
 
 // numberMax is above the number of every record.
@@ -73,14 +68,8 @@ func Indexed(ctx context.Context, view viewstate.Store, service string, p waltz.
 	return all, err
 }
 
-// Lineage tells from which logs one was restored, as a *waltz.Client does.
-type Lineage interface {
-	LogID() string
-	Ancestors(ctx context.Context) ([]waltz.Ancestor, error)
-}
-
 // EndsIn returns as much of the record's Ends as a log has. A restore may have cut below them.
-func (r *Record) EndsIn(ctx context.Context, log Lineage) ([]waltz.ID, error) {
+func (r *Record) EndsIn(ctx context.Context, log *waltz.Client) ([]waltz.ID, error) {
 	if r.Log == log.LogID() || len(r.Ends) == 0 {
 		return r.Ends, nil
 	}
@@ -104,7 +93,7 @@ func (r *Record) EndsIn(ctx context.Context, log Lineage) ([]waltz.ID, error) {
 
 // Intact returns the last intact record of a partition, from a given one backwards. A record is
 // intact if the log has all outcomes that it counts. from may be nil, and so may the result.
-func (r Reader) Intact(ctx context.Context, log Lineage, p waltz.Partition, from *Record) (*Record, error) {
+func (r Reader) Intact(ctx context.Context, log *waltz.Client, p waltz.Partition, from *Record) (*Record, error) {
 	for from != nil {
 		ends, err := from.EndsIn(ctx, log)
 		if err != nil || slices.Equal(ends, from.Ends) {
@@ -118,7 +107,7 @@ func (r Reader) Intact(ctx context.Context, log Lineage, p waltz.Partition, from
 }
 
 // LastIntact returns the last intact record of a partition, or nil.
-func (r Reader) LastIntact(ctx context.Context, log Lineage, p waltz.Partition) (*Record, error) {
+func (r Reader) LastIntact(ctx context.Context, log *waltz.Client, p waltz.Partition) (*Record, error) {
 	last, err := r.Last(ctx, p)
 	if err != nil {
 		return nil, err

@@ -30,15 +30,9 @@ const (
 	warnEvery = time.Minute
 )
 
-// Log is what [Waits] needs of the log.
-type Log interface {
-	Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error)
-	Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error)
-}
-
 // Waits knows for what an instance waits. All methods may be called concurrently.
 type Waits struct {
-	log    Log
+	log    *waltz.Client
 	logger *slog.Logger
 
 	mu     sync.Mutex
@@ -59,7 +53,7 @@ type wait struct {
 }
 
 // New returns the waits of an instance.
-func New(log Log, logger *slog.Logger) *Waits {
+func New(log *waltz.Client, logger *slog.Logger) *Waits {
 	return &Waits{log: log, logger: logger, open: map[need]wait{}}
 }
 

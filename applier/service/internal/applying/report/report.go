@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/servicestats"
+	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/running/warnings"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -72,7 +72,7 @@ type Site struct {
 	Partitions int
 	Dialect    sqldialect.Dialect
 	OpenDB     func() (*sql.DB, error)
-	Tables     Tables
+	Tables     *store.Store
 	// Rename calls change, which changes SQL views and can be repeated, and then brings the fixed names up
 	// to date.
 	Rename       func(ctx context.Context, change func() error) error
@@ -84,12 +84,6 @@ type Site struct {
 	Loading      func() bool   // reports whether the fill must wait, because new tables are far behind the log
 
 	activations atomic.Int32
-}
-
-// Tables is what reports need of the service's store.
-type Tables interface {
-	Status() []applier.PartitionStatus
-	Fault(err error) (applier.Fault, bool)
 }
 
 // Stats says how a report is doing, as an instance has last seen it.

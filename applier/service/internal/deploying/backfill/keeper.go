@@ -29,7 +29,7 @@ type Options struct {
 	Tables     *store.Store
 	Metadata   Metadata
 	Fence      Fence
-	Log        Log
+	Log        *waltz.Client
 	Understand func(c waltz.Committed) (*model.Transaction, error)
 	Logger     *warnings.Log
 	Life       context.Context // ends when the instance no longer follows the log
@@ -57,12 +57,6 @@ type Fence interface {
 	Admitted() bool
 	// GiveNotice stops the instances that don't know the fence.
 	GiveNotice(ctx context.Context) error
-}
-
-// Log is what a [Keeper] needs of the log.
-type Log interface {
-	Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error)
-	Subscribe(ctx context.Context, o waltz.SubscribeOptions) (*waltz.Subscription, error)
 }
 
 // Keeper looks after the indexes of one instance. After [Keeper.Check], all methods may be called

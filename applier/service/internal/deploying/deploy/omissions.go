@@ -6,23 +6,19 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Snapshots reads the service's tables.
-type Snapshots interface {
-	SnapshotAt(ctx context.Context, p waltz.Partition, id waltz.ID, read func(context.Context, model.View, txcontext.State) error) error
-}
-
 // Omissions checks, for the memory, what a program skips. If the log alone does not tell whether
 // that is right, the metadata does, as soon as the tables have the transaction. An instance whose
 // tables another one writes would never learn it otherwise.
 type Omissions struct {
 	Metadata *Metadata
-	Tables   Snapshots
+	Tables   *store.Store
 
 	allowed sync.Map // of omission
 	count   atomic.Int32

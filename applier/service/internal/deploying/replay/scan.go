@@ -2,7 +2,6 @@ package replay
 
 import (
 	"context"
-	"iter"
 	"maps"
 	"slices"
 
@@ -11,16 +10,11 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Log is what a replay needs of the log.
-type Log interface {
-	Read(ctx context.Context, p waltz.Partition, first, last waltz.ID) iter.Seq2[waltz.Committed, error]
-}
-
 // Scan lets several checks share one read of the log, and one budget of memory. Whatever one reader reads is offered
 // to all others. So the first one to finish does the work of those that have joined before.
 type Scan struct {
 	Memory
-	Log    Log
+	Log    *waltz.Client
 	Voids  void.Set      // no reader may apply these
 	Recent *model.Recent // of the decoder, so that each transaction is parsed once
 

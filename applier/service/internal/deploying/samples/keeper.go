@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
 	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/replay"
@@ -14,12 +15,6 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 )
-
-// Tables is what a [Keeper] needs of the service's store.
-type Tables interface {
-	AnySnapshot(ctx context.Context, read func(context.Context, model.View) error) error
-	Aside(ctx context.Context, keep bool, work func(context.Context, model.View) error) error
-}
 
 // Metadata is the deploy metadata.
 type Metadata interface {
@@ -39,7 +34,7 @@ type Options struct {
 	Release
 	Service   string
 	Signature model.Signature
-	Tables    Tables
+	Tables    *store.Store
 	Metadata  Metadata
 	Fences    Fences
 	Sampled   func(chain string) // gets each sample for a [Sampler], and must not wait

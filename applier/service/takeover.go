@@ -70,12 +70,9 @@ func (t *tables) OpenLetters(ctx context.Context, ends []waltz.ID, limit int) ([
 }
 
 // Served implements takeover.Tables.
-func (t *tables) Served(ctx context.Context) (served bool, err error) {
-	err = t.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
-		served, err = t.metadata.Served(ctx, v)
-		return err
-	})
-	return served, err
+func (t *tables) Served(ctx context.Context) (bool, error) {
+	r, err := t.metadata.Stored(ctx, t.Store)
+	return err == nil && !r.Building, err
 }
 
 // MarkServed implements takeover.Tables.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/applying/store"
-	"github.com/waltz-log/waltz/applier/service/internal/declaring/model"
 	"github.com/waltz-log/waltz/applier/service/internal/deploying/registry"
 	"github.com/waltz-log/waltz/internal/sql/connlimit"
 )
@@ -48,12 +47,7 @@ func (m *Metadata) TryNote(ctx context.Context, tables *store.Store, change func
 	}
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	err = tables.Aside(limited, true, func(ctx context.Context, tx model.View) error {
-		return m.Edit(ctx, tx, func(r *registry.Record) error {
-			change(&r.Observed)
-			return nil
-		})
-	})
+	err = m.Change(limited, tables, func(r *registry.Record) { change(&r.Observed) })
 	if err == nil || ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -78,11 +72,5 @@ func (m *Metadata) noteNow(tables *store.Store, change func(*registry.Record)) (
 	ctx, cancel := context.WithTimeout(context.Background(), noteWait) // an instance that stops may be the only witness
 	defer cancel()
 
-	note := func(ctx context.Context, tx model.View) error {
-		return m.Edit(ctx, tx, func(r *registry.Record) error {
-			change(r)
-			return nil
-		})
-	}
-	return tables.Aside(ctx, true, note) == nil
+	return m.Change(ctx, tables, change) == nil
 }

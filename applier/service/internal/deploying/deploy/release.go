@@ -61,22 +61,10 @@ func (m *Metadata) Parts() (all []release.Part) {
 	return all
 }
 
-// Releases returns the releases that the metadata remembers.
-func (m *Metadata) Releases(ctx context.Context, tables *store.Store) (all release.List, _ error) {
-	err := tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
-		r, err := m.Read(ctx, v)
-		if err == nil {
-			all = r.Releases
-		}
-		return err
-	})
-	return all, err
-}
-
 // Remember stores that a release serves, or is about to. A restart of the last release writes nothing.
 func (m *Metadata) Remember(ctx context.Context, tables *store.Store, r *release.Release) error {
-	stored, err := m.Releases(ctx, tables)
-	if err != nil || stored.EndsWith(r) {
+	stored, err := m.Stored(ctx, tables)
+	if err != nil || stored.Releases.EndsWith(r) {
 		return err
 	}
 	return tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {

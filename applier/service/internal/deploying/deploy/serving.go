@@ -54,6 +54,15 @@ func (m *Metadata) Read(ctx context.Context, v model.View) (*registry.Record, er
 	return m.load(ctx, v.Conn())
 }
 
+// Stored is like [Metadata.Read], in a snapshot of its own.
+func (m *Metadata) Stored(ctx context.Context, tables *store.Store) (r *registry.Record, err error) {
+	err = tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
+		r, err = m.Read(ctx, v)
+		return err
+	})
+	return r, err
+}
+
 // Inspect calls look with the metadata of a snapshot, and parses the metadata only if it has changed. look must
 // neither change nor keep the record.
 func (m *Metadata) Inspect(ctx context.Context, v model.View, look func(*registry.Record) error) error {
@@ -116,10 +125,14 @@ func Edit(ctx context.Context, state viewstate.Store, service string, change fun
 	return state.UpdateMetadata(ctx, service, r.String())
 }
 
-// Served reports whether the version has served.
-func (m *Metadata) Served(ctx context.Context, v model.View) (bool, error) {
-	r, err := m.load(ctx, v.Conn())
-	return err == nil && !r.Building, err
+// Change is like [Metadata.Edit], in an SQL transaction of its own. It may call change several times.
+func (m *Metadata) Change(ctx context.Context, tables *store.Store, change func(*registry.Record)) error {
+	return tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
+		return m.Edit(ctx, tx, func(r *registry.Record) error {
+			change(r)
+			return nil
+		})
+	})
 }
 
 // MarkServed stores that the version serves.

@@ -70,8 +70,8 @@ func checkReadable(ctx context.Context, c *openInstance) error {
 		return err
 	}
 
-	served, err := c.Metadata.Releases(ctx, c.Tables)
-	if err != nil || !c.TakesOver && served.Resumes(c.Metadata.Release(c.Terms)) {
+	stored, err := c.Metadata.Stored(ctx, c.Tables)
+	if err != nil || !c.TakesOver && stored.Releases.Resumes(c.Metadata.Release(c.Terms)) {
 		return err
 	}
 	return lifecycle.Waiting(reason)

@@ -18,8 +18,8 @@ import (
 
 // Metadata is the deploy metadata.
 type Metadata interface {
-	Read(ctx context.Context, v model.View) (*registry.Record, error)
-	Edit(ctx context.Context, tx model.View, change func(*registry.Record) error) error
+	Stored(ctx context.Context, tables *store.Store) (*registry.Record, error)
+	Change(ctx context.Context, tables *store.Store, change func(*registry.Record)) error
 	AmendFunctions(ctx context.Context, tx model.View, change func(*registry.Functions) bool) error
 }
 

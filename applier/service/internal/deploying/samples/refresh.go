@@ -56,10 +56,7 @@ func (k *Keeper) Start(ctx context.Context) (stop func()) {
 // review checks the stored samples, and returns how they must change. The update is nil after an error, and
 // if the program is edited.
 func (k *Keeper) review(ctx context.Context, wait time.Duration) (record *registry.Record, _ *update, _ error) {
-	err := k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) (err error) {
-		record, err = k.Metadata.Read(ctx, v)
-		return err
-	})
+	record, err := k.Metadata.Stored(ctx, k.Tables)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -131,12 +128,7 @@ func (k *Keeper) complete(ctx context.Context, record *registry.Record, u *updat
 	if !changed {
 		return nil
 	}
-	return k.Tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
-		return k.Metadata.Edit(ctx, tx, func(r *registry.Record) error {
-			k.store(&r.Functions, *u)
-			return nil
-		})
-	})
+	return k.Metadata.Change(ctx, k.Tables, func(r *registry.Record) { k.store(&r.Functions, *u) })
 }
 
 // seedsMax is how many of the last transactions are searched for samples, in all partitions together.

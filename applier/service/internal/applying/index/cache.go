@@ -63,7 +63,7 @@ func loadHeads(ctx context.Context, v model.View, hashes []int64) (map[int64]*he
 	for i, hash := range hashes {
 		spans[i] = All(uint64(hash))
 	}
-	found, err := load(ctx, v, spans, headMax)
+	found, err := Load(ctx, v, spans, headMax)
 	heads := make(map[int64]*head, len(hashes))
 	for _, hash := range hashes {
 		h := &head{mark: memory.Mark(ctx), entries: found[uint64(hash)], bytes: overhead}

@@ -18,7 +18,7 @@ type Snapshot struct {
 
 // Entries implements [Source].
 func (s Snapshot) Entries(ctx context.Context, span Span, limit int) ([]Stored, bool, error) {
-	found, err := load(ctx, s.View, []Span{span}, limit)
+	found, err := Load(ctx, s.View, []Span{span}, limit)
 	entries := found[span.Hash]
 	return entries, len(entries) == limit, err
 }

@@ -98,9 +98,9 @@ func (c *Changes) Write(ctx context.Context, tx model.View) (err error) {
 	return nil
 }
 
-// load returns the first entries of each span, in their order. The spans have different hashes, and
+// Load returns the first entries of each span, in their order. The spans have different hashes, and
 // the same direction.
-func load(ctx context.Context, v model.View, spans []Span, limit int) (map[uint64][]Stored, error) {
+func Load(ctx context.Context, v model.View, spans []Span, limit int) (map[uint64][]Stored, error) {
 	ranges := make([]sqltable.Range, len(spans))
 	for i, s := range spans {
 		ranges[i] = sqltable.Range{From: entryKey(s.Hash, s.From), Before: entryKey(s.Hash, s.Before)}

@@ -159,7 +159,7 @@ func (ix *lookup) hasDuplicate(ctx context.Context, v model.View, entries []inde
 // and different values may have one hash.
 func (ix *lookup) duplicatesAt(ctx context.Context, v model.View, hashes []uint64) (found []duplicate, _ error) {
 	for some := range slices.Chunk(hashes, hashesMax) {
-		entries, err := entriesAt(ctx, v, some, holdersMax)
+		entries, err := index.Load(ctx, v, xslices.Map(some, index.All), holdersMax)
 		if err != nil {
 			return nil, err
 		}

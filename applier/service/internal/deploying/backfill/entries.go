@@ -95,25 +95,6 @@ func loadEntries(ctx context.Context, v model.View, after *index.Stored, limit i
 	return all, nil
 }
 
-// entriesAt returns up to limit entries of each hash, in any order.
-func entriesAt(ctx context.Context, v model.View, hashes []uint64, limit int) (map[uint64][]index.Stored, error) {
-	ranges := make([]sqltable.Range, len(hashes))
-	for i, hash := range hashes {
-		ranges[i].From = index.Stored{Hash: hash}.Cells()[0]
-		ranges[i].Before = index.Stored{Hash: hash, Position: index.All(hash).Before}.Cells()[0]
-	}
-	found := map[uint64][]index.Stored{}
-	err := index.Table(v.Dialect).LoadRanges(ctx, v.Conn(), ranges, false, limit, func(cells []schema.Value) error {
-		e, err := index.OfCells(cells)
-		found[e.Hash] = append(found[e.Hash], e)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read the entries of indexes: %w", err)
-	}
-	return found, nil
-}
-
 // missingEntries returns the row keys of the wanted entries that the database lacks. It changes
 // wanted.
 func missingEntries(ctx context.Context, v model.View, wanted map[index.Stored]bool) (keys []string, _ error) {

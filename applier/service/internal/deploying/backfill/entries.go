@@ -20,9 +20,9 @@ type row = rowtype.Row
 
 // eachRow calls found for the rows of a page. It returns their number, and the last key.
 func eachRow(ctx context.Context, v model.View, ix *lookup, p sqltable.Page, found func(string, row)) (n int, last string, _ error) {
-	t := ix.stored(v)
+	t := ix.Table.Without(v.Dialect, ix.absent)
 	err := t.LoadPage(ctx, v.Conn(), p, func(cells []schema.Value) error {
-		key, row := ix.rowOf(cells)
+		key, row := ix.Table.RowWithout(ix.absent, cells)
 		found(key, row)
 		n++
 		last = key
@@ -34,32 +34,15 @@ func eachRow(ctx context.Context, v model.View, ix *lookup, p sqltable.Page, fou
 	return n, last, nil
 }
 
-// stored returns the table of the index without its absent columns.
-func (ix *lookup) stored(v model.View) *sqltable.Table {
-	t := ix.Table.In(v.Dialect)
-	t.Columns = slices.DeleteFunc(slices.Clone(t.Columns), func(c sqltable.Column) bool { return slices.Contains(ix.absent, c.Name) })
-	return t
-}
-
-// rowOf converts a row of [lookup.stored]. The absent columns are null.
-func (ix *lookup) rowOf(cells []schema.Value) (key string, _ row) {
-	for i, c := range ix.Table.Rows.Columns {
-		if slices.Contains(ix.absent, c.Name) {
-			cells = slices.Insert(slices.Clip(cells), i, schema.Value{Null: true})
-		}
-	}
-	return ix.Table.Rows.OfCells(cells)
-}
-
 // eachRowOf calls found for the rows with some keys that exist. No key may come twice.
 func eachRowOf(ctx context.Context, v model.View, ix *lookup, keys []string, found func(string, row)) error {
 	if len(keys) == 0 {
 		return nil
 	}
 	wanted := xslices.Map(keys, func(key string) []schema.Value { return ix.Table.Rows.Cells(nil, key, rowtype.Missing) })
-	t := ix.stored(v)
+	t := ix.Table.Without(v.Dialect, ix.absent)
 	err := t.Load(ctx, v.Conn(), wanted, func(cells []schema.Value) error {
-		found(ix.rowOf(cells))
+		found(ix.Table.RowWithout(ix.absent, cells))
 		return nil
 	})
 	if err != nil {

@@ -76,15 +76,8 @@ func otherColumns(was, now string) (names []string, sameKey bool) {
 
 // compare reads a table, and removes its rows from the replay.
 func (p *pass) compare(ctx context.Context, v model.View, t *Table, indexes []*Entries, progress *Progress) error {
-	in := t.In(v.Dialect)
-	in.Columns = slices.DeleteFunc(slices.Clone(in.Columns), func(c sqltable.Column) bool { return slices.Contains(t.unused, c.Name) })
 	each := func(cells []schema.Value) {
-		for i, c := range t.Rows.Columns {
-			if slices.Contains(t.unused, c.Name) {
-				cells = slices.Insert(slices.Clip(cells), i, schema.Null)
-			}
-		}
-		key, stored := t.Rows.OfCells(cells)
+		key, stored := t.RowWithout(t.unused, cells)
 		for _, entries := range indexes {
 			entries.expect(key, stored)
 		}
@@ -93,7 +86,7 @@ func (p *pass) compare(ctx context.Context, v model.View, t *Table, indexes []*E
 			p.judge(t, id, p.rows.take(id), stored)
 		}
 	}
-	if err := scanTable(ctx, v, in, each, indexes, progress); err != nil {
+	if err := scanTable(ctx, v, t.Without(v.Dialect, t.unused), each, indexes, progress); err != nil {
 		return err
 	}
 	return p.countSurplus(ctx, v, indexes)

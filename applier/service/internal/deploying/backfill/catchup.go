@@ -137,7 +137,7 @@ func (k *Keeper) catchUpStep(ctx context.Context, tx model.View, r *registry.Rec
 	if err := eachRowOf(ctx, tx, ix, slices.Sorted(maps.Keys(changed.keys)), k.collect(ix, &entries)); err != nil {
 		return 0, err
 	}
-	if err := putEntries(ctx, tx, entries); err != nil {
+	if err := index.Table(tx.Dialect).Put(ctx, tx.Conn(), cellsOf(entries)); err != nil {
 		return 0, err
 	}
 	if unique {

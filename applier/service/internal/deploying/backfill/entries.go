@@ -36,9 +36,6 @@ func eachRow(ctx context.Context, v model.View, ix *lookup, p sqltable.Page, fou
 
 // eachRowOf calls found for the rows with some keys that exist. No key may come twice.
 func eachRowOf(ctx context.Context, v model.View, ix *lookup, keys []string, found func(string, row)) error {
-	if len(keys) == 0 {
-		return nil
-	}
 	wanted := xslices.Map(keys, func(key string) []schema.Value { return ix.Table.Rows.Cells(nil, key, rowtype.Missing) })
 	t := ix.Table.Without(v.Dialect, ix.absent)
 	err := t.Load(ctx, v.Conn(), wanted, func(cells []schema.Value) error {
@@ -81,9 +78,6 @@ func loadEntries(ctx context.Context, v model.View, after *index.Stored, limit i
 // missingEntries returns the row keys of the wanted entries that the database lacks. It changes
 // wanted.
 func missingEntries(ctx context.Context, v model.View, wanted map[index.Stored]bool) (keys []string, _ error) {
-	if len(wanted) == 0 {
-		return nil, nil
-	}
 	err := index.Table(v.Dialect).Load(ctx, v.Conn(), cellsOf(slices.Collect(maps.Keys(wanted))), func(cells []schema.Value) error {
 		e, err := index.OfCells(cells)
 		delete(wanted, e)
@@ -103,20 +97,6 @@ func cellsOf(entries []index.Stored) [][]schema.Value {
 	rows := xslices.Map(entries, index.Stored.Cells)
 	slices.SortFunc(rows, func(a, b []schema.Value) int { return strings.Compare(a[0].Text, b[0].Text) })
 	return rows
-}
-
-func putEntries(ctx context.Context, tx model.View, entries []index.Stored) error {
-	if len(entries) == 0 {
-		return nil
-	}
-	return index.Table(tx.Dialect).Put(ctx, tx.Conn(), cellsOf(entries))
-}
-
-func deleteEntries(ctx context.Context, tx model.View, entries []index.Stored) error {
-	if len(entries) == 0 {
-		return nil
-	}
-	return index.Table(tx.Dialect).Delete(ctx, tx.Conn(), cellsOf(entries))
 }
 
 // member is a row that is in an index.

@@ -129,7 +129,7 @@ func (k *Keeper) scanStep(ctx context.Context, tx model.View, ix *lookup, f *reg
 	f.Rows += int64(n)
 	f.After = []byte(last)
 	f.Scanned = n < limit
-	return putEntries(ctx, tx, entries)
+	return index.Table(tx.Dialect).Put(ctx, tx.Conn(), cellsOf(entries))
 }
 
 // failuresMax is how many rows are named for which the function of an index fails.

@@ -77,7 +77,7 @@ func (s *sweep) visit(ctx context.Context, page []index.Stored) error {
 		if err != nil {
 			return err
 		}
-		return deleteEntries(ctx, tx, wrong)
+		return index.Table(tx.Dialect).Delete(ctx, tx.Conn(), cellsOf(wrong))
 	})
 	s.deleted = suspects
 	return err

@@ -38,9 +38,6 @@ func (e *Entries) expect(key string, row rowtype.Row) {
 
 func (e *Entries) lookUp(ctx context.Context, v model.View) error {
 	keys := e.expected
-	if len(keys) == 0 {
-		return nil
-	}
 	e.expected = nil
 	e.Missing += int64(len(keys))
 	return index.Table(v.Dialect).Load(ctx, v.Conn(), keys, func([]schema.Value) error {

@@ -155,8 +155,7 @@ func (c *call) confirmWork(ctx context.Context) error {
 
 func (s *instance) runExtension(ctx context.Context) {
 	admitted := func() bool {
-		standing, _ := s.tables.fences.Standing() // the status may not know yet of a fence that judge has passed
-		return s.owner.Status().Decides && standing == fence.Admitted
+		return s.owner.Status().Decides && s.tables.fences.Admitted()
 	}
 	s.part.Run(ctx, extension.Instance{Judge: s.tables.judge, Admitted: admitted})
 }

@@ -2,8 +2,6 @@ package service
 
 import (
 	"net/http"
-	"reflect"
-	"runtime"
 	"strings"
 )
 
@@ -65,6 +63,5 @@ func declaredIn(importPath string, handler http.Handler) bool {
 	if !is {
 		return false
 	}
-	name := runtime.FuncForPC(reflect.ValueOf(f).Pointer()).Name()
-	return strings.HasPrefix(name, importPath+".")
+	return strings.HasPrefix(functionName(f), importPath+".")
 }

@@ -136,10 +136,7 @@ func (c *Catalog) Others(name string) (all []*Build) {
 
 // Listed returns the catalog's copy of a build, or nil unless that build counts.
 func (c *Catalog) Listed(b *Build) *Build {
-	if s := c.Service(b.Service); s != nil {
-		return xslices.Find(s.Builds, func(other *Build) bool { return other.ID == b.ID })
-	}
-	return nil
+	return xslices.Find(c.Entry(b.Service).Builds, func(other *Build) bool { return other.ID == b.ID })
 }
 
 // Chains returns the chains for which any build has a sample.

@@ -88,11 +88,6 @@ func New(o Options) *Checker {
 	return c
 }
 
-// NeedsInspection reports whether the service has its own SQL that can be checked.
-func (c *Checker) NeedsInspection() bool {
-	return c.Program.HasOwnSQL()
-}
-
 // Inspect inspects the schema, whose tables exist now. What it may not read there only costs a warning.
 func (c *Checker) Inspect(ctx context.Context, conn sqltable.Conn) error {
 	if c.Dialect != sqldialect.SQLite { // its columns take everything

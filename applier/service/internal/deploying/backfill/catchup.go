@@ -192,12 +192,7 @@ func (c *changedRows) addRange(ctx context.Context, p waltz.Partition, after, la
 	if after >= last || c.room <= 0 {
 		return min(after, last), nil
 	}
-	var headers []waltz.Header
-	for _, kind := range c.Program.Kinds {
-		if c.changedBy(kind) {
-			headers = append(headers, kind.Header)
-		}
-	}
+	headers := c.Program.Writers(c.table)
 	for b, err := range logscan.Batches(ctx, c.Log, waltz.SubscribeOptions{Partition: p, From: after + 1, Headers: headers}, last, 0) {
 		if err != nil {
 			return after, err

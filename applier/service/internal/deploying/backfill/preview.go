@@ -118,12 +118,9 @@ func (p *Preview) findDuplicates(ctx context.Context, v model.View, ix *lookup) 
 // eachPage calls visit with the entries that the program gives each page of rows, until visit returns false.
 func (p *Preview) eachPage(ctx context.Context, v model.View, ix *lookup, visit func(map[index.Stored]bool) (bool, error)) error {
 	page := sqltable.Page{Limit: walkPage}
-	told := time.Now()
+	progress := progress{p.Logger, time.Now()}
 	for rows := 0; ; rows += page.Limit {
-		if time.Since(told) > progressEvery {
-			told = time.Now()
-			p.Logger.Info("looking for duplicates of a new index", "index", ix.String(), "rows", rows)
-		}
+		progress.log("looking for duplicates of a new index", "index", ix.String(), "rows", rows)
 		entries := map[index.Stored]bool{}
 		n, last, err := eachRow(ctx, v, ix, page, ix.addTo(entries))
 		if err != nil {

@@ -172,15 +172,10 @@ func checkStanding(ctx context.Context, f *inspection) error {
 		return err
 	}
 	edit := findings.Edit{Fence: h.Highest() + 1}
-	refusal := findings.WithEdit(takeover.Refusal(f.Terms, h), edit)
 	for _, had := range removed {
 		f.found.Refuse(findings.Index, had.Name, findings.WithEdit(backfill.Lacks(f.Program, had), edit))
 	}
-	if f.planning || len(removed) > 0 {
-		f.found.Refuse(findings.Fence, f.Name, refusal)
-	} else {
-		f.found.Refuse(findings.Fence, f.Name, refusal)
-	}
+	f.found.Refuse(findings.Fence, f.Name, findings.WithEdit(takeover.Refusal(f.Terms, h), edit))
 	return nil
 }
 

@@ -25,7 +25,7 @@ func checkOtherDatabases(ctx context.Context, f *inspection) (err error) {
 	for _, v := range f.versions.All {
 		f.Peers.Places = slices.Concat(f.Peers.Places, v.Record.Places)
 	}
-	f.Peers.Restarts = f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
+	f.Peers.Restarts = f.servedBefore()
 
 	r := f.resident()
 	listed := len(catalog.Protected(r))

@@ -40,7 +40,7 @@ func checkFollowed(ctx context.Context, f *inspection) error {
 		return err
 	})
 
-	served := f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
+	served := f.servedBefore()
 	for _, text := range all {
 		f.wrongResult(findings.Kind, "", text, served)
 	}

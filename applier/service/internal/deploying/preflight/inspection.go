@@ -155,3 +155,8 @@ func checkOtherVersions(_ context.Context, f *inspection) error {
 	}
 	return nil
 }
+
+// servedBefore reports whether the release has served with these tables, so that its start is a restart or a rollback.
+func (f *inspection) servedBefore() bool {
+	return f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
+}

@@ -102,7 +102,7 @@ func checkLockout(ctx context.Context, f *inspection) error {
 	}
 	parts, err := f.usedByApplying()
 	f.Metadata.Displaces = len(parts) > 0
-	f.Metadata.Restarts = len(parts) == 0 && f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
+	f.Metadata.Restarts = len(parts) == 0 && f.servedBefore()
 	if fills {
 		for _, c := range f.Metadata.FirstUses {
 			parts = append(parts, "the column "+c.String())

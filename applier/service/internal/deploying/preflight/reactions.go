@@ -103,7 +103,7 @@ func reactionsOfRelease(f *inspection, tables *survey.Version, history *fence.Hi
 		}
 		return f.Decoding.KindName(h)
 	}
-	release.Served = f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
+	release.Served = f.servedBefore()
 	release.NewKind = tables.Record.Format > 0 && slices.ContainsFunc(f.Program.Kinds, func(k *model.Kind) bool {
 		return tables.Record.Kinds[k.Header] == nil && f.own.Record.Kinds[k.Header] == nil
 	})

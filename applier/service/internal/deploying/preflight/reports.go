@@ -75,7 +75,7 @@ func (c *reportCheck) checkDifferences(ctx context.Context, schema string) error
 
 // hasServed reports whether the release is a rollback, or the serving version has the report's SELECT.
 func (c *reportCheck) hasServed(r *model.Report) bool {
-	if c.own.Record.Releases.Contains(c.Metadata.Release(c.Terms)) {
+	if c.servedBefore() {
 		return true
 	}
 	if last := cmp.Or(c.serving, c.own).Record.Reports; len(last) > 0 {
@@ -181,7 +181,7 @@ func (c *reportCheck) checkReaders(ctx context.Context) (err error) {
 	switch {
 	case !errors.Is(err, sqlviews.ErrNeeded):
 		return err
-	case c.own.Record.Releases.Contains(c.Metadata.Release(c.Terms)): // a rollback must be able to start
+	case c.servedBefore(): // a rollback must be able to start
 		c.found.Add(findings.Warning, findings.Report, "", readerBreaks(err).Error())
 	default:
 		c.found.Refuse(findings.Report, "", readerBreaks(err))

@@ -39,7 +39,7 @@ func checkOtherServices(ctx context.Context, f *inspection) error {
 	}
 
 	candidate := contract.Candidate{Build: f.Contract(), Veteran: f.Peers.Veteran}
-	candidate.New = !f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
+	candidate.New = !f.servedBefore()
 	if listed := catalog.Listed(candidate.Build); listed != nil {
 		candidate.Build = listed
 	} else if err := f.addEvidence(ctx, &candidate); err != nil {

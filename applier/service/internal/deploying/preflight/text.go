@@ -53,7 +53,7 @@ func (f *inspection) compareCollations(ctx context.Context, t *model.Table) erro
 		return nil
 	}
 
-	served := f.own.Record.Releases.Contains(f.Metadata.Release(f.Terms))
+	served := f.servedBefore()
 	columns, err := f.own.Catalog().Columns(ctx, "", t.Name)
 	for _, c := range columns {
 		i := t.Rows.Column(c.Name)

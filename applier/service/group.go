@@ -19,11 +19,7 @@ type Group[K comparable, R, V, O any] struct{ of lookup[K, R, V] }
 // used, best beside [NewTable]. value returns the value of a row, or false if the row is in no group.
 // [NewUnique] has the rules for that function.
 func NewGroup[K comparable, R, V any](t *Table[K, R], name string, value func(key K, row R) (V, bool)) *Group[K, R, V, K] {
-	compute := func(key K, row R) (V, struct{}, bool) {
-		v, has := value(key, row)
-		return v, struct{}{}, has
-	}
-	return &Group[K, R, V, K]{newLookup(t, &model.Index{Name: name}, compute)}
+	return &Group[K, R, V, K]{newLookup(t, &model.Index{Name: name}, unordered(value))}
 }
 
 // NewSortedGroup is like [NewGroup], and its function also returns a row's sort key. A sort key may have the same

@@ -76,3 +76,11 @@ func (t *Table[K, R]) unpackEntry(key string, packed rowtype.Row, e *Entry[K, R]
 	}
 	return nil
 }
+
+// unordered adapts the function of an index that has no order of its own to [newLookup].
+func unordered[K, R, V any](value func(K, R) (V, bool)) func(K, R) (V, struct{}, bool) {
+	return func(key K, row R) (V, struct{}, bool) {
+		v, has := value(key, row)
+		return v, struct{}{}, has
+	}
+}

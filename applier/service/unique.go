@@ -22,11 +22,7 @@ type Unique[K comparable, R, V any] struct{ of lookup[K, R, V] }
 //
 // docs/services/tables.md has the limits, and docs/services/deploys.md says how to add an index to a live service.
 func NewUnique[K comparable, R, V any](t *Table[K, R], name string, value func(key K, row R) (V, bool)) *Unique[K, R, V] {
-	compute := func(key K, row R) (V, struct{}, bool) {
-		v, has := value(key, row)
-		return v, struct{}{}, has
-	}
-	return &Unique[K, R, V]{newLookup(t, &model.Index{Name: name, Unique: true}, compute)}
+	return &Unique[K, R, V]{newLookup(t, &model.Index{Name: name, Unique: true}, unordered(value))}
 }
 
 // PartitionBy says that a value is unique within its partition key. The index of a table with

@@ -155,7 +155,7 @@ func (c *call) confirmWork(ctx context.Context) error {
 
 func (s *instance) runExtension(ctx context.Context) {
 	admitted := func() bool {
-		return s.owner.Status().Decides && s.tables.fences.Admitted()
+		return s.tables.fences.Admitted() && s.owner.Status().Decides // the status may not know yet of a fence that judge has passed
 	}
 	s.part.Run(ctx, extension.Instance{Judge: s.tables.judge, Admitted: admitted})
 }

@@ -14,6 +14,7 @@ package sse
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -80,23 +81,13 @@ func Open(w http.ResponseWriter, r *http.Request, o Options) *Stream {
 // Context returns a context that ends with the request, or with Options.Stop.
 func (s *Stream) Context() context.Context { return s.ctx }
 
-// Event adds an event to the buffer. Name and id may be empty. None of the three may have a line break.
+// Event adds an event to the buffer. The id may be empty. None of the three may have a line break.
 func (s *Stream) Event(name, id string, data []byte) {
-	if name != "" {
-		s.field("event: ", name)
-	}
+	s.Buffer = fmt.Appendf(s.Buffer, "event: %s\n", name)
 	if id != "" {
-		s.field("id: ", id)
+		s.Buffer = fmt.Appendf(s.Buffer, "id: %s\n", id)
 	}
-	s.Buffer = append(s.Buffer, "data: "...)
-	s.Buffer = append(s.Buffer, data...)
-	s.Buffer = append(s.Buffer, "\n\n"...)
-}
-
-func (s *Stream) field(label, value string) {
-	s.Buffer = append(s.Buffer, label...)
-	s.Buffer = append(s.Buffer, value...)
-	s.Buffer = append(s.Buffer, '\n')
+	s.Buffer = fmt.Appendf(s.Buffer, "data: %s\n\n", data)
 }
 
 // Heartbeat adds an event that says that nothing is new.

@@ -140,10 +140,7 @@ func (c *call) send(body []byte) {
 func (c *call) sendPiece(piece []byte) {
 	if !c.begun {
 		c.begun = true
-		h := c.w.Header()
-		h.Set("Content-Type", "application/json")
-		h.Set("Cache-Control", "no-store")
-		h.Set("X-Content-Type-Options", "nosniff")
+		problem.SetHeaders(c.w, "application/json")
 		c.writeUntil(time.Now().Add(c.transferTimeout))
 	}
 	_, _ = c.w.Write(piece) // if it fails, the request's context ends

@@ -72,7 +72,7 @@ func (read reader) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.Write(w)
 		return
 	}
-	setHeaders(w, "application/json", "no-store")
+	setHeaders(w, "application/json")
 	_, _ = w.Write(body) // it fails only if the caller has gone
 }
 

@@ -29,12 +29,9 @@ var contentTypes = map[string]string{
 	".svg":  "image/svg+xml",
 }
 
-func setHeaders(w http.ResponseWriter, contentType, caching string) {
-	h := w.Header()
-	h.Set("Content-Type", contentType)
-	h.Set("Cache-Control", caching)
-	h.Set("Content-Security-Policy", contentPolicy)
-	h.Set("X-Content-Type-Options", "nosniff")
+func setHeaders(w http.ResponseWriter, contentType string) {
+	problem.SetHeaders(w, contentType)
+	w.Header().Set("Content-Security-Policy", contentPolicy)
 }
 
 func servePages(mux *http.ServeMux) {
@@ -76,7 +73,8 @@ func index() []byte {
 }
 
 func serveFile(w http.ResponseWriter, r *http.Request, name string, content []byte) {
-	setHeaders(w, contentTypes[path.Ext(name)], "no-cache") // the browser asks again, so it notices an upgrade
+	setHeaders(w, contentTypes[path.Ext(name)])
+	w.Header().Set("Cache-Control", "no-cache") // the browser asks again, so it notices an upgrade
 	sum := sha256.Sum256(content)
 	w.Header().Set("Etag", fmt.Sprintf(`"%x"`, sum[:12]))
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))

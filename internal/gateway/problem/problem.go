@@ -57,13 +57,17 @@ func (p *Problem) Write(w http.ResponseWriter) {
 		New(http.StatusInternalServerError, "internal", "%s (and its details can't be written: %v)", p.Detail, err).Write(w)
 		return
 	}
-	h := w.Header()
-	h.Set("Content-Type", ContentType)
-	h.Set("Content-Length", strconv.Itoa(len(body)+1))
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Content-Type-Options", "nosniff")
+	SetHeaders(w, ContentType)
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
 	w.WriteHeader(p.Status)
 	_, _ = w.Write(append(body, '\n')) // it fails only if the caller has gone
+}
+
+// SetHeaders sets the headers that problems share with all other answers of the HTTP interface.
+func SetHeaders(w http.ResponseWriter, contentType string) {
+	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
 }
 
 // Invalid returns the problem for a mistake in the request.

@@ -208,10 +208,7 @@ func (s *Server) send(w http.ResponseWriter, who caller.Caller, fields any, rows
 }
 
 func (s *Server) beginAnswer(w http.ResponseWriter, size int) {
-	h := w.Header()
-	h.Set("Content-Type", "application/json")
-	h.Set("Content-Length", strconv.Itoa(size))
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Content-Type-Options", "nosniff")
+	problem.SetHeaders(w, "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(size))
 	s.limitTransfer(w)
 }

@@ -56,11 +56,8 @@ type Stream struct {
 // Open begins an answer with the status 200. Nothing is sent before the first Flush. Call
 // [Stream.Close] in the end. For HEAD, the stream has ended already.
 func Open(w http.ResponseWriter, r *http.Request, o Options) *Stream {
-	h := w.Header()
-	h.Set("Content-Type", ContentType)
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("X-Accel-Buffering", "no") // for nginx
+	problem.SetHeaders(w, ContentType)
+	w.Header().Set("X-Accel-Buffering", "no") // for nginx
 
 	s := &Stream{Buffer: []byte("retry: 1000\n"), w: w, timeout: o.TransferTimeout}
 	s.ctx, s.cancel = context.WithCancel(r.Context())

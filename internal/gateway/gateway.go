@@ -109,6 +109,7 @@ func New(client *waltz.Client, o Options) http.Handler {
 		identity: &identity{client: client, wait: min(identityWait, o.Timeout)},
 		names:    notation.NewNames(client),
 		tails:    tail.New(client, o.Probe),
+		buffers:  sync.Pool{New: func() any { return new([]byte) }},
 		openAPI:  sync.OnceValues(openAPIJSON),
 		warnings: rate.Sometimes{Interval: time.Minute},
 		appends:  admission.New(admission.Options{RequestMax: o.Timeout, AdmitAll: o.AdmitAll}),
@@ -203,13 +204,4 @@ func (g *gateway) admit(c *call, hold *share.Hold, n int64) bool {
 	ctx, cancel := g.waiting(c)
 	defer cancel()
 	return hold.Grow(ctx, n) == nil
-}
-
-// buffer returns empty memory for a page. Put it back into g.buffers.
-func (g *gateway) buffer() *[]byte {
-	if b, ok := g.buffers.Get().(*[]byte); ok {
-		*b = (*b)[:0]
-		return b
-	}
-	return new([]byte)
 }

@@ -55,9 +55,9 @@ func (g *gateway) withPage(c *call, fill func(context.Context, []byte) ([]byte, 
 	}
 	ctx, cancel := g.waiting(c)
 	defer cancel()
-	b := g.buffer()
+	b := g.buffers.Get().(*[]byte)
 	defer g.buffers.Put(b)
-	if *b, err = fill(ctx, *b); err == nil {
+	if *b, err = fill(ctx, (*b)[:0]); err == nil {
 		c.send(*b)
 	}
 	return err

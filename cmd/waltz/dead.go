@@ -68,20 +68,16 @@ func (flags *deadFlags) onLetters(ctx context.Context, cmd *invocation, do func(
 	if err != nil {
 		return err
 	}
-	rows, err := flags.selected(ctx, cmd, db)
+	rows, err := flags.selected(db)
 	if err == nil {
 		err = do(db, rows)
 	}
 	return errors.Join(blameSchema(ctx, cmd.db, err), db.Close())
 }
 
-func (flags *deadFlags) selected(ctx context.Context, cmd *invocation, db *servicedb.Letters) ([]driver.Row, error) {
-	all, err := db.Rows(ctx, flags.view)
-	if err != nil {
-		return nil, err
-	}
+func (flags *deadFlags) selected(db *servicedb.Letters) ([]driver.Row, error) {
 	var rows, stored []driver.Row
-	for _, r := range all {
+	for _, r := range db.Rows(flags.view) {
 		if flags.partition >= 0 && int(r.Partition) != flags.partition {
 			continue
 		}

@@ -124,14 +124,13 @@ func (c *Command) onTasks(ctx context.Context, log *waltz.Client, service string
 	if err != nil {
 		return err
 	}
-	rows, err := letters.Rows(limited, service)
-	if err := errors.Join(err, letters.Close()); err != nil {
+	if err := letters.Close(); err != nil {
 		return err
 	}
 
 	o := tasks.Options{Partition: -1, ID: waltz.None, Limit: c.Limit, Notes: c.Stderr}
 	o.LogID = func() (string, error) { return log.LogID(), nil }
-	return tasks.With(ctx, letters, rows, o, do)
+	return tasks.With(ctx, letters, letters.Rows(service), o, do)
 }
 
 // addInstances adds the holds that only the running instances of a service know.

@@ -13,7 +13,7 @@ import (
 
 // LetterRetry asks the running appliers to apply a range of dead letters again, in some partitions of views.
 type LetterRetry struct {
-	Letters     LetterStore
+	Letters     *Letters
 	Rows        []driver.Row
 	First, Last waltz.ID
 

@@ -24,13 +24,6 @@ type Letters struct {
 	rows   []placedRow // the Number of a row is its index here
 }
 
-// LetterStore is what [Letters] and [driver.Letters] have in common.
-type LetterStore interface {
-	Rows(ctx context.Context, name string) ([]driver.Row, error)
-	List(ctx context.Context, r driver.Ref, q applier.LetterQuery) ([]applier.Letter, error)
-	Ask(ctx context.Context, r driver.Ref, first, last waltz.ID, by string) (int, error)
-}
-
 type placedRow struct {
 	driver.Row
 	place   driver.Letters
@@ -109,14 +102,14 @@ func (l *Letters) add(ctx context.Context, p viewdb.Place, services []Version) e
 
 // Rows returns the rows of a view, or of all for "", as they were when the letters were opened. Those of
 // the database that the address names come first.
-func (l *Letters) Rows(_ context.Context, name string) ([]driver.Row, error) {
+func (l *Letters) Rows(name string) []driver.Row {
 	var rows []driver.Row
 	for _, r := range l.rows {
 		if name == "" || r.Name == name {
 			rows = append(rows, r.Row)
 		}
 	}
-	return rows, nil
+	return rows
 }
 
 // Stored returns the version under which a row is stored, and whether it is in the place of a later
@@ -160,7 +153,7 @@ func (l *Letters) Close() error {
 
 // NoLetter returns an error that says why a letter can't be used: it does not exist, for
 // example, or it was discarded.
-func NoLetter(ctx context.Context, db LetterStore, r driver.Row, id waltz.ID) error {
+func NoLetter(ctx context.Context, db *Letters, r driver.Row, id waltz.ID) error {
 	l, found, err := ReadLetter(ctx, db, r.Ref, id, false)
 	switch {
 	case err != nil:
@@ -179,7 +172,7 @@ func NoLetter(ctx context.Context, db LetterStore, r driver.Row, id waltz.ID) er
 }
 
 // ReadLetter reads one letter, even if it was discarded.
-func ReadLetter(ctx context.Context, db LetterStore, r driver.Ref, id waltz.ID, data bool) (l applier.Letter, found bool, err error) {
+func ReadLetter(ctx context.Context, db *Letters, r driver.Ref, id waltz.ID, data bool) (l applier.Letter, found bool, err error) {
 	page, err := db.List(ctx, r, applier.LetterQuery{From: id, Limit: 1, Data: data, Discarded: true})
 	if err != nil {
 		return l, false, fmt.Errorf("read waltz_dead_letters: %w", err)
@@ -191,7 +184,7 @@ func ReadLetter(ctx context.Context, db LetterStore, r driver.Ref, id waltz.ID, 
 }
 
 // EachLetter calls visit for the letters of a partition, until visit returns false.
-func EachLetter(ctx context.Context, db LetterStore, r driver.Ref, q applier.LetterQuery, visit func(applier.Letter) bool) error {
+func EachLetter(ctx context.Context, db *Letters, r driver.Ref, q applier.LetterQuery, visit func(applier.Letter) bool) error {
 	q.Limit = lettersPage
 	for l, err := range q.All(ctx, db.List, r) {
 		if err != nil {

@@ -101,8 +101,7 @@ func (cmd *Call) onTasks(ctx context.Context, do func(*tasks.Set) error) error {
 	if err != nil {
 		return err
 	}
-	rows, err := letters.Rows(ctx, cmd.service)
-	if err = errors.Join(err, letters.Close()); err != nil {
+	if err := letters.Close(); err != nil {
 		return err
 	}
 	o := tasks.Options{Reaction: cmd.reaction, Partition: cmd.partition, ID: waltz.ID(cmd.id), Subject: cmd.subject, Limit: cmd.Limit, Notes: cmd.Stderr}
@@ -116,7 +115,7 @@ func (cmd *Call) onTasks(ctx context.Context, do func(*tasks.Set) error) error {
 		}
 		return c.LogID(), c.Close()
 	}
-	return tasks.With(ctx, letters, rows, o, func(t *tasks.Set) error {
+	return tasks.With(ctx, letters, letters.Rows(cmd.service), o, func(t *tasks.Set) error {
 		if cmd.service != "" && len(t.Services()) == 0 {
 			return fmt.Errorf("the database has no service %q; to see what there is: waltz service status", cmd.service)
 		}

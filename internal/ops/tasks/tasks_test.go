@@ -52,8 +52,8 @@ func TestRequestsCountTheirResults(t *testing.T) {
 
 	letters, err := servicedb.OpenLetters(ctx, db)
 	require.NoError(t, err)
-	rows, err := letters.Rows(ctx, "")
-	require.NoError(t, errors.Join(err, letters.Close()))
+	rows := letters.Rows("")
+	require.NoError(t, letters.Close())
 	request := func(id waltz.ID, do func(*Request)) (result Result) {
 		require.NoError(t, With(t.Context(), letters, rows, Options{Partition: -1, ID: id, Limit: context.WithCancel}, func(set *Set) error {
 			r, err := set.NewRequest(t.Context())

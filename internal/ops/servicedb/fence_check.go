@@ -17,7 +17,6 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
-	"github.com/waltz-log/waltz/internal/sql/schemaguard"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -50,26 +49,21 @@ func (f *Fence) readVersions(ctx context.Context, settled bool) (all versionStat
 	return all, nil
 }
 
-func (v *versionState) read(ctx context.Context, db viewdb.DB, settled bool) (err error) {
+func (v *versionState) read(ctx context.Context, db viewdb.DB, settled bool) error {
 	if settled {
 		// A user who may only read can still move the fence, so a failure leaves only this wait out.
 		_ = sqltable.InTransaction(ctx, db.Pool, func(tx sqltable.Conn) error {
 			return viewstate.On(tx, db.Dialect).LockMetadata(ctx, v.Service)
 		})
 	}
-	tx, err := sqltable.BeginSnapshot(ctx, db.Pool, db.Dialect)
-	if err != nil {
+	var metadata string
+	err := db.Snapshot(ctx, func(state viewstate.Store) (err error) {
+		if v.Marks, err = state.Marks(ctx, viewstate.Service(v.Service)); err != nil {
+			return err
+		}
+		metadata, err = state.Metadata(ctx, v.Service)
 		return err
-	}
-	defer func() { _ = tx.Rollback() }() // it has only read
-	state := viewstate.On(sqltable.Standard(tx), db.Dialect)
-	if v.Marks, err = state.Marks(ctx, viewstate.Service(v.Service)); err != nil {
-		return err
-	}
-	metadata, err := state.Metadata(ctx, v.Service)
-	if err == nil {
-		err = schemaguard.Confirm(ctx, sqltable.Standard(tx), db.Dialect)
-	}
+	})
 	if err == nil {
 		v.usage, err = release.ReadUsage(metadata)
 	}

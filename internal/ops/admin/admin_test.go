@@ -3,7 +3,6 @@ package admin_test
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -25,7 +24,7 @@ func create(t *testing.T, f admin.Founding) *admin.Cluster {
 	m := local.NewMemory()
 	_, _, err := admin.Found(t.Context(), m, f)
 	require.NoError(t, err)
-	c := &admin.Cluster{Metadata: m, Now: func() time.Time { return time.UnixMicro(1) }}
+	c := &admin.Cluster{Metadata: m}
 	follow(t, c, f.Partitions)
 	return c
 }

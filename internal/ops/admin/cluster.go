@@ -105,7 +105,6 @@ type Cluster struct {
 	Leaders  Leaders                  // the server, if it is alone and runs
 	Servers  Servers                  // set if servers share the partitions
 	Watch    *Watch                   // what Survey tells when the metadata can't be read; default: an error
-	Now      func() time.Time         // default: time.Now
 	Logger   *slog.Logger             // default: none
 	AskMax   time.Duration            // how long a storage may take to answer; default 3 s
 	// OpenArchive opens the archives that SetRetention checks. Default: folders only.
@@ -118,13 +117,6 @@ const (
 	askDefault = 3 * time.Second
 	casMax     = 100 // attempts to make one change; an attempt fails only if somebody else made a change
 )
-
-func (c *Cluster) now() time.Time {
-	if c.Now == nil {
-		return time.Now()
-	}
-	return c.Now()
-}
 
 func (c *Cluster) logger() *slog.Logger {
 	return cmp.Or(c.Logger, slog.Default())

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -67,11 +68,11 @@ func (c *Cluster) forceRecover(ctx context.Context, p txn.Partition, r Recover) 
 	if err != nil {
 		return Report{}, partitionError(p, err)
 	}
-	_, leaders, err := c.leaders(ctx)
+	servers, err := c.askServers(ctx)
 	if err != nil {
 		return Report{}, err
 	}
-	leader := leaders[p]
+	leader := servers.leaders[p]
 	if leader != nil && leader.Open && leader.Problem == "" {
 		return Report{}, refusef("partition %d is open in session %d, so a majority of its replicas answered in the last few seconds: if they have failed since, try again in a moment", p, leader.Session)
 	}
@@ -125,7 +126,7 @@ func (c *Cluster) keepOnly(ctx context.Context, p txn.Partition, m metadata.Part
 	if err := retention.EndAt(ctx, c.Metadata, p, promise.Last); err != nil {
 		return none, err
 	}
-	m = m.Recover(session.Held{Storage: kept.Storage, Promise: promise}, txn.TimestampOf(c.now()))
+	m = m.Recover(session.Held{Storage: kept.Storage, Promise: promise}, txn.TimestampOf(time.Now()))
 	_, err = metadata.SavePartition(ctx, c.Metadata, p, m, version)
 	return m.Recoveries[len(m.Recoveries)-1], err
 }
@@ -155,7 +156,7 @@ func (c *Cluster) planRecovery(p txn.Partition, m metadata.PartitionState, leade
 		return report, none, err
 	}
 	held := session.Held{Storage: kept.Storage, Promise: kept.held}
-	after := m.Recover(held, txn.TimestampOf(c.now()))
+	after := m.Recover(held, txn.TimestampOf(time.Now()))
 	report.Recovery = after.Recoveries[len(after.Recoveries)-1]
 	report.Losses = append(others(able, kept), losses(m, leader, kept, report.Recovery)...)
 	return report, held, nil

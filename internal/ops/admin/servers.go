@@ -16,12 +16,6 @@ type serverAnswers struct {
 	leaders          map[txn.Partition]*Leader
 }
 
-// leaders asks the servers for the partitions that they own.
-func (c *Cluster) leaders(ctx context.Context) ([]ServerStatus, map[txn.Partition]*Leader, error) {
-	a, err := c.askServers(ctx)
-	return a.running, a.leaders, err
-}
-
 // askServers asks all servers that are running, or should be.
 func (c *Cluster) askServers(ctx context.Context) (a serverAnswers, err error) {
 	switch {

@@ -126,7 +126,7 @@ func (c *Cluster) logger() *slog.Logger {
 // at the same time, it calls the function change again with the new state. If that function
 // returns an error, nothing is written.
 func (c *Cluster) change(ctx context.Context, p txn.Partition, change func(m *metadata.PartitionState) error) error {
-	for range casMax {
+	return compareAndSet(fmt.Sprint("the state of partition ", p), func() error {
 		m, version, err := metadata.LoadPartition(ctx, c.Metadata, p)
 		if err != nil {
 			return partitionError(p, err)
@@ -134,15 +134,19 @@ func (c *Cluster) change(ctx context.Context, p txn.Partition, change func(m *me
 		if err := change(&m); err != nil {
 			return err
 		}
-		if _, err = metadata.SavePartition(ctx, c.Metadata, p, m, version); !errors.Is(err, metadata.ErrVersion) {
-			return partitionError(p, err)
-		}
-	}
-	return tooManyChanges(p)
+		_, err = metadata.SavePartition(ctx, c.Metadata, p, m, version)
+		return partitionError(p, err)
+	})
 }
 
-func tooManyChanges(p txn.Partition) error {
-	return fmt.Errorf("others changed the state of partition %d during each of %d attempts: try again later: %w", p, casMax, metadata.ErrVersion)
+// compareAndSet repeats an attempt to change something while others change it at the same time.
+func compareAndSet(what string, attempt func() error) error {
+	for range casMax {
+		if err := attempt(); !errors.Is(err, metadata.ErrVersion) {
+			return err
+		}
+	}
+	return fmt.Errorf("others changed %s during each of %d attempts: try again later: %w", what, casMax, metadata.ErrVersion)
 }
 
 func partitionError(p txn.Partition, err error) error {

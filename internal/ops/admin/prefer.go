@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -34,7 +33,7 @@ func (c *Cluster) Prefer(ctx context.Context, p txn.Partition, servers string) e
 	if p == AllPartitions {
 		which = "all"
 	}
-	for range casMax {
+	return compareAndSet("the assignment", func() error {
 		a, version, err := metadata.LoadAssignment(ctx, c.Metadata)
 		if err != nil {
 			return err
@@ -45,14 +44,12 @@ func (c *Cluster) Prefer(ctx context.Context, p txn.Partition, servers string) e
 		if changed, err := setChoices(a.Partitions, p, servers); err != nil || !changed {
 			return err
 		}
-		if _, err := metadata.SaveAssignment(ctx, c.Metadata, a, version); !errors.Is(err, metadata.ErrVersion) {
-			if err == nil {
-				c.logger().Info("preference changed", "partition", which, "server", servers)
-			}
+		if _, err := metadata.SaveAssignment(ctx, c.Metadata, a, version); err != nil {
 			return err
 		}
-	}
-	return fmt.Errorf("others changed the assignment during each of %d attempts: try again later: %w", casMax, metadata.ErrVersion)
+		c.logger().Info("preference changed", "partition", which, "server", servers)
+		return nil
+	})
 }
 
 // setChoices stores a preference in the owners that p stands for, and reports whether that has changed any.

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -48,14 +47,12 @@ type Report struct {
 //
 // But the operator must be right. If the members that are given up are not lost, only
 // unreachable, then this call loses the transactions that they have acknowledged.
-func (c *Cluster) ForceRecover(ctx context.Context, p txn.Partition, r Recover) (Report, error) {
-	for range casMax {
-		report, err := c.forceRecover(ctx, p, r)
-		if !errors.Is(err, metadata.ErrVersion) {
-			return report, err
-		}
-	}
-	return Report{}, tooManyChanges(p)
+func (c *Cluster) ForceRecover(ctx context.Context, p txn.Partition, r Recover) (report Report, err error) {
+	err = compareAndSet(fmt.Sprint("the state of partition ", p), func() (err error) {
+		report, err = c.forceRecover(ctx, p, r)
+		return err
+	})
+	return report, err
 }
 
 // forceRecover makes one attempt. It returns [metadata.ErrVersion] if somebody else has

@@ -79,7 +79,7 @@ func (r roster) with(running []metadata.Server) roster {
 // ForgetServer implements [Operator].
 func (c *Cluster) ForgetServer(ctx context.Context, name string) error {
 	named := func(s metadata.Server) bool { return s.Name == name }
-	for range casMax {
+	return compareAndSet("the list of servers", func() error {
 		r, version, err := loadRoster(ctx, c.Metadata)
 		if err != nil {
 			return err
@@ -94,12 +94,10 @@ func (c *Cluster) ForgetServer(ctx context.Context, name string) error {
 			return invalidf("the cluster knows no server %q; waltz cluster status shows the names", name)
 		}
 		r.Servers = slices.DeleteFunc(r.Servers, named)
-		if err := r.save(ctx, c.Metadata, version); !errors.Is(err, metadata.ErrVersion) {
-			if err == nil {
-				c.logger().Info("server forgotten", "server", name)
-			}
+		if err := r.save(ctx, c.Metadata, version); err != nil {
 			return err
 		}
-	}
-	return fmt.Errorf("others changed the list of servers during each of %d attempts: try again later: %w", casMax, metadata.ErrVersion)
+		c.logger().Info("server forgotten", "server", name)
+		return nil
+	})
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,12 +71,7 @@ func (flags *clusterPreferFlags) run(ctx context.Context, cmd *invocation, _ []s
 		return usagef("%s needs either --to or --undo; see %[1]s --help", cmd.path)
 	}
 	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
-		err := o.Prefer(ctx, p, flags.to)
-		several := p == admin.AllPartitions || strings.Contains(flags.to, ",")
-		if errors.Is(err, admin.ErrInvalid) && several && cmd.given("server") {
-			return fmt.Errorf("%w (a server that is not upgraded takes only one partition and one name)", err)
-		}
-		if err != nil {
+		if err := o.Prefer(ctx, p, flags.to); err != nil {
 			return err
 		}
 		results, err := flags.await(ctx, o, chosen)

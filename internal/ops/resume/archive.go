@@ -27,10 +27,6 @@ func (s *surveyor) addArchive(ctx context.Context) error {
 	if err != nil || address == "" {
 		return err
 	}
-	if report == nil {
-		s.NotChecked = append(s.NotChecked, "the archive, because the log's servers are too old to report on it")
-		return nil
-	}
 	if !report.Undecided && report.Conflict == "" {
 		return nil
 	}

@@ -49,14 +49,17 @@ func (p *program) operateReactions(ctx context.Context) error {
 		}
 	}
 
-	host := taskcmd.Host{Service: p.options.Name, Given: p.line.given, JSON: p.line.output == "json", Complete: p.advice.Complete}
-	host.Stdout = escaping{p.stdout}
-	host.Stderr = escaping{p.stderr}
-	host.Progress = p.progress
-	host.Limit = p.limit
+	host := taskcmd.Host{Program: p.forCommands(), Service: p.options.Name, Given: p.line.given}
 	host.Letters = func(ctx context.Context) (*servicedb.Letters, error) { return servicedb.OpenLetters(ctx, p.dbAddress) }
-	host.Dial = p.dial
 	return p.line.reaction.Run(ctx, host)
+}
+
+// forCommands connects a command that waltz has, too, to this program.
+func (p *program) forCommands() taskcmd.Program {
+	return taskcmd.Program{
+		Dial: p.dial, Limit: p.limit, Progress: p.progress, Complete: p.advice.Complete,
+		Stdout: escaping{p.stdout}, Stderr: escaping{p.stderr}, JSON: p.line.output == "json",
+	}
 }
 
 // limit returns a context that ends after --timeout.

@@ -27,9 +27,8 @@ func (p *program) resume(ctx context.Context, o service.Options) error {
 	}
 
 	c := resume.Command{
-		DB: p.dbAddress, Service: p.options.Name, Yes: p.line.yes, Dial: p.dial, Limit: p.limit,
-		Stdin: os.Stdin, Stdout: escaping{p.stdout}, Stderr: escaping{p.stderr}, JSON: p.line.output == "json",
-		Progress: p.progress, Complete: p.advice.Complete, KeepTimersPaused: p.line.keepTimersPaused, AcceptNewKeys: p.line.acceptNewKeys,
+		Program: p.forCommands(), Stdin: os.Stdin, DB: p.dbAddress, Service: p.options.Name,
+		Yes: p.line.yes, KeepTimersPaused: p.line.keepTimersPaused, AcceptNewKeys: p.line.acceptNewKeys,
 	}
 	if p.hasKeys() {
 		o.Logger = p.logger // it says why the adoption takes 15 seconds

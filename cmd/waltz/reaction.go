@@ -55,13 +55,18 @@ func runReaction(ctx context.Context, cmd *invocation, call *taskcmd.Call) error
 		}
 	}
 
-	host := taskcmd.Host{Limit: cmd.withTimeout, Given: cmd.given, Stdout: cmd.stdout, Stderr: cmd.stderr, JSON: cmd.wantsJSON(), Complete: cmd.complete}
-	host.Letters = func(ctx context.Context) (*servicedb.Letters, error) { return openLetters(ctx, cmd) }
-	host.Progress = func(ctx context.Context, first string) (func(string), func()) {
+	letters := func(ctx context.Context) (*servicedb.Letters, error) { return openLetters(ctx, cmd) }
+	return call.Run(ctx, taskcmd.Host{Program: cmd.program(), Letters: letters, Given: cmd.given})
+}
+
+// program connects a command that package app has, too, to this invocation.
+func (cmd *invocation) program() taskcmd.Program {
+	p := taskcmd.Program{Limit: cmd.withTimeout, Stdout: cmd.stdout, Stderr: cmd.stderr, JSON: cmd.wantsJSON(), Complete: cmd.complete}
+	p.Progress = func(ctx context.Context, first string) (func(string), func()) {
 		return statusLine(ctx, cmd.stderr, first)
 	}
 	if cmd.log != "" {
-		host.Dial = func(ctx context.Context) (*waltz.Client, error) { return dial(ctx, cmd) }
+		p.Dial = func(ctx context.Context) (*waltz.Client, error) { return dial(ctx, cmd) }
 	}
-	return call.Run(ctx, host)
+	return p
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/ops/resume"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 type resumeFlags struct {
@@ -50,12 +49,8 @@ func (flags *resumeFlags) run(ctx context.Context, cmd *invocation, _ []string) 
 	}
 
 	c := resume.Command{
-		DB: cmd.db, Service: flags.service, Yes: flags.yes, AcceptNewKeys: flags.acceptNewKeys, KeepTimersPaused: flags.keepTimersPaused, Limit: cmd.withTimeout,
-		Stdin: cmd.stdin, Stdout: cmd.stdout, Stderr: cmd.stderr, JSON: cmd.wantsJSON(), Complete: cmd.complete,
-	}
-	c.Dial = func(ctx context.Context) (*waltz.Client, error) { return dial(ctx, cmd) }
-	c.Progress = func(ctx context.Context, first string) (func(string), func()) {
-		return statusLine(ctx, cmd.stderr, first)
+		DB: cmd.db, Service: flags.service, Yes: flags.yes, AcceptNewKeys: flags.acceptNewKeys, KeepTimersPaused: flags.keepTimersPaused,
+		Program: cmd.program(), Stdin: cmd.stdin,
 	}
 	return c.Run(ctx)
 }

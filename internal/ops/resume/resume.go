@@ -26,7 +26,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
-	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/taskcmd"
 	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/internal/text/prompt"
 	"github.com/waltz-log/waltz/waltz"
@@ -77,15 +77,9 @@ type Command struct {
 	// and then watches the last writer for up to 30.
 	NoticeMax time.Duration
 
-	// Dial is called for each step, because Keys opens the log, too, and a process may open it only once.
-	Dial  func(context.Context) (*waltz.Client, error)
-	Limit servicedb.Limit
-
-	Stdin          io.Reader
-	Stdout, Stderr io.Writer
-	JSON           bool
-	Progress       func(ctx context.Context, first string) (show func(string), stop func())
-	Complete       func(text string) string // completes the commands in a remedy
+	// Its Dial is called for each step, because Keys opens the log, too, and a process may open it only once.
+	taskcmd.Program
+	Stdin io.Reader
 }
 
 // Keys is what only the program of a service with personal data can do.
@@ -223,19 +217,10 @@ func (c *Command) printf(format string, args ...any) {
 	}
 }
 
-// onLog connects to the log, calls do, and closes the connection.
-func (c *Command) onLog(ctx context.Context, do func(*waltz.Client) error) error {
-	log, err := c.Dial(ctx)
-	if err != nil {
-		return err
-	}
-	return errors.Join(do(log), log.Close())
-}
-
 // logStep returns a step that changes the log, within the time limit.
 func (c *Command) logStep(do func(context.Context, *waltz.Client) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		return c.onLog(ctx, func(log *waltz.Client) error {
+		return c.OnLog(ctx, func(log *waltz.Client) error {
 			ctx, cancel := c.Limit(ctx)
 			defer cancel()
 			return do(ctx, log)

@@ -48,7 +48,7 @@ func (c *Command) survey(ctx context.Context, countsTasks bool) (*Plan, error) {
 		defer stop()
 	}
 
-	err := c.onLog(ctx, func(log *waltz.Client) error {
+	err := c.OnLog(ctx, func(log *waltz.Client) error {
 		s.log = log
 		if err := s.addLog(ctx); err != nil {
 			return err

@@ -100,7 +100,7 @@ func (s *surveyor) awaitEffects(ctx context.Context, others map[string][]string)
 	})
 
 	var awaited string
-	err := s.onLog(ctx, func(log *waltz.Client) error {
+	err := s.OnLog(ctx, func(log *waltz.Client) error {
 		for _, w := range slices.Repeat(waits, chainMax) {
 			awaited = w.Service
 			if err := s.awaitOne(limited, log, w); err != nil {

@@ -45,7 +45,7 @@ func (cmd *Call) deadLetter(ctx context.Context) error {
 		}
 		lane := t.Lane(t.Services()[0], cmd.reaction, waltz.Partition(cmd.partition))
 		task := reaction.Task{Lane: lane, ID: waltz.ID(cmd.id)}
-		err := onLog(ctx, cmd, func(c *waltz.Client) error {
+		err := cmd.OnLog(ctx, func(c *waltz.Client) error {
 			ctx, cancel := cmd.Limit(ctx)
 			defer cancel()
 			return t.DeadLetter(ctx, c, task)

@@ -49,7 +49,7 @@ type releasedResult struct {
 
 func (cmd *Call) release(ctx context.Context) error {
 	return cmd.onTasks(ctx, func(t *tasks.Set) error {
-		return onLog(ctx, cmd, func(c *waltz.Client) error {
+		return cmd.OnLog(ctx, func(c *waltz.Client) error {
 			if err := t.KeepFollowers(c); err != nil {
 				return err
 			}
@@ -133,7 +133,7 @@ func resumeCommand() Command {
 
 func (cmd *Call) switchReaction(ctx context.Context) error {
 	return cmd.onTasks(ctx, func(t *tasks.Set) error {
-		return onLog(ctx, cmd, func(c *waltz.Client) error {
+		return cmd.OnLog(ctx, func(c *waltz.Client) error {
 			result, err := t.Switch(ctx, c, cmd.step)
 			if err != nil {
 				return err

@@ -101,7 +101,7 @@ func (cmd *Call) ask(ctx context.Context) error {
 		case !cmd.all && r.Asked > 1:
 			return usage.Errorf("--id %d names %d tasks: choose one with --service, --reaction and --partition", cmd.id, r.Asked)
 		}
-		if err := onLog(ctx, cmd, func(c *waltz.Client) error { return r.Send(ctx, c, cmd.step) }); err != nil {
+		if err := cmd.OnLog(ctx, func(c *waltz.Client) error { return r.Send(ctx, c, cmd.step) }); err != nil {
 			return err
 		}
 		if cmd.wait == 0 {

@@ -57,7 +57,7 @@ func printAsked(cmd *Call, r tasks.Result, unknown []tasks.Unknown) error {
 
 // searching calls search with the log, for the services that follow the log, and shows its progress.
 func searching(ctx context.Context, cmd *Call, t *tasks.Set, search func(c *waltz.Client, status func(string)) error) error {
-	return onLog(ctx, cmd, func(c *waltz.Client) error {
+	return cmd.OnLog(ctx, func(c *waltz.Client) error {
 		if err := t.KeepFollowers(c); err != nil {
 			return err
 		}

@@ -35,18 +35,32 @@ func Commands() []Command {
 	return []Command{listCommand(), pauseCommand(), resumeCommand(), retryCommand(), discardCommand(), deadLetterCommand(), releaseCommand()}
 }
 
-// Host is what a command needs of its program.
-type Host struct {
-	Service string // the default of --service
-	Letters func(context.Context) (*servicedb.Letters, error)
-	Dial    func(context.Context) (*waltz.Client, error) // nil without a log
-	Limit   servicedb.Limit
-	Given   func(flag string) bool
+// Program is what the commands for tasks and the command resume need of the program that runs them.
+type Program struct {
+	Dial  func(context.Context) (*waltz.Client, error) // nil without a log
+	Limit servicedb.Limit
 
 	Stdout, Stderr io.Writer
 	JSON           bool
 	Progress       func(ctx context.Context, first string) (show func(string), stop func())
 	Complete       func(text string) string // completes the commands in a hint; the program does that for errors
+}
+
+// OnLog connects to the log, calls do, and closes the connection.
+func (p *Program) OnLog(ctx context.Context, do func(*waltz.Client) error) error {
+	c, err := p.Dial(ctx)
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(c), c.Close())
+}
+
+// Host is all that a command needs of its program.
+type Host struct {
+	Program
+	Service string // the default of --service
+	Letters func(context.Context) (*servicedb.Letters, error)
+	Given   func(flag string) bool
 }
 
 // Call is a command with the values of its flags.
@@ -121,15 +135,6 @@ func (cmd *Call) onTasks(ctx context.Context, do func(*tasks.Set) error) error {
 		}
 		return do(t)
 	})
-}
-
-// onLog connects to the log, calls do, and closes the connection.
-func onLog(ctx context.Context, cmd *Call, do func(*waltz.Client) error) error {
-	c, err := cmd.Dial(ctx)
-	if err != nil {
-		return err
-	}
-	return errors.Join(do(c), c.Close())
 }
 
 // printObject prints a struct as JSON, or as lines of name and value.

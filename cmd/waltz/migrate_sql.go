@@ -94,15 +94,8 @@ func writeSQL(cmd *invocation, dir string, files []migrations.File) error {
 		return err
 	}
 	for _, file := range files {
-		f, err := os.OpenFile(filepath.Join(dir, file.Name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-		if err != nil {
-			return err
-		}
-		if _, err := f.WriteString(file.SQL); err != nil {
-			f.Close()
-			return err
-		}
-		if err := f.Close(); err != nil {
+		f := newFile{filepath.Join(dir, file.Name), []byte(file.SQL), 0o644}
+		if err := f.create(); err != nil {
 			return err
 		}
 	}

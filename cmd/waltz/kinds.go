@@ -99,11 +99,20 @@ type kindNames struct {
 	all   map[waltz.Header]string // at the start; nil if the log has not answered
 }
 
-func newKindNames(ctx context.Context, cmd *invocation, c *waltz.Client) *kindNames {
+// newKindNames asks the log for its names. It warns of wanted names that nobody has declared, because they may
+// be mistyped.
+func newKindNames(ctx context.Context, cmd *invocation, c *waltz.Client, wanted ...string) *kindNames {
 	k := &kindNames{ctx: ctx, cmd: cmd, names: notation.NewNames(c)}
 	var err error
 	k.all, err = k.names.Ask(ctx)
 	k.warn(err)
+
+	known := slices.Sorted(maps.Values(k.all))
+	for _, name := range wanted {
+		if k.all != nil && !slices.Contains(known, name) {
+			warnf(cmd, "nobody has declared a kind %q in this log%s", name, mistake.Suggestion(name, known))
+		}
+	}
 	return k
 }
 
@@ -139,14 +148,4 @@ func (k *kindNames) voids(c *waltz.Client, p waltz.Partition, first waltz.ID) (v
 		return nil, fmt.Errorf("it is not known which transactions are void: give a longer --timeout: %w", err)
 	}
 	return found, err
-}
-
-// warnOfUnknown warns of names that nobody has declared, because they may be mistyped.
-func (k *kindNames) warnOfUnknown(names []string) {
-	known := slices.Sorted(maps.Values(k.all))
-	for _, name := range names {
-		if k.all != nil && !slices.Contains(known, name) {
-			warnf(k.cmd, "nobody has declared a kind %q in this log%s", name, mistake.Suggestion(name, known))
-		}
-	}
 }

@@ -97,8 +97,7 @@ func (e *export) write(ctx context.Context, c *waltz.Client, to io.Writer) error
 	if e.cmd.given("partition") {
 		first, end = e.partition, e.partition+1
 	}
-	out, kinds := bufio.NewWriterSize(to, 64<<10), newKindNames(ctx, e.cmd, c)
-	kinds.warnOfUnknown(e.filter.names)
+	out, kinds := bufio.NewWriterSize(to, 64<<10), newKindNames(ctx, e.cmd, c, e.filter.names...)
 	for p := first; p < end; p++ {
 		voids, err := kinds.voids(c, p, e.first)
 		if err != nil {

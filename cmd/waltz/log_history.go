@@ -22,8 +22,7 @@ func printHistory(ctx context.Context, cmd *invocation, row string, first, last 
 		if cmd.given("partition") {
 			partitions = []waltz.Partition{waltz.Partition(cmd.partition)}
 		}
-		kinds := newKindNames(ctx, cmd, c)
-		kinds.warnOfUnknown(filter.names)
+		kinds := newKindNames(ctx, cmd, c, filter.names...)
 		out, err := newRecordPrinter(cmd, anyPartition, kinds)
 		if err != nil {
 			return err

@@ -96,8 +96,7 @@ func (flags *rangeFlags) readRange(cmd *invocation) (first, last waltz.ID, err e
 }
 
 func printRange(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.Partition, first, last waltz.ID, filter kindFilter) error {
-	kinds := newKindNames(ctx, cmd, c)
-	kinds.warnOfUnknown(filter.names)
+	kinds := newKindNames(ctx, cmd, c, filter.names...)
 	out, err := newRecordPrinter(cmd, p, kinds)
 	if err != nil {
 		return err

@@ -68,8 +68,7 @@ func (flags *logTailFlags) run(ctx context.Context, cmd *invocation, _ []string)
 			}
 			o.From = mark + 1
 		}
-		kinds := newKindNames(ctx, cmd, c)
-		kinds.warnOfUnknown(filter.names)
+		kinds := newKindNames(ctx, cmd, c, filter.names...)
 		return flags.tail(ctx, cmd, c, o, kinds, filter)
 	})
 }

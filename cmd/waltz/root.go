@@ -216,9 +216,8 @@ const needed = "waltz_needed"
 // need marks flags as required.
 func need(cmd *command, flags ...string) {
 	for _, name := range flags {
-		f := cmd.Flag(name)
-		f.Usage += " (required)"
-		annotate(f, needed)
+		cmd.Flags().Lookup(name).Usage += " (required)"
+		annotate(cmd.Flags(), name, needed)
 	}
 }
 

@@ -34,15 +34,12 @@ const (
 // fromVariables makes optional flags take their values from WALTZ_LOG and WALTZ_DB.
 func fromVariables(cmd *command, flags ...string) {
 	for _, name := range flags {
-		annotate(cmd.Flag(name), wantsVariable)
+		annotate(cmd.Flags(), name, wantsVariable)
 	}
 }
 
-func annotate(f *flag, key string) {
-	if f.Annotations == nil {
-		f.Annotations = map[string][]string{}
-	}
-	f.Annotations[key] = []string{"true"}
+func annotate(flags *pflag.FlagSet, name, key string) {
+	_ = flags.SetAnnotation(name, key, []string{"true"}) // the flag exists
 }
 
 func annotated(f *flag, key string) bool { return f != nil && f.Annotations[key] != nil }
@@ -86,7 +83,7 @@ func loadAddress(cmd *invocation, name string) error {
 		return usagef("%w", err)
 	}
 	if f.Changed {
-		annotate(f, hasVariable)
+		annotate(cmd.flagSet, name, hasVariable)
 		announceVariable(cmd, name, f.Value.String())
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 )
 
 func newLogSeal() *command {
-	cmd := newCommand(runLogSeal, &cobra.Command{
+	cmd := newCommand(sealing(true).run, &cobra.Command{
 		Use:   "seal",
 		Short: "Make a log refuse all appends, so that it can be moved",
 		Long: `Make a log refuse all appends, also after a restart. It can still be read. The command
@@ -28,7 +28,7 @@ waltz log unseal undoes the seal.`,
 }
 
 func newLogUnseal() *command {
-	cmd := newCommand(runLogUnseal, &cobra.Command{
+	cmd := newCommand(sealing(false).run, &cobra.Command{
 		Use:   "unseal",
 		Short: "Let a sealed log accept appends again",
 		Long: `Let a sealed log accept appends again. If the log has moved, and a program has used the
@@ -46,17 +46,12 @@ type sealResult struct {
 	HighWaterMarks []waltz.ID `json:"high_water_marks"`
 }
 
-func runLogSeal(ctx context.Context, cmd *invocation, _ []string) error {
-	return setSealed(ctx, cmd, true)
-}
+// sealing tells whether a command seals the log, or unseals it.
+type sealing bool
 
-func runLogUnseal(ctx context.Context, cmd *invocation, _ []string) error {
-	return setSealed(ctx, cmd, false)
-}
-
-func setSealed(ctx context.Context, cmd *invocation, sealed bool) error {
+func (sealed sealing) run(ctx context.Context, cmd *invocation, _ []string) error {
 	return askLog(ctx, cmd, func(ctx context.Context, c *waltz.Client) (err error) {
-		r := sealResult{ClusterKey: c.LogID(), Sealed: sealed}
+		r := sealResult{ClusterKey: c.LogID(), Sealed: bool(sealed)}
 		if sealed {
 			r.HighWaterMarks, err = c.Seal(ctx)
 		} else if err = c.Unseal(ctx); err == nil {

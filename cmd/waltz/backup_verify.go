@@ -197,13 +197,11 @@ func (flags *backupVerifyFlags) verify(ctx context.Context, cmd *invocation, sto
 		Destination: store.String(), ClusterKey: s.ClusterKey, ClusterName: s.Name, Partitions: s.Partitions, Objects: found.Objects,
 		Packs: found.Packs, DependsOn: earlierBackup{found.Needs},
 		HighWaterMarks: xslices.Map(s.Ends, func(e backup.End) int64 { return int64(e.Last) }),
-		CompleteUntil:  completeUntil(s), Damage: damagedObjects{}, Holes: s.Holes,
+		CompleteUntil:  completeUntil(s), Holes: s.Holes,
 		LackingKeys: lacking.Gaps, LackingTables: lacking.Tables, NotChecked: notChecked,
 	}
 	r.Transactions, r.Bytes = s.Size()
-	for _, d := range found.Damage {
-		r.Damage = append(r.Damage, damagedObject{d.Object, d.Reason})
-	}
+	r.Damage = xslices.Map(found.Damage, func(d *backup.DamageError) damagedObject { return damagedObject{d.Object, d.Reason} })
 	if err := printObject(cmd, r); err != nil {
 		return err
 	}

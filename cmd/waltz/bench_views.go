@@ -108,9 +108,7 @@ func (flags *benchViewsFlags) run(ctx context.Context, cmd *invocation, _ []stri
 	if err := checkBenchViews(o, flags.modes); err != nil {
 		return err
 	}
-	for _, m := range flags.modes {
-		o.Modes = append(o.Modes, viewsbench.Mode(m))
-	}
+	o.Modes = xslices.Map(flags.modes, func(m string) viewsbench.Mode { return viewsbench.Mode(m) })
 	o.Database = cmd.db
 	if err := connectDB(ctx, cmd.stderr, o.Database); err != nil {
 		return err

@@ -71,11 +71,7 @@ func fieldText(v any) string {
 	case time.Time:
 		return v.Format(time.RFC3339Nano)
 	case map[string]float64:
-		var all []string
-		for _, name := range slices.Sorted(maps.Keys(v)) {
-			all = append(all, name+" "+fieldText(v[name]))
-		}
-		return strings.Join(all, ", ")
+		return xslices.Join(slices.Sorted(maps.Keys(v)), ", ", func(name string) string { return name + " " + fieldText(v[name]) })
 	case []damageRow:
 		lines := xslices.Map(v, damageRow.String)
 		return cmp.Or(strings.Join(lines, "\n\t"), "none")

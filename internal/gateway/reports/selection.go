@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
@@ -207,9 +208,5 @@ func lookInto(ctx context.Context, service, database string) (home, error) {
 	if err := errors.Join(err, r.Close()); err != nil {
 		return home{}, fmt.Errorf("%s: %w", safeurl.Show(database), err)
 	}
-	h := home{database: database}
-	for _, v := range views {
-		h.views = append(h.views, v.Name)
-	}
-	return h, nil
+	return home{database, xslices.Map(views, func(v viewread.View) string { return v.Name })}, nil
 }

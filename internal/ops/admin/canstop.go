@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/core/quorum"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
@@ -48,10 +49,7 @@ func CanStop(ctx context.Context, o Operator, names []string) (Verdict, error) {
 }
 
 func (s Status) checkNames(names []string) error {
-	var known []string
-	for _, one := range s.Storages {
-		known = append(known, one.Name)
-	}
+	known := xslices.Map(s.Storages, func(one StorageStatus) string { return one.Name })
 	for _, one := range slices.Concat(s.Servers, s.Stopped) {
 		known = append(known, one.Name)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -79,10 +80,7 @@ func (c *Cluster) checkRunning(ctx context.Context, list string) error {
 	if err != nil {
 		return err
 	}
-	var names []string
-	for _, s := range servers {
-		names = append(names, s.Name)
-	}
+	names := xslices.Map(servers, func(s metadata.Server) string { return s.Name })
 	if len(names) == 0 {
 		return refusef("no server is running that shares the partitions with others")
 	}

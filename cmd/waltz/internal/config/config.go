@@ -132,7 +132,7 @@ func (s *Settings) keys() (keys []string) {
 // Mistyped returns a sentence for each environment variable that is probably meant for this
 // command and has a name that it does not know.
 func (s *Settings) Mistyped() (all []string) {
-	known := xslices.Map(append(s.keys(), fileFlag), Variable)
+	known := xslices.Map(append(s.keys(), fileFlag), func(key string) string { return strings.TrimPrefix(Variable(key), prefix) })
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
 		if !strings.HasPrefix(name, prefix) || s.flags.Lookup(strings.ToLower(strings.ReplaceAll(name[len(prefix):], "_", "-"))) != nil {
@@ -141,18 +141,11 @@ func (s *Settings) Mistyped() (all []string) {
 		if slices.Contains(Addresses(), strings.ToLower(name[len(prefix):])) {
 			continue
 		}
-		if near := mistake.Nearest(name[len(prefix):], trimmed(known)); near != "" {
+		if near := mistake.Nearest(name[len(prefix):], known); near != "" {
 			all = append(all, fmt.Sprintf("the environment variable %s is not used: did you mean %s%s?", name, prefix, near))
 		}
 	}
 	return all
-}
-
-func trimmed(variables []string) (names []string) {
-	for _, v := range variables {
-		names = append(names, strings.TrimPrefix(v, prefix))
-	}
-	return names
 }
 
 // Explain adds the place of a value to an error that begins with its flag, such as

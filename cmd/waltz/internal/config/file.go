@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/spf13/pflag"
 
 	"github.com/waltz-log/waltz/internal/base/peer"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
@@ -98,11 +98,7 @@ func (s *Settings) loadPair(p yamlfile.Pair[value], file string, l *mistake.List
 
 // written returns the value as it is in the file, with references instead of their values.
 func (v *value) written() string {
-	var all []string
-	for _, t := range v.texts {
-		all = append(all, t.Source)
-	}
-	return strings.Join(all, ",")
+	return xslices.Join(v.texts, ",", func(t yamlfile.Text) string { return t.Source })
 }
 
 func (v *value) set(f *pflag.Flag) error {
@@ -112,11 +108,7 @@ func (v *value) set(f *pflag.Flag) error {
 	if _, takesList := f.Value.(pflag.SliceValue); !takesList {
 		return &unfitError{errors.New("want a single value")}
 	}
-	values := []string{}
-	for _, t := range v.texts {
-		values = append(values, t.Value)
-	}
-	return replace(f, values)
+	return replace(f, xslices.Map(v.texts, func(t yamlfile.Text) string { return t.Value }))
 }
 
 // valuesOf returns the value of a flag, or its values if it takes a list.

@@ -6,8 +6,7 @@ source:
 target: ${env:REPORTS_DB:-sqlite:///var/tmp/reports.db}
 views:
   - table: daily
-    each: { p: d.postings }         # a hold has none
-    when: p.side == "CR"
+    each: { p: 'd.postings.filter(x, x.side == "CR")' }   # a hold has none
     key: { date: d.booked_on, type: 'coalesce(d.type, d.kind)', currency: p.currency }
     count: transactions
     add: { amount_minor: p.amount_minor }

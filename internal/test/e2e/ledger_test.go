@@ -262,10 +262,10 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 	open := func() httpAnswer {
 		return callHTTP(t.Context(), "PUT", l.url+"/v1/accounts/1", "", `{"deposit_minor":10}`)
 	}
+	status.Turns(runbook.DeadLetters, "dead letter")
 	eventually(t, "a refusal, because nobody knows which accounts the transaction changes", func() bool {
 		return strings.Contains(open().text, "an operator must repair this")
 	})
-	status.Turns(runbook.DeadLetters, "dead letter")
 	stdout, stderr, code := output(t, waltz, "dead", "list", "--db", db, "--view", "ledger")
 	require.Zero(t, code, stderr)
 	require.Contains(t, stdout, "ledger.posted")

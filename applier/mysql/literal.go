@@ -149,32 +149,12 @@ func appendTime(b []byte, t time.Time) ([]byte, error) {
 	return t.Truncate(time.Microsecond).AppendFormat(b, "'2006-01-02 15:04:05.999999'"), nil
 }
 
-// special are the bytes that must be escaped in quotes. In UTF-8, none of them is a
+// escapes replaces the bytes that must be escaped in quotes. In UTF-8, none of them is a
 // part of a longer character.
-const special = "\x00\n\r\x1a'\"\\"
+var escapes = strings.NewReplacer("\x00", `\0`, "\n", `\n`, "\r", `\r`, "\x1a", `\Z`, `'`, `\'`, `"`, `\"`, `\`, `\\`)
 
 func appendText(b []byte, s string) []byte {
 	b = append(b, '\'')
-	for {
-		i := strings.IndexAny(s, special)
-		if i < 0 {
-			return append(append(b, s...), '\'')
-		}
-		b = append(append(b, s[:i]...), '\\', escape(s[i]))
-		s = s[i+1:]
-	}
-}
-
-func escape(c byte) byte {
-	switch c {
-	case 0:
-		return '0'
-	case '\n':
-		return 'n'
-	case '\r':
-		return 'r'
-	case 0x1a:
-		return 'Z'
-	}
-	return c
+	b = append(b, escapes.Replace(s)...)
+	return append(b, '\'')
 }

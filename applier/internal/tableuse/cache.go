@@ -14,7 +14,7 @@ type Cache[T any] struct {
 
 const (
 	cachedBytesMax = 1 << 20
-	cachedTextMax  = 4 << 10
+	cachedTextMax  = 16 << 10
 )
 
 // Get returns the result of scan for a text. It scans a long text each time.

@@ -12,9 +12,9 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/waltz-log/waltz/applier/internal/merge"
+	"github.com/waltz-log/waltz/applier/internal/tableuse"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
@@ -105,18 +105,8 @@ func hasSemicolon(arg driver.NamedValue) bool {
 	return false
 }
 
-// Limits of a Cache, in bytes of text.
-const (
-	cacheMax      = 1 << 20
-	cachedTextMax = 16 << 10
-)
-
 // Cache remembers the results of [Parse]. Its zero value is ready, and it is safe for concurrent use.
-type Cache struct {
-	mu     sync.Mutex
-	parsed map[string]parsed
-	bytes  int
-}
+type Cache struct{ texts tableuse.Cache[parsed] }
 
 type parsed struct {
 	Statement
@@ -125,23 +115,9 @@ type parsed struct {
 
 // Parse is like the function [Parse].
 func (c *Cache) Parse(text string) (Statement, bool) {
-	if len(text) > cachedTextMax {
-		return Parse(text)
-	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	p, known := c.parsed[text]
-	if known {
-		return p.Statement, p.single
-	}
-
-	if c.parsed == nil || c.bytes > cacheMax { // some handlers write their values into the text
-		c.parsed = map[string]parsed{}
-		c.bytes = 0
-	}
-	p.Statement, p.single = Parse(text)
-	c.parsed[text] = p
-	c.bytes += len(text)
+	p := c.texts.Get(text, func(text string) parsed {
+		s, single := Parse(text)
+		return parsed{s, single}
+	})
 	return p.Statement, p.single
 }

@@ -2,12 +2,9 @@ package mysql
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-
-	driver "github.com/go-sql-driver/mysql"
 )
 
 // The server checks each row of an upsert as a new one, before it finds that the key exists. So it
@@ -16,8 +13,7 @@ import (
 
 // refusedAsNew reports whether an error may come from an amount to add that was taken for a value.
 func refusedAsNew(err error) bool {
-	e, is := errors.AsType[*driver.MySQLError](err)
-	return is && slices.Contains([]uint16{1264, 3819, 4025}, e.Number) // out of range; CHECK on MySQL and on MariaDB
+	return hasNumber(err, []uint16{1264, 3819, 4025}) // out of range; CHECK on MySQL and on MariaDB
 }
 
 // execAdding executes an upsert that adds. It waits before and after, because only its own error may be forgotten.

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -66,13 +67,7 @@ func (s server) supported() error {
 }
 
 func (s server) atLeast(major, minor, patch int) bool {
-	if s.major != major {
-		return s.major > major
-	}
-	if s.minor != minor {
-		return s.minor > minor
-	}
-	return s.patch >= patch
+	return slices.Compare([]int{s.major, s.minor, s.patch}, []int{major, minor, patch}) >= 0
 }
 
 func (s server) String() string {

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/waltz-log/waltz/applier"
@@ -60,13 +59,8 @@ func at(url string, configure func() (pgdial.Config, error)) anydb.Database {
 		Beside: func(ctx context.Context, suffix string) (anydb.Database, string, error) {
 			return beside(ctx, configure, suffix)
 		},
-		Write: func(tx *Tx) anydb.SQL { return handled[*Tx]{tx, tx.h, tx.Queue} },
-		Read: func(s *Snapshot) anydb.SQL {
-			return handled[*Snapshot]{s, s.h, func(ctx context.Context, query string, args ...any) error {
-				_, err := s.Exec(ctx, query, args...)
-				return err
-			}}
-		},
+		Write: func(tx *Tx) anydb.SQL { return handled{tx, tx.h} },
+		Read:  func(s *Snapshot) anydb.SQL { return handled{s, s.h} },
 	}.Database()
 }
 
@@ -99,39 +93,34 @@ func beside(ctx context.Context, configure func() (pgdial.Config, error), suffix
 }
 
 // handled makes a anydb.SQL of a Tx or a Snapshot.
-type handled[H interface {
-	Exec(ctx context.Context, query string, args ...any) (pgconn.CommandTag, error)
-	Query(ctx context.Context, query string, args ...any) (pgx.Rows, error)
-	QueryRow(ctx context.Context, query string, args ...any) pgx.Row
-}] struct {
-	h     H
+type handled struct {
+	h     dbtx
 	inner *handle
-	exec  func(ctx context.Context, query string, args ...any) error
 }
 
-func (r handled[H]) Exec(ctx context.Context, query string, args ...any) error {
-	return r.exec(ctx, query, args...)
+func (r handled) Exec(ctx context.Context, query string, args ...any) error {
+	return conn{r.inner}.Exec(ctx, query, args...)
 }
 
 // Affected is like Exec, but waits for the answer, and returns the number of rows that were written.
-func (r handled[H]) Affected(ctx context.Context, query string, args ...any) (int64, error) {
+func (r handled) Affected(ctx context.Context, query string, args ...any) (int64, error) {
 	tag, err := r.h.Exec(ctx, query, args...)
 	return tag.RowsAffected(), err
 }
 
-func (r handled[H]) QueryRow(ctx context.Context, query string, args ...any) anydb.Row {
+func (r handled) QueryRow(ctx context.Context, query string, args ...any) anydb.Row {
 	return r.h.QueryRow(ctx, query, args...)
 }
 
-func (r handled[H]) Query(ctx context.Context, query string, args ...any) (anydb.Rows, error) {
+func (r handled) Query(ctx context.Context, query string, args ...any) (anydb.Rows, error) {
 	rows, err := r.h.Query(ctx, query, args...)
 	return closing{rows}, err
 }
 
-func (r handled[H]) Native() any { return r.h }
+func (r handled) Native() any { return r.h }
 
 // RewriteQueries changes all later statements of the SQL transaction, also those of the native handle.
-func (r handled[H]) RewriteQueries(rewrite func(string) string) { r.inner.rewrite = rewrite }
+func (r handled) RewriteQueries(rewrite func(string) string) { r.inner.rewrite = rewrite }
 
 // closing gives pgx.Rows the method Close of database/sql.
 type closing struct{ pgx.Rows }

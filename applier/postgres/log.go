@@ -12,8 +12,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/pgaddress"
 )
 
-const insufficientPrivilege = "42501"
-
 // findLog looks for the view's log in the view's own database.
 func (d *database) findLog(ctx context.Context, logID string, logger *slog.Logger) error {
 	var schemas []string
@@ -31,7 +29,7 @@ func (d *database) findLog(ctx context.Context, logID string, logger *slog.Logge
 		case is:
 			d.logSchema = schema
 			return nil
-		case f.Code == insufficientPrivilege:
+		case f.Code == deniedCode:
 			denied = append(denied, name)
 		case err != nil && f.Class != driver.ClassConfiguration: // otherwise, another log is being created or dropped
 			return err

@@ -34,7 +34,7 @@ func (d *database) probeSchemaChecks(ctx context.Context, o applier.Options) err
 		return ctx.Err() // after a transient error, the checks stay on
 	}
 
-	if sqltable.SQLState(err) == "42501" { // insufficient_privilege
+	if sqltable.SQLState(err) == deniedCode {
 		return fmt.Errorf("the view could not notice migrations: grant its role SELECT on waltz_keys, pg_locks, pg_class, pg_attribute and pg_proc, "+
 			"and EXECUTE on pg_lock_status(): %w", err)
 	}

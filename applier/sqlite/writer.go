@@ -90,14 +90,10 @@ func (w *writer) apply(ctx context.Context, step *driver.Step[Tx]) (*group, erro
 		s = w.afterError(s, err)
 		return nil, err
 	}
-	if closed(g) && g.err != nil {
+	if parallel.Closed(g.ended) && g.err != nil {
 		s = w.afterError(s, g.err)
 	}
 	return g, nil
-}
-
-func closed(g *group) bool {
-	return parallel.Closed(g.ended)
 }
 
 // take waits for the connection, and opens it if necessary.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/gauges"
 )
 
 // View is the part of an applier that a Collector reads. [applier.Applier] implements
@@ -72,10 +73,7 @@ var catalogue = []metric{
 }
 
 func needsSomebody(s applier.PartitionStatus, _ time.Time) float64 {
-	if s.NeedsSomebody() {
-		return 1
-	}
-	return 0
+	return gauges.OneIf(s.NeedsSomebody())
 }
 
 var state = describe("state", "1 for the state that the partition is in.", "state")

@@ -8,11 +8,7 @@ import (
 )
 
 // ofReports are the metrics that each report of a service has.
-var ofReports = []struct {
-	desc  *prometheus.Desc
-	kind  prometheus.ValueType
-	value func(servicestats.Report) float64
-}{
+var ofReports = []series[servicestats.Report]{
 	{
 		ofService("report_broken", "1 while the report is broken, or its fill fails.", "report"), prometheus.GaugeValue,
 		func(s servicestats.Report) float64 { return gauges.OneIf(s.Broken != "") },

@@ -52,38 +52,35 @@ var (
 	rested    = ofService("chained_total", "Transactions that were decided on top of others in flight.")
 )
 
-// ofMemory are the metrics that are summed over the partitions.
-var ofMemory = []struct {
+// series is a metric whose value is read from the statistics of one part of a service.
+type series[Stats any] struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
-	value func(memory.Stats) int64
-}{
-	{ofService("memory_bytes", "Memory for rows, entities and the filter of idempotency keys."), prometheus.GaugeValue, func(s memory.Stats) int64 { return int64(s.Bytes + s.KeyBytes) }},
-	{ofService("loads_total", "Rows and entities that were read from the tables."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Read }},
-	{ofService("memory_misses_total", "Executions and reads that have needed something from the tables."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Misses }},
-	{ofService("key_lookups_total", "Idempotency keys that were looked up in the tables."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.KeyLookups }},
-	{ofService("load_batches_total", "Snapshots in which rows, entities and keys were read for the memory."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Queries }},
-	{ofService("wrong_values_total", "Values in memory that differed from the tables. It must be 0."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Wrong }},
-	{ofService("missing_locks_total", "Changes whose transaction did not take the lock."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Unlocked }},
+	value func(Stats) float64
+}
+
+// ofMemory are the metrics that are summed over the partitions.
+var ofMemory = []series[memory.Stats]{
+	{ofService("memory_bytes", "Memory for rows, entities and the filter of idempotency keys."), prometheus.GaugeValue, func(s memory.Stats) float64 { return float64(s.Bytes + s.KeyBytes) }},
+	{ofService("loads_total", "Rows and entities that were read from the tables."), prometheus.CounterValue, func(s memory.Stats) float64 { return float64(s.Read) }},
+	{ofService("memory_misses_total", "Executions and reads that have needed something from the tables."), prometheus.CounterValue, func(s memory.Stats) float64 { return float64(s.Misses) }},
+	{ofService("key_lookups_total", "Idempotency keys that were looked up in the tables."), prometheus.CounterValue, func(s memory.Stats) float64 { return float64(s.KeyLookups) }},
+	{ofService("load_batches_total", "Snapshots in which rows, entities and keys were read for the memory."), prometheus.CounterValue, func(s memory.Stats) float64 { return float64(s.Queries) }},
+	{ofService("wrong_values_total", "Values in memory that differed from the tables. It must be 0."), prometheus.CounterValue, func(s memory.Stats) float64 { return float64(s.Wrong) }},
+	{ofService("missing_locks_total", "Changes whose transaction did not take the lock."), prometheus.CounterValue, func(s memory.Stats) float64 { return float64(s.Unlocked) }},
 }
 
 // ofReactions are the metrics that each reaction has.
-var ofReactions = []struct {
-	desc  *prometheus.Desc
-	kind  prometheus.ValueType
-	value func(servicestats.Reaction) float64
-}{
+var ofReactions = []series[servicestats.Reaction]{
 	{ofService("reaction_outcomes_total", "Tasks that this instance has brought to an outcome.", "reaction"), prometheus.CounterValue, func(s servicestats.Reaction) float64 { return float64(s.Outcomes) }},
 	{ofService("reaction_failures_total", "Attempts that have failed.", "reaction"), prometheus.CounterValue, func(s servicestats.Reaction) float64 { return float64(s.Failures) }},
 	{ofService("reactions_running", "Attempts that are running.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return float64(s.Running) }},
 	{ofService("reactions_set_aside", "Tasks that keep failing, and wait for an operator: see waltz reaction list.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return float64(s.SetAside) }},
 	{ofService("reaction_late_seconds", "Time since the oldest open task became due.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return s.Late.Seconds() }},
 	{ofService("reaction_hung_calls", "Calls that have not returned, although their context has ended.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return float64(s.Hung) }},
-	{ofService("reaction_held", "1 if this instance does not run the reaction, because it is held or fenced.", "reaction"), prometheus.GaugeValue, held},
+	{ofService("reaction_held", "1 if this instance does not run the reaction, because it is held or fenced.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return gauges.OneIf(s.Held) }},
 	{ofService("reaction_awaits_release", "1 if the log was restored or has lost transactions, and the reaction waits for waltz resume.", "reaction"), prometheus.GaugeValue, func(s servicestats.Reaction) float64 { return gauges.OneIf(s.AwaitsRelease) }},
 }
-
-func held(s servicestats.Reaction) float64 { return gauges.OneIf(s.Held) }
 
 // Describe implements prometheus.Collector.
 func (c *services[C]) Describe(to chan<- *prometheus.Desc) {
@@ -134,11 +131,11 @@ func (c *services[C]) Collect(to chan<- prometheus.Metric) {
 			}
 		}
 		for _, m := range ofMemory {
-			var sum int64
+			var sum float64
 			for _, p := range stats.Memory {
 				sum += m.value(p)
 			}
-			to <- prometheus.MustNewConstMetric(m.desc, m.kind, float64(sum), s.Name())
+			to <- prometheus.MustNewConstMetric(m.desc, m.kind, sum, s.Name())
 		}
 	}
 }

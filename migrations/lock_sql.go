@@ -11,13 +11,13 @@ type lockSQL struct {
 	take   string // arguments: owner, lease, owner; also succeeds if the owner already has the lock, because an answer may have been lost
 	renew  string // arguments: lease, owner
 	free   string // argument: owner
-	holder string // returns the owner
 	// patience is how long errors may go on before the lock gives up. Two processes that
 	// create the same table can cause errors for a moment, and an SQLite file is locked
 	// while somebody writes.
 	patience time.Duration
 }
 
+// holder returns the owner, on every database.
 const holder = "SELECT owner FROM " + LockTable + " WHERE id = 1"
 
 var locks = map[Dialect]lockSQL{
@@ -27,7 +27,6 @@ var locks = map[Dialect]lockSQL{
 		take:     "UPDATE " + LockTable + " SET owner = ?, until = " + sqliteNow + " + ? WHERE id = 1 AND (until < " + sqliteNow + " OR owner = ?)",
 		renew:    "UPDATE " + LockTable + " SET until = " + sqliteNow + " + ? WHERE id = 1 AND owner = ?",
 		free:     "UPDATE " + LockTable + " SET owner = '', until = 0 WHERE id = 1 AND owner = ?",
-		holder:   holder,
 		patience: time.Minute,
 	},
 	Postgres: {
@@ -36,7 +35,6 @@ var locks = map[Dialect]lockSQL{
 		take:     "UPDATE " + LockTable + " SET owner = $1, until = clock_timestamp() + $2::bigint * interval '1 microsecond' WHERE id = 1 AND (until < clock_timestamp() OR owner = $3)",
 		renew:    "UPDATE " + LockTable + " SET until = clock_timestamp() + $1::bigint * interval '1 microsecond' WHERE id = 1 AND owner = $2",
 		free:     "UPDATE " + LockTable + " SET owner = '', until = 'epoch' WHERE id = 1 AND owner = $1",
-		holder:   holder,
 		patience: time.Second,
 	},
 	MySQL: {
@@ -45,7 +43,6 @@ var locks = map[Dialect]lockSQL{
 		take:     "UPDATE " + LockTable + " SET owner = ?, until = utc_timestamp(6) + INTERVAL ? MICROSECOND WHERE id = 1 AND (until < utc_timestamp(6) OR owner = ?)",
 		renew:    "UPDATE " + LockTable + " SET until = utc_timestamp(6) + INTERVAL ? MICROSECOND WHERE id = 1 AND owner = ?",
 		free:     "UPDATE " + LockTable + " SET owner = '', until = '1970-01-01' WHERE id = 1 AND owner = ?",
-		holder:   holder,
 		patience: time.Second,
 	},
 }

@@ -141,7 +141,7 @@ func (l *rowLock) ownerError(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
 	defer cancel()
 	var owner string
-	if err := l.db.QueryRowContext(ctx, l.sql.holder).Scan(&owner); err != nil || owner == "" {
+	if err := l.db.QueryRowContext(ctx, holder).Scan(&owner); err != nil || owner == "" {
 		return nil
 	}
 	return fmt.Errorf("held by %s", owner)

@@ -2,9 +2,8 @@ package logdb
 
 import (
 	"context"
-	"errors"
 
-	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // NoWriterError means that the role has no privilege to write the log. It may be able to read.
@@ -28,10 +27,7 @@ func (db *DB) RefusesWrites(ctx context.Context, previous bool) bool {
 	return isRefusal(pooled) || isRefusal(urgent) || previous && urgent != nil
 }
 
-func isRefusal(err error) bool {
-	answer, is := errors.AsType[*pgconn.PgError](err)
-	return is && answer.Code == "25006"
-}
+func isRefusal(err error) bool { return sqltable.SQLState(err) == "25006" }
 
 // CheckWhole makes the check of [DB.PinnedBatch] for a reader, unless the server is a standby, which can't.
 func (db *DB) CheckWhole(ctx context.Context) (standby bool, _ error) {

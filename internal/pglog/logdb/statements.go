@@ -20,7 +20,7 @@ type Statements struct {
 func (s Statements) Query(ctx context.Context, query string, args ...any) (pgx.Rows, error) {
 	conn, release, err := s.acquire(ctx)
 	if err != nil {
-		return failedRows{err: err}, err
+		return pgx.FailedBatchResults(new(pgx.Batch), err).Query() // closed rows, and err
 	}
 
 	keepPrepared(ctx, conn, query, args)
@@ -91,13 +91,3 @@ func (r lentRows) Close() {
 	r.Rows.Close()
 	r.release()
 }
-
-// failedRows are those of a query that has got no connection.
-type failedRows struct {
-	pgx.Rows
-	err error
-}
-
-func (failedRows) Close()       {}
-func (failedRows) Next() bool   { return false }
-func (r failedRows) Err() error { return r.err }

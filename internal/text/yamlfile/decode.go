@@ -26,6 +26,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
@@ -224,9 +225,5 @@ func placeOf(t *token.Token) mistake.Place {
 }
 
 func keysOf(fields []Field) []string {
-	keys := make([]string, len(fields))
-	for i, f := range fields {
-		keys[i] = f.Key
-	}
-	return keys
+	return xslices.Map(fields, func(f Field) string { return f.Key })
 }

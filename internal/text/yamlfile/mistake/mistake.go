@@ -2,6 +2,7 @@
 package mistake
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -161,13 +162,7 @@ func (l *List) Err() error {
 // All returns all mistakes and warnings, in the order of the file.
 func (l *List) All() []Mistake {
 	slices.SortStableFunc(l.all, func(a, b Mistake) int {
-		if a.File != b.File {
-			return strings.Compare(a.File, b.File)
-		}
-		if a.Line != b.Line {
-			return a.Line - b.Line
-		}
-		return a.Column - b.Column
+		return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line, a.Column-b.Column)
 	})
 	l.all = slices.Compact(l.all)
 	return l.all

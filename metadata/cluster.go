@@ -77,33 +77,40 @@ func Create(ctx context.Context, s Store, c Cluster, target []string) error {
 // Found writes the storages first, then the partitions, and the entry of the cluster
 // last. So after a crash there is no cluster yet, and Found can be called again.
 func Found(ctx context.Context, s Store, f Founding) error {
-	c := f.Cluster
-	c.FormatVersion = cmp.Or(c.FormatVersion, FormatVersion)
 	if err := f.Validate(); err != nil {
 		return fmt.Errorf("create cluster: %w", err)
 	}
+	if err := f.write(ctx, s); err != nil {
+		return fmt.Errorf("create cluster %q: %w", f.Cluster.Name, err)
+	}
+	return nil
+}
+
+// write does the work of [Found].
+func (f Founding) write(ctx context.Context, s Store) error {
 	if _, err := LoadCluster(ctx, s); !errors.Is(err, ErrNotFound) {
 		if err == nil {
 			err = &KeyError{Op: "set", Key: clusterKey, Err: ErrVersion}
 		}
-		return fmt.Errorf("create cluster %q: %w", c.Name, err)
+		return err
 	}
 	if err := CheckNotRestoring(ctx, s); err != nil {
-		return fmt.Errorf("create cluster %q: %w", c.Name, err)
+		return err
 	}
+
 	if err := f.SaveStorages(ctx, s); err != nil {
-		return fmt.Errorf("create cluster %q: %w", c.Name, err)
+		return err
 	}
 	err := parallel.Each(ctx, len(f.Targets), createInFlightMax, func(ctx context.Context, p txn.Partition) error {
 		return createPartition(ctx, s, p, f.Targets[p])
 	})
 	if err != nil {
-		return fmt.Errorf("create cluster %q: %w", c.Name, err)
+		return err
 	}
-	if err := SaveCluster(ctx, s, c); err != nil {
-		return fmt.Errorf("create cluster %q: %w", c.Name, err)
-	}
-	return nil
+
+	c := f.Cluster
+	c.FormatVersion = cmp.Or(c.FormatVersion, FormatVersion)
+	return SaveCluster(ctx, s, c)
 }
 
 // SaveCluster writes the cluster's own entry, or returns [ErrVersion] if there is one. From then
@@ -216,13 +223,11 @@ func (c Cluster) validate(partitionsMax int) error {
 // call has left. It refuses to replace a partition that has had a session, because that
 // one has a log.
 func createPartition(ctx context.Context, s Store, p txn.Partition, target []string) error {
-	found, version, err := LoadPartition(ctx, s, p)
-	switch {
-	case errors.Is(err, ErrNotFound):
-		version = Absent
-	case err != nil:
+	found, version, err := loadOr(ctx, s, PartitionKey(p), PartitionState{})
+	if err != nil {
 		return err
-	case found.Session > 0:
+	}
+	if found.Session > 0 {
 		return fmt.Errorf("partition %d has a log already, but the metadata has lost the cluster's own entry: restore the metadata from a backup", p)
 	}
 	_, err = SavePartition(ctx, s, p, PartitionState{Target: target}, version)

@@ -48,15 +48,10 @@ func (t *tree) endWatchLocked(w *watch) {
 
 // notifyLocked signals the watches of a key and of its parents.
 func (t *tree) notifyLocked(key string) {
-	parent := ""
-	if i := strings.LastIndexByte(key, '/'); i >= 0 {
-		parent = key[:i]
-	}
 	for w := range t.mu.watches {
-		if w.key != key && w.key != parent && !strings.HasPrefix(key, w.key+"/") {
-			continue
+		if w.key == key || strings.HasPrefix(key, w.key+"/") {
+			parallel.Wake(w.signal)
 		}
-		parallel.Wake(w.signal)
 	}
 }
 

@@ -106,15 +106,21 @@ func (s *Store) List(ctx context.Context, key string) ([]string, error) {
 	if err := check(ctx, key); err != nil {
 		return nil, wrap("list", key, err)
 	}
+	names, err := s.children(ctx, s.o.node(key))
+	slices.Sort(names)
+	return names, wrap("list", key, err)
+}
+
+// children returns the names directly below a node. If there is no such node, there are none.
+func (s *Store) children(ctx context.Context, at string) ([]string, error) {
 	names, err := repeat(ctx, s.link, func(c *zookeeper.Conn) ([]string, error) {
-		names, _, err := c.Children(s.o.node(key))
+		names, _, err := c.Children(at)
 		return names, err
 	})
 	if errors.Is(err, zookeeper.ErrNoNode) {
 		return nil, nil
 	}
-	slices.Sort(names)
-	return names, wrap("list", key, err)
+	return names, err
 }
 
 // node is what ZooKeeper has at one path. The zero value stands for nothing.

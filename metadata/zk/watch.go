@@ -2,12 +2,10 @@ package zk
 
 import (
 	"context"
-	"errors"
 	"path"
 	"sync"
 	"time"
 
-	zookeeper "github.com/go-zookeeper/zk"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
@@ -169,13 +167,7 @@ func (s *Store) touch(at string) error {
 	if err != nil || n.stat == nil || n.isKey() {
 		return err
 	}
-	names, err := repeat(s.ctx, s.link, func(c *zookeeper.Conn) ([]string, error) {
-		names, _, err := c.Children(at)
-		return names, err
-	})
-	if errors.Is(err, zookeeper.ErrNoNode) {
-		return nil
-	}
+	names, err := s.children(s.ctx, at)
 	if err != nil {
 		return err
 	}

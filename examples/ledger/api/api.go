@@ -17,7 +17,6 @@ import (
 	"github.com/waltz-log/waltz/applier/serve"
 	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/txcontext"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 //go:embed openapi.yaml
@@ -146,9 +145,7 @@ func (a *API) problemOf(err error) problem {
 		return p
 	}
 	status, detail := a.Answers.Status(err)
-	if _, unknown := errors.AsType[*waltz.UnknownError](err); unknown { // every write has a key, so a repeat is safe
-		status, detail = http.StatusServiceUnavailable, "it is not known whether this was done: send the same request again"
-	} else if errors.Is(err, ledger.ErrInvalid) {
+	if errors.Is(err, ledger.ErrInvalid) {
 		status, detail = http.StatusBadRequest, err.Error()
 	} else if status == http.StatusInternalServerError {
 		a.Answers.Logger.Error("request failed", "error", err)

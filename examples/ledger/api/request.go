@@ -39,10 +39,17 @@ func (r *request) decode[T any]() (v T) {
 		r.wrong = problem{Status: http.StatusUnsupportedMediaType, Type: "not-json", Detail: "send Content-Type: application/json"}
 	}
 	err := json.Unmarshal(r.body, &v, json.RejectUnknownMembers(true))
-	if member, is := errors.AsType[*json.SemanticError](err); is {
-		r.want(false, fmt.Sprintf("a body as /openapi.yaml describes it, but %q is unknown or has the wrong form", member.JSONPointer))
+	member, is := errors.AsType[*json.SemanticError](err)
+	switch {
+	case !is:
+		r.want(err == nil, "one JSON object in UTF-8, with each member once; an empty one is {}")
+	case errors.Is(err, json.ErrUnknownName):
+		r.want(false, fmt.Sprintf("the members that /openapi.yaml lists, but %q is unknown", member.JSONPointer))
+	case strings.HasSuffix(string(member.JSONPointer), "_minor"):
+		r.want(false, fmt.Sprintf("%q as a whole number of minor units, such as 2550 for 25.50 EUR", member.JSONPointer))
+	default:
+		r.want(false, fmt.Sprintf("%q in the form that /openapi.yaml describes", member.JSONPointer))
 	}
-	r.want(err == nil, "one JSON object in UTF-8, with each member once")
 	return v
 }
 

@@ -24,7 +24,8 @@ func GenerateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "generate",
 		Short:   "Write random rows to trans.asc, and the balances that they give to expected-balances.csv",
-		Example: "  ledger generate --rows 10000 --seed 7 --dir /tmp/bank",
+		Example: "  ledger generate --rows 10000 --seed 7 --dir /tmp/bank\n" +
+			"  ledger import --log file:///tmp/bank/log --db sqlite:///tmp/bank/view.db --allow-overdraft /tmp/bank/trans.asc",
 		Args:    command.Arguments(0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if rows < 1 || rows > 10_000_000 {

@@ -73,7 +73,7 @@ func readHeader(file *bufio.Reader) (*csv.Reader, []string, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, nil, err
 	}
-	wrong := errors.New("want a header with one separator, and the columns trans_id, account_id, date, type and amount, each once")
+	wrong := errors.New("want a header with one separator, and the columns trans_id, account_id, date, type and amount, each once: save a workbook as CSV, without a title")
 	separators := slices.DeleteFunc([]rune(";,\t|"), func(c rune) bool { return !strings.ContainsRune(first, c) })
 	if len(separators) != 1 {
 		return nil, nil, wrong
@@ -126,7 +126,7 @@ func (r *row) set(column, cell string) (want string) {
 		r.kind, right, want = cell, signs[cell] != 0, "PRIJEM, VYDAJ or VYBER"
 	case "amount":
 		minor := parseMinor(cell)
-		if right, want = minor != nil && *minor > 0 && *minor <= ledger.AmountMax, "0.01 to 10000000000.00, with at most two decimals"; right {
+		if right, want = minor != nil && *minor > 0 && *minor <= ledger.AmountMax, "0.01 to 10000000000.00, with at most two decimals and no thousands separator"; right {
 			r.signedMinor = *minor
 		}
 	case "balance":

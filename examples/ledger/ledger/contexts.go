@@ -58,7 +58,8 @@ func (l *Ledger) CloseAccount(ctx context.Context, a Account) (Receipt, error) {
 		case account.OpenedOn == "":
 			return Entry{}, ErrNoAccount
 		case account.BalanceMinor != 0 || len(account.Holds) > 0 || len(inTransit) > 0:
-			return Entry{}, ErrNotEmpty
+			const has = "%w: the balance is %d minor units, and %d holds are open"
+			return Entry{}, fmt.Errorf(has, ErrNotEmpty, account.BalanceMinor, len(account.Holds))
 		}
 		return Entry{Kind: KindClosed, Note: l.filled(Note{}, ""), Account: a, Currency: account.Currency}, nil
 	})

@@ -71,7 +71,13 @@ func (w writer) write(ctx context.Context, tx Tx, records []waltz.Record[Entry])
 	slices.SortFunc(crossings, func(a, b []any) int {
 		return cmp.Or(cmp.Compare(a[0].(int64), b[0].(int64)), cmp.Compare(a[1].(int64), b[1].(int64)))
 	})
-	return cmp.Or(insert(ctx, tx, w.entry, entries), insert(ctx, tx, w.posting, postings), insert(ctx, tx, w.crossing, crossings))
+	if err := insert(ctx, tx, w.entry, entries); err != nil {
+		return err
+	}
+	if err := insert(ctx, tx, w.posting, postings); err != nil {
+		return err
+	}
+	return insert(ctx, tx, w.crossing, crossings)
 }
 
 func insert(ctx context.Context, tx Tx, statement string, rows [][]any) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -160,7 +161,7 @@ func want(right bool, what string) error {
 }
 
 func validateKey(key string) error {
-	return want(key != "" && len(key) <= 200, "an idempotency key of 1 to 200 bytes")
+	return want(key != "" && len(key) <= 200, "an Idempotency-Key of 1 to 200 bytes")
 }
 
 func validateAmount(minor int64) error {
@@ -178,9 +179,11 @@ func (n Note) validate() error {
 }
 
 func (o Opening) validate(a Account) error {
-	_, known := Scales[o.Currency]
+	if _, known := Scales[o.Currency]; !known {
+		return fmt.Errorf("%w: currency %.20q is unknown: want one of %v", ErrInvalid, o.Currency, slices.Sorted(maps.Keys(Scales)))
+	}
 	return cmp.Or(
-		want(a > 0 && known, "an account above 0, and a currency that the ledger knows"),
+		want(a > 0, "an account above 0"),
 		want(min(o.DepositMinor, o.OverdraftMinor) >= 0 && max(o.DepositMinor, o.OverdraftMinor) <= AmountMax, "amounts from 0 to 10^12"),
 		want(!o.Unlimited || o.OverdraftMinor == 0, "overdraft_minor or unlimited, but not both"),
 	)
@@ -191,14 +194,16 @@ func (t Transfer) validate() error {
 }
 
 func (o Order) validate(log *waltz.Client) error {
-	err := cmp.Or(want(len(o.Legs) >= 2 && len(o.Legs) <= legsMax, "2 to 100 legs"), o.Note.validate())
 	seen := map[Account]bool{}
 	for _, leg := range o.Legs {
-		together := PartitionOf(log, leg.Account) == PartitionOf(log, o.Legs[0].Account)
-		err = cmp.Or(err, validateAmount(max(leg.AmountMinor, -leg.AmountMinor)),
-			want(leg.Account > 0 && !seen[leg.Account], "accounts above 0, and one leg for each: add up its amounts"),
-			want(together, "accounts of one partition: post to an account there, and make a transfer from it"))
+		once := want(leg.Account > 0 && !seen[leg.Account], "accounts above 0, and one leg for each: add up its amounts")
+		if err := cmp.Or(once, validateAmount(max(leg.AmountMinor, -leg.AmountMinor))); err != nil {
+			return fmt.Errorf("account %d: %w", leg.Account, err)
+		}
+		if first := o.Legs[0].Account; PartitionOf(log, leg.Account) != PartitionOf(log, first) {
+			return fmt.Errorf("%w: accounts %d and %d are in different partitions: post within one, and make a transfer from there", ErrInvalid, first, leg.Account)
+		}
 		seen[leg.Account] = true
 	}
-	return err
+	return cmp.Or(want(len(o.Legs) >= 2 && len(o.Legs) <= legsMax, "2 to 100 legs"), o.Note.validate())
 }

@@ -60,6 +60,10 @@ func settleFrom(ctx context.Context, l *ledger.Ledger, p waltz.Partition) error 
 		return l.View.WaitFor(ctx, p, mark+1)
 	}
 
+	// A partition that does not answer must not hold up the transfers to the others for long, or in silence.
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+
 	var steps errgroup.Group
 	steps.SetLimit(128)
 	for _, sent := range inTransit {

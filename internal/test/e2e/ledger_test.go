@@ -191,6 +191,7 @@ func TestLedgerWithoutItsLog(t *testing.T) {
 	for _, path := range []string{"/v1/accounts/1", "/v1/accounts/2"} {
 		require.Equal(t, http.StatusCreated, final(t.Context(), t, all, "PUT", path, "", `{"deposit_minor":10}`).status)
 	}
+	require.Equal(t, http.StatusOK, final(t.Context(), t, all, "GET", "/v1/accounts/2?at_least=0:1", "", "").status)
 	log.kill()
 	const transfer = `{"from":1,"to":2,"amount_minor":4}`
 	away := callHTTP(t.Context(), "POST", l.url+"/v1/transfers", "k", transfer)

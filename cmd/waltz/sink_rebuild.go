@@ -139,7 +139,7 @@ func printNextSteps(ctx context.Context, cmd *invocation, s *sinks.Sink, c *walt
 	case flags != "":
 		fmt.Fprintf(cmd.stderr, "the tables of sink %s began elsewhere in the log than the file's start. To apply that: %s\n", s.Name(), cmd.complete("waltz sink rebuild "+flags))
 	case built.Kept:
-		fmt.Fprintf(cmd.stderr, "sink %s keeps its tables, because they have the file's rules and are consistent with the log: --force builds them again\n", s.Name())
+		fmt.Fprintf(cmd.stderr, "sink %s keeps its tables, because they have the file's rules and follow this log. Their rows were not compared: if those are wrong, --force builds them again\n", s.Name())
 	}
 
 	versions, err := s.Versions(ctx)

@@ -22,7 +22,7 @@ func (in *inspector) judgeSkipped(ctx context.Context, v *View, db viewdb.DB) er
 		return err
 	}
 	if gap := record.Gap(); gap != "" {
-		v.add(Note, "Not all kinds that it skips are known: "+gap+".", "")
+		v.notice("", "Not all kinds that it skips are known, so reads for a decision get 503: "+gap+".")
 	}
 
 	all := record.Uncovered(func() map[waltz.Header]string {
@@ -50,7 +50,7 @@ func (in *inspector) judgeSkipped(ctx context.Context, v *View, db viewdb.DB) er
 		v.addWith(runbook.ReportBroken, Warn, fmt.Sprintf(text, first.Kind, first.Partition, first.ID, remedy), "")
 	}
 	if len(old) > 0 {
-		v.notice("", "It skips these kinds, which take locks: "+strings.Join(old, ", ")+". "+remedy)
+		v.notice("", "It skips these kinds, which take locks: "+strings.Join(old, ", ")+". So reads for a decision are refused. "+remedy)
 	}
 	return nil
 }

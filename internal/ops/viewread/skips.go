@@ -2,7 +2,6 @@ package viewread
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -14,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
-// rereadEvery limits how often refused reads load the sink's file again.
+// rereadEvery limits how often reads for decisions load the sink's file again.
 const rereadEvery = 250 * time.Millisecond
 
 // skips refuses decisions on a sink that has passed a transaction with locks without a rule. That transaction is below
@@ -37,15 +36,13 @@ func (s *skips) check(ctx context.Context, h *head) error {
 	if len(s.source.Coverages) == 0 {
 		return nil
 	}
-	err := s.checkRecord(ctx, h)
-	if errors.Is(err, ErrUnfit) && s.readFile(h) { // the file may ignore the kind by now
-		return s.checkRecord(ctx, h)
-	}
-	return err
+	s.readFile(h)
+	return s.checkRecord(ctx, h)
 }
 
-// readFile reads the sink's file again, and reports whether it has the active version's rules.
-func (s *skips) readFile(h *head) bool {
+// readFile reads the sink's file again, because it may ignore other kinds by now. It counts only if it has the active
+// version's rules.
+func (s *skips) readFile(h *head) {
 	s.mu.Lock()
 	due := s.source.File != nil && time.Since(s.reread) >= rereadEvery
 	if due {
@@ -53,17 +50,16 @@ func (s *skips) readFile(h *head) bool {
 	}
 	s.mu.Unlock()
 	if !due {
-		return false
+		return
 	}
 
 	c := s.source.File.SavedCoverage()
 	if c == nil || c.Fingerprint != h.fingerprint {
-		return false
+		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.saved = []viewstate.Coverage{*c}
-	return true
 }
 
 func (s *skips) checkRecord(ctx context.Context, h *head) error {
@@ -113,7 +109,8 @@ func passedAt(h *head, c *viewstate.Coverage) (passed string) {
 func (s *skips) judge(ctx context.Context, h *head, record *viewstate.SkipRecord) error {
 	if all := record.Uncovered(func() map[txn.Header]string { return concern.KindNames(ctx, s.log) }); len(all) > 0 {
 		return refuse(ErrUnfit, "no decision can depend on %s: it has no rule for the kind %q, and transaction %d:%d of that kind takes locks: "+
-			"add a rule and run waltz sink rebuild --replace, or name the kind in source.ignore if its locks protect none of these rows",
+			"add a rule and run waltz sink rebuild --replace, or name the kind in source.ignore if its locks protect none of these rows; "+
+			"if the event was a mistake, run waltz log void",
 			s.source.title(), all[0].Kind, all[0].Partition, all[0].ID)
 	}
 	if gap := record.Gap(); gap != "" {

@@ -157,6 +157,25 @@ func TestBatchesRecordSkippedKindsWithoutASearch(t *testing.T) {
 	})
 }
 
+// editedFile is a sink whose file has other contents by now.
+type editedFile struct {
+	*sinks.Sink
+	saved *sinks.Sink
+}
+
+func (f editedFile) SavedDeclarations() *viewstate.Declarations { return nil }
+func (f editedFile) SavedCoverage() *viewstate.Coverage         { return f.saved.Coverage() }
+
+func TestAReaderNoticesThatAKindIsNoLongerIgnored(t *testing.T) {
+	s := newSales(t, "sqlite://"+t.TempDir()+"/sales.db")
+	s.start(s.watched(), s.append(sold, ignored))
+	r := openReader(t, viewread.OfSink(editedFile{s.file("77"), s.file("")}), viewread.Options{Log: applier.FromClient(s.client)})
+
+	_, err := r.Read(t.Context(), viewread.Query{View: "totals", Decision: true})
+
+	require.ErrorIs(t, err, viewread.ErrUnfit)
+}
+
 func TestSinksThatShareAFeedRecordSkippedKinds(t *testing.T) {
 	t.Parallel()
 	s := newSales(t, sqliteFile(t))

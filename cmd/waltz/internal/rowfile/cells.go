@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
 // The types of columns.
@@ -91,7 +93,7 @@ func (c *column) appendValue(b []byte, cell string, emptyText, decimalComma bool
 		return appendNumber(b, value, decimalComma)
 	case Boolean:
 		if c.guessed && !spelled {
-			return nil, fmt.Errorf("%.40q is not true or false, as the column's first value is: to keep all as they are, give --columns %q", cell, c.Name+":"+Text)
+			return nil, fmt.Errorf("%.40q is not true or false, as the column's first value is: to keep all as they are, give %s", cell, columnsFlag(c.Name, Text))
 		}
 		if known := booleans[strings.ToLower(value)]; known != "" {
 			return append(b, known...), nil
@@ -158,9 +160,9 @@ func (c *column) doubt(cell string) string {
 	var advice string
 	switch {
 	case len(cell) <= 40 && strings.Contains(cell, ",") && numberWithComma.MatchString(cell):
-		advice = fmt.Sprintf("If it is one, give --columns %q, and --decimal-comma if the comma is its point", c.Name+":"+Number)
+		advice = fmt.Sprintf("If it is one, give %s, and --decimal-comma if the comma is its point", columnsFlag(c.Name, Number))
 	case c.numbers && !c.texts:
-		advice = fmt.Sprintf("The rows above it have numbers there. If it is right, give --columns %q", c.Name+":"+Text)
+		advice = fmt.Sprintf("The rows above it have numbers there. If it is right, give %s", columnsFlag(c.Name, Text))
 	default:
 		c.texts = true
 		return ""
@@ -174,4 +176,13 @@ func isDigits(text string) bool {
 	whole, decimals, _ := strings.Cut(strings.TrimPrefix(text, "-"), ".")
 	other := func(r rune) bool { return r < '0' || r > '9' }
 	return whole != "" && !strings.ContainsFunc(whole, other) && !strings.ContainsFunc(decimals, other)
+}
+
+// columnsFlag returns the flag that gives a column a type. The flag's value is a line of CSV.
+func columnsFlag(name, kind string) string {
+	value := name + ":" + kind
+	if !strings.ContainsAny(value, `,"`) {
+		return fmt.Sprintf("--columns %q", value)
+	}
+	return "--columns " + shell.Quote(`"`+strings.ReplaceAll(value, `"`, `""`)+`"`)
 }

@@ -93,7 +93,10 @@ func TestRaces(t *testing.T) {
 			open(t, one, 1, Opening{DepositMinor: 100})
 			open(t, one, 2, Opening{DepositMinor: 100})
 			open(t, one, 3, Opening{})
-			paid, err := one.Transfer(t.Context(), "paid", Transfer{From: 1, To: 2, AmountMinor: 5})
+			// The reversal of a withdrawal debits no customer, so only its own lock can stop a second one.
+			withdrawal := Entry{Kind: KindTransfer, BookedOn: "2026-01-01", From: 1, To: Cash(0), Currency: HomeCurrency, AmountMinor: 5}
+			withdrawal.Postings = withdrawal.Move(1, Cash(0))
+			paid, err := one.Import(t.Context(), "paid", withdrawal)
 			require.NoError(t, err)
 			held, err := one.PlaceHold(t.Context(), "held", Reservation{From: 1, To: 2, AmountMinor: 5, ExpiresAt: time.Now().Add(time.Hour)})
 			require.NoError(t, err)

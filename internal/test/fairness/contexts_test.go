@@ -100,7 +100,7 @@ func compete(t *testing.T, d time.Duration, callers int, sites ...*site) []int64
 	return commits
 }
 
-// The reference ledger queues the transfers of an account, so its runner sees one caller.
+// A program may queue the transfers of an account, so that its runner sees one caller.
 func TestAFarRunnerGetsItsShare(t *testing.T) {
 	for _, callers := range []int{1, 12} {
 		t.Run(fmt.Sprint("callers=", callers), func(t *testing.T) {

@@ -58,7 +58,7 @@ paths:
         default: { $ref: '#/components/responses/Problem' }
   /v1/transfers:
     post:
-      summary: Transfer money between two accounts with the same currency
+      summary: Transfer money between two different accounts with the same currency
       parameters: [$ref: '#/components/parameters/key']
       requestBody: { required: true, content: { application/json: { schema: { $ref: '#/components/schemas/TransferRequest' } } } }
       responses: &transferred
@@ -122,7 +122,7 @@ components:
   parameters:
     account: { name: account, in: path, required: true, schema: { $ref: '#/components/schemas/Account' } }
     entry: { name: entry, in: path, required: true, schema: { $ref: '#/components/schemas/Position' } }
-    hold: { name: hold, in: path, required: true, description: the id of a hold on this account, schema: { type: string } }
+    hold: { name: hold, in: path, required: true, description: the id of a hold on this account; it is a UUID, schema: { type: string } }
     at_least: { name: at_least, in: query, description: Wait until the tables show this entry., schema: { $ref: '#/components/schemas/Position' } }
     key:
       name: Idempotency-Key
@@ -149,7 +149,7 @@ components:
       type: object
       properties: &note
         type:
-          description: a word for reports; by default TRANSFER, which a capture also has, ENTRY, REVERSAL or HOLD
+          description: a word for reports; by default TRANSFER, which a capture also has, ENTRY, REVERSAL or HOLD; the ledger also writes OPENING and RELEASE
           type: string
           pattern: '^[ -~]{0,32}$'
         booked_on: { description: any day; by default today in UTC, type: string, pattern: '^[0-9]{4}-[0-9]{2}-[0-9]{2}$' }
@@ -183,7 +183,7 @@ components:
         balance_minor: { description: credits minus debits, type: integer, format: int64 }
         available_minor: { description: the balance minus the holds; the overdraft is not added, type: integer, format: int64 }
         holds: { description: the open ones with the oldest first; missing if there are none, type: array, items: { $ref: '#/components/schemas/Hold' } }
-        transactions: { description: the number of its postings, type: integer }
+        transactions: { description: the number of the postings that are counted, type: integer }
         opened_on: { $ref: '#/components/schemas/Date' }
         closed_on: { $ref: '#/components/schemas/Date' }
         as_of: { description: the last transaction of the partition that this includes, allOf: [$ref: '#/components/schemas/Position'] }
@@ -205,7 +205,7 @@ components:
         to: { type: integer, format: int64 }
         amount_minor: { $ref: '#/components/schemas/Amount' }
         status: { description: completed within one partition; refused money is on its way back, enum: [completed, pending, credited, refused, returned] }
-        reason: { description: why it was refused, type: string }
+        reason: { description: a sentence that says why it was refused, type: string }
     Reservation:
       type: object
       required: [from, to, amount_minor, expires_at]
@@ -245,6 +245,7 @@ components:
               account: { $ref: '#/components/schemas/Account' }
               amount_minor: { description: a debit is negative; never 0, type: integer, minimum: -1000000000000, maximum: 1000000000000 }
     Kind:
+      description: An opening in another currency than CZK is a FOREIGN_ACCOUNT_OPENED.
       enum: [ENTRY, TRANSFER, TRANSFER_OUT, TRANSFER_IN, TRANSFER_REFUSED, TRANSFER_RETURNED, REVERSAL,
              ACCOUNT_OPENED, FOREIGN_ACCOUNT_OPENED, ACCOUNT_CLOSED, HOLD_PLACED, HOLD_RELEASED]
     Entry:

@@ -190,6 +190,10 @@ func (t Transfer) validate() error {
 	return cmp.Or(want(min(t.From, t.To) > 0 && t.From != t.To, "two different accounts above 0"), validateAmount(t.AmountMinor), t.Note.validate())
 }
 
+func (r Reservation) validate() error {
+	return cmp.Or(r.Transfer.validate(), want(!r.ExpiresAt.IsZero(), "expires_at as a time such as 2026-01-31T12:00:00Z"))
+}
+
 func (o Order) validate(log *waltz.Client) error {
 	err := cmp.Or(want(len(o.Legs) >= 2 && len(o.Legs) <= legsMax, "2 to 100 legs"), o.Note.validate())
 	seen := map[Account]bool{}

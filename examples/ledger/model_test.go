@@ -42,7 +42,7 @@ const (
 // Callers race at two instances, on PostgreSQL and on MariaDB. In each round, both are killed.
 // Then a model judges each answer, and the books at both.
 func TestAModelAgreesWithEachAnswerThroughKills(t *testing.T) {
-	testrun.Also(testrun.OnMySQLInCI)
+	testrun.Also(testrun.OnMySQL)
 	t.Parallel()
 	seed := cmp.Or(*modelSeed, testrun.Size(1, rand.Uint64(), rand.Uint64()))
 	t.Logf("to repeat these requests and kills, add -seed %d", seed)

@@ -12,7 +12,7 @@ import (
 
 var (
 	mdLink    = regexp.MustCompile(`\[[^\]]*\]\(([^)\s]+)\)`)
-	mdFence   = regexp.MustCompile("(?s)```.*?```|`[^`\n]*`")
+	mdFence   = regexp.MustCompile("(?s)```.*?```|`[^`\n]*`|\n    [^\n]*") // code has no links
 	mdHeading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	mdBlock   = regexp.MustCompile("(?s)\n```.*?\n```")
 	mdAnchor  = regexp.MustCompile(`<a id="([^"]+)">`)

@@ -22,11 +22,11 @@ func GenerateCommand() *cobra.Command {
 	var seed uint64
 	var dir string
 	c := &cobra.Command{
-		Use:     "generate",
-		Short:   "Write random rows to trans.asc, and the balances that they give to expected-balances.csv",
+		Use:   "generate",
+		Short: "Write random rows to trans.asc, and the balances that they give to expected-balances.csv",
 		Example: "  ledger generate --rows 10000 --seed 7 --dir /tmp/bank\n" +
 			"  ledger import --log file:///tmp/bank/log --db sqlite:///tmp/bank/view.db --allow-overdraft /tmp/bank/trans.asc",
-		Args:    command.Arguments(0),
+		Args: command.Arguments(0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if rows < 1 || rows > 10_000_000 {
 				return command.Usagef("--rows %d: want 1 to 10,000,000", rows)

@@ -83,8 +83,7 @@ func (w walker) walk(v reflect.Value, f *field) bool {
 	case kind == reflect.String:
 		return l.text(v.String(), w.picky, w.widen)
 	case v.CanInt() && v.Int() < 0:
-		size := uint64(-(v.Int() + 1))
-		return number(&l.negative, size+1, size, w.widen) // a type that has -128 need not have -129
+		return l.belowZero(uint64(-(v.Int()+1))+1, w.widen)
 	case v.CanInt():
 		return number(&l.positive, uint64(v.Int()), uint64(v.Int()), w.widen)
 	case v.CanUint():
@@ -173,6 +172,8 @@ func (l *limits) float(x float64, widen bool) bool {
 		return widen // it is tried each time
 	case size != 0 && size < 1e-37:
 		return l.has(tiny, widen)
+	case x < 0 && size == math.Trunc(size):
+		return l.belowZero(uint64(size), widen)
 	case x < 0 && size >= 1:
 		return number(limit, uint64(math.Ceil(size)), uint64(size)-1, widen)
 	}

@@ -1,6 +1,7 @@
 package envelope_test
 
 import (
+	"math"
 	"math/big"
 	"testing"
 	"time"
@@ -44,5 +45,15 @@ func BenchmarkHolds(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		e.Holds(v)
+	}
+}
+
+// Otherwise each event with such a number would need a dry run, and those take turns.
+func TestANegativeNumberThatHasFittedIsHeld(t *testing.T) {
+	for _, value := range []any{-1, -10, -128, -1000, int64(math.MinInt64), -1.0, -100.0} {
+		e := envelope.New(envelope.Ordinary{Unsigned: true})
+		require.False(t, e.Holds(value))
+		e.Widen(value)
+		require.True(t, e.Holds(value), value)
 	}
 }

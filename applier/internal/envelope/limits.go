@@ -121,6 +121,14 @@ func number(limit *uint64, size, proven uint64, widen bool) bool {
 	return widen || size <= *limit
 }
 
+// belowZero is like [number], for the size of a negative whole number. A type that has -128 need not have -129.
+func (l *limits) belowZero(size uint64, widen bool) bool {
+	if widen {
+		l.negative = max(l.negative, size, step(size-1))
+	}
+	return size <= l.negative
+}
+
 // step returns the largest number that every type of SQL holds if it holds n.
 func step(n uint64) uint64 {
 	least := uint64(math.MaxUint64)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 	"slices"
 	"sync/atomic"
 
@@ -91,10 +92,20 @@ type stored struct {
 
 func storable(key string, buckets []bucket) stored {
 	s := stored{Value: buckets[0].value(0), Key: key, Next: []stored{}}
-	if len(buckets) > 1 {
-		s.Next = []stored{storable("", buckets[1:])}
+	rest := buckets[1:]
+	for len(rest) > 0 && foldsSame(rest[0], s.Value) {
+		rest = rest[1:]
+	}
+	if len(rest) > 0 {
+		s.Next = []stored{storable("", rest)}
 	}
 	return s
+}
+
+// foldsSame reports whether a bucket belongs to a handler of a value that gets the same event again.
+func foldsSame(b bucket, event any) bool {
+	_, folds := b.(folding)
+	return folds && reflect.TypeOf(b.value(0)) == reflect.TypeOf(event)
 }
 
 // checkTables makes one dry run of a kind, to see which tables its handlers use.

@@ -24,13 +24,12 @@ func Handlers[T Tx](d migrations.Dialect) (all []applier.Handler[T]) {
 			accounts.On(header, changeAccounts),
 			debits.On(header, changeDebits),
 			credits.On(header, changeCredits),
-			reversals.On(header, changeReversals),
 			applier.Unordered(applier.OnBatch(header, w.write)),
 		} {
 			all = append(all, applier.Handler[T](h))
 		}
 	}
-	return all
+	return append(all, applier.Handler[T](reversals.On(corrected, changeReversals)))
 }
 
 const (

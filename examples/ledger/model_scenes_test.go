@@ -133,7 +133,7 @@ func (c caller) capture(h hold, amount int64) request {
 	return r
 }
 
-// release names an unknown hold if the ledger has refused the scene's. So the scene goes on, and the judge finds the cause.
+// release names an unknown hold if the ledger has refused the scene's. So the scene continues, and the judge finds the cause.
 func (c caller) release(h hold) request {
 	return request{op: opRelease, key: c.token(), account: cmp.Or(h.From, accountMax), hold: cmp.Or(h.ID, "00000000-0000-4000-8000-000000000001")}
 }

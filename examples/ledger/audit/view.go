@@ -47,7 +47,7 @@ type mark struct {
 	logID string
 }
 
-// letter is a transaction that the view has set aside, or that is void.
+// letter is a dead letter or a void transaction.
 type letter struct {
 	ledger.Position
 	state, code string

@@ -102,7 +102,10 @@ func (i *importer) foresee(ctx context.Context) error {
 				known = append(known, r)
 			}
 		})
-		if err := cmp.Or(err, i.each(ctx, known, func(ctx context.Context, r row) error { return i.compare(ctx, p, r) })); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := i.each(ctx, known, func(ctx context.Context, r row) error { return i.compare(ctx, p, r) }); err != nil {
 			return err
 		}
 	}

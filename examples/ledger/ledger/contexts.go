@@ -145,7 +145,10 @@ func (l *Ledger) Post(ctx context.Context, key string, o Order) (Receipt, error)
 			}
 			e.Postings = append(e.Postings, newPosting(leg.Account, account.Currency, leg.AmountMinor))
 		}
-		return e, cmp.Or(l.check(ctx, e), checkSums(e))
+		if err := l.check(ctx, e); err != nil {
+			return e, err
+		}
+		return e, checkSums(e)
 	})
 }
 

@@ -23,9 +23,9 @@ import (
 const (
 	// covered has the [Coverage] of the process that started last, as JSON. Its header is 0.
 	covered Fact = "sink: coverage"
-	// Counted has the count of a partition, whose number is in the place of the header.
+	// Counted has the count of a partition. Its column header holds the partition's number.
 	Counted Fact = "sink: counted"
-	// searched has the [searchState] of a partition, likewise.
+	// searched has the [searchState] of a partition, whose number is in the same column.
 	searched Fact = "sink: searched"
 )
 

@@ -99,10 +99,19 @@ func openLedgerAccounts(ctx context.Context, b *fleet, accounts int) error {
 		_, err := first.OpenAccount(ctx, ledger.Account(id+1), ledger.Opening{DepositMinor: ledgerDeposit})
 		return err
 	})
-	for _, in := range b.instances {
-		err = cmp.Or(err, b.CatchUp(ctx), bench.Fill(ctx, accounts, in.application.(ledgerApp).load))
+	if err != nil {
+		return err
 	}
-	return err
+	if err := b.CatchUp(ctx); err != nil {
+		return err
+	}
+
+	for _, in := range b.instances {
+		if err := bench.Fill(ctx, accounts, in.application.(ledgerApp).load); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (a ledgerApp) load(ctx context.Context, id int) error {

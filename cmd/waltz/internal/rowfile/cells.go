@@ -181,8 +181,8 @@ func isDigits(text string) bool {
 // columnsFlag returns the flag that gives a column a type. The flag's value is a line of CSV.
 func columnsFlag(name, kind string) string {
 	value := name + ":" + kind
-	if !strings.ContainsAny(value, `,"`) {
-		return fmt.Sprintf("--columns %q", value)
+	if strings.ContainsAny(value, `,"`) {
+		value = `"` + strings.ReplaceAll(value, `"`, `""`) + `"`
 	}
-	return "--columns " + shell.Quote(`"`+strings.ReplaceAll(value, `"`, `""`)+`"`)
+	return "--columns " + shell.Quote(value)
 }

@@ -215,7 +215,8 @@ func TestOnlyWholeRowsAreReadAtEveryCut(t *testing.T) {
 	}
 }
 
-func TestTheAdviceQuotesAColumnWithAComma(t *testing.T) {
-	require.Equal(t, `--columns "amount:number"`, columnsFlag("amount", Number))
+func TestTheAdviceQuotesAColumn(t *testing.T) {
+	require.Equal(t, `--columns amount:number`, columnsFlag("amount", Number))
+	require.Equal(t, `--columns 'amount $US:number'`, columnsFlag("amount $US", Number))
 	require.Equal(t, `--columns '"amount, EUR:number"'`, columnsFlag("amount, EUR", Number))
 }

@@ -154,15 +154,19 @@ func (g *guards) triedKind(ctx context.Context, h waltz.Header, name string) (*t
 		return known.(*triedKind), nil
 	}
 
-	if g.ordinary.Load() == nil {
+	if err := g.catalogTurn.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer g.catalogTurn.Release(1)
+	if g.ordinary == nil {
 		ordinary, err := g.readOrdinary(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("view %s: read the types of the columns: %w", g.a.o.Name, err)
 		}
-		g.ordinary.Store(&ordinary)
+		g.ordinary = &ordinary
 	}
 	k := &triedKind{Kind: dryrun.NewKind(name)}
-	k.Fitted = envelope.New(*g.ordinary.Load())
+	k.Fitted = envelope.New(*g.ordinary)
 	first, _ := g.tried.LoadOrStore(h, k)
 	return first.(*triedKind), nil
 }

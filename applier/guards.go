@@ -8,8 +8,9 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/applier/internal/dryrun"
 	"github.com/waltz-log/waltz/applier/internal/envelope"
@@ -34,9 +35,10 @@ type guards struct {
 	test   decision.Test // nil unless the log is one of package waltztest
 	told   sync.Map      // the subjects that were logged, or that have failed the test
 
-	dry      dryrun.Tables
-	ordinary atomic.Pointer[envelope.Ordinary] // nil until the first decision
-	tried    sync.Map                          // a *triedKind for each header
+	dry         dryrun.Tables
+	tried       sync.Map            // a *triedKind for each header
+	catalogTurn *semaphore.Weighted // guards ordinary, so that the first decisions share one read of the catalog
+	ordinary    *envelope.Ordinary  // nil until the first decision
 
 	connections *timely.Semaphore // for the snapshots of contexts
 }
@@ -55,7 +57,7 @@ func (a *engine) openGuards(ctx context.Context) (*guards, error) {
 	if err != nil {
 		return nil, fmt.Errorf("view %s: %w", a.o.Name, err)
 	}
-	g := &guards{a: a, tables: tables}
+	g := &guards{a: a, tables: tables, catalogTurn: semaphore.NewWeighted(1)}
 	if err := g.checkValueTables(dialect); err != nil {
 		return nil, fmt.Errorf("view %s: %w", a.o.Name, err)
 	}

@@ -1,16 +1,21 @@
 package guards
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net/http"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -85,5 +90,38 @@ func TestAValueThatAColumnRefusesIsNotCommitted(t *testing.T) {
 			require.EqualValues(t, 1, rows, "the dry runs were rolled back")
 			return errors.Join(err, charged.Put(b, seven))
 		})
+	})
+}
+
+// MySQL's catalog is slow, and an instance that joins a busy service gets many requests at once.
+func TestTheFirstDecisionsShareOneReadOfTheCatalog(t *testing.T) {
+	onSystems(t, []string{"mariadb"}, func(t *testing.T, s *site) {
+		const callers = 8
+		var deciding, calls sync.WaitGroup
+		var reads atomic.Int64
+		deciding.Add(callers)
+		proxy, stop := dbtest.Intercept(t, s.db, func(piece []byte) bool {
+			if bytes.Contains(piece, []byte("LEFT(c.table_name, 6) <> 'waltz_'")) {
+				reads.Add(1)
+				deciding.Wait()
+			}
+			return true
+		})
+		t.Cleanup(stop)
+		s.db = proxy
+		in := s.start(applier.Options{})
+
+		for range callers {
+			arrive := sync.OnceFunc(deciding.Done)
+			calls.Go(func() {
+				assert.NoError(t, in.try(func(_ context.Context, _ query, b *txcontext.Builder) error {
+					arrive()
+					return charged.Put(b, seven)
+				}))
+			})
+		}
+		calls.Wait()
+
+		require.EqualValues(t, 1, reads.Load())
 	})
 }

@@ -71,7 +71,7 @@ func (t *Tables) addFlaws(all []sqlcatalog.Flaw) {
 			t.permanent = append(t.permanent, table)
 		}
 		if _, own := t.isView[table]; own && !slices.Contains(t.Unchecked, table) {
-			const text = "the table %s is not safe for a view: %s; then start the program again; if the view does not use the table, or is safe in spite of that, add it to Options.UncheckedTables"
+			const text = "the table %s is not safe for a view: %s; put that into a migration, so that a rebuild has it too, and start the program again; if the view does not use the table, or is safe in spite of that, add it to Options.UncheckedTables"
 			t.flaws[table] = &Error{fmt.Sprintf(text, f.Table, f.Text)}
 		}
 	}
@@ -110,18 +110,18 @@ func (t *Tables) findFilled(ctx context.Context, tables []string) error {
 	var known []string
 	_ = json.Unmarshal([]byte(t.facts[viewstate.KindFact{Fact: viewstate.Filled}]), &known) // it fails if there is no such fact
 
-	pool, dialect := t.DB.Pool()
 	for _, table := range tables {
 		name := strings.ToLower(table)
 		_, written := t.facts[viewstate.WrittenTable(name)]
 		if slices.Contains(t.Seeded, name) || begun && (written || !slices.Contains(known, name)) {
 			continue
 		}
-		if readable, err := sqlcatalog.On(sqltable.Standard(pool), dialect).Readable(ctx, table); err != nil || !readable {
-			continue
+		// A lasting refusal by the database stops nothing, because the table may be another program's.
+		hasRows, err := t.hasRows(ctx, table)
+		if fault, known := t.DB.Fault(err); err != nil && (!known || fault.Class.Transient()) {
+			return fmt.Errorf("check whether the table %s has rows: %w", table, err)
 		}
-		var one int
-		if pool.QueryRowContext(ctx, "SELECT 1 FROM "+dialect.Quote(table)+" LIMIT 1").Scan(&one) == nil {
+		if hasRows {
 			t.filled = append(t.filled, name)
 		}
 	}
@@ -137,6 +137,17 @@ func (t *Tables) findFilled(ctx context.Context, tables []string) error {
 	list, _ := json.Marshal(t.filled) // names can't fail
 	t.put(viewstate.KindFact{Fact: viewstate.Filled}, string(list))
 	return err
+}
+
+// hasRows reports whether the user can see a row of a table.
+func (t *Tables) hasRows(ctx context.Context, table string) (bool, error) {
+	pool, dialect := t.DB.Pool()
+	conn := sqltable.Standard(pool)
+	if readable, err := sqlcatalog.On(conn, dialect).Readable(ctx, table); err != nil || !readable {
+		return false, err
+	}
+	rows, err := sqltable.Strings(ctx, conn, 1, "SELECT 1 FROM "+dialect.Quote(table)+" LIMIT 1")
+	return len(rows) > 0, err
 }
 
 // hasBegun reports whether the view has passed a transaction.

@@ -3,6 +3,8 @@ package guards
 import (
 	"net/url"
 	"path"
+	"regexp"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -137,6 +139,26 @@ func TestANewViewWritesNoTableThatHasRows(t *testing.T) {
 		require.NotContains(t, statustest.Inspect(t, s.db), "refuses decisions")
 	})
 }
+
+func TestATableThatCouldNotBeReadDoesNotCountAsEmpty(t *testing.T) {
+	onSystems(t, []string{"postgresql", "mariadb"}, func(t *testing.T, s *site) {
+		s.exec(`INSERT INTO charges VALUES (7, 50, '')`)
+		var reachable atomic.Bool
+		proxy, stop := dbtest.Intercept(t, s.db, func(piece []byte) bool {
+			return reachable.Load() || !rowOfCharges.Match(piece)
+		})
+		t.Cleanup(stop)
+		s.db = proxy
+
+		_, err := s.open(applier.Options{})
+		require.ErrorContains(t, err, "check whether the table charges has rows")
+
+		reachable.Store(true)
+		require.ErrorContains(t, s.start(applier.Options{}).try(charging(seven, card.ID(7))), "Options.SeededTables")
+	})
+}
+
+var rowOfCharges = regexp.MustCompile(`SELECT 1 FROM .charges. LIMIT 1`)
 
 func TestARestartForgetsNoTableThatHadRows(t *testing.T) {
 	t.Parallel()

@@ -3,9 +3,11 @@
 package dryrun
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
@@ -71,15 +73,49 @@ func (t Tables) Try(ctx context.Context, k *Kind, c waltz.Committed, value any, 
 		return nil
 	}
 
-	err := t.Run(ctx, c, apply)
-	if why := t.Misfit(err); why == outOfRange || why == missingValue { // the tables may be behind, or the ID too large
-		again := t.runAtEnd(ctx, c, apply)
-		if again == nil || t.Interrupted(ctx, k.Name, again) != nil {
-			err = again
-		}
+	err := t.runOrRepeat(ctx, k, c, apply)
+	if t.Misfit(err) == "" && t.Interrupted(ctx, k.Name, err) == nil {
+		err = cmp.Or(t.tryUncut(ctx, k, c, apply), err)
 	}
 	if err == nil {
 		k.Fitted.Widen(value)
+	}
+	return err
+}
+
+// runOrRepeat makes a dry run, and repeats it at the log's end if tables that are behind may have made it fail.
+func (t Tables) runOrRepeat(ctx context.Context, k *Kind, c waltz.Committed, apply Work) error {
+	err := t.Run(ctx, c, apply)
+	if err == nil {
+		return nil
+	}
+
+	fault, known := t.Fault(err)
+	switch why := t.Misfit(err); {
+	case why == outOfRange || why == missingValue: // the ID may be too large, too
+		if again := t.runAtEnd(ctx, c, apply); again == nil || t.Interrupted(ctx, k.Name, again) != nil {
+			return again
+		}
+	case why == "" && known && fault.Class == driver.ClassData: // a constraint has hidden the later statements
+		return t.runAtEnd(ctx, c, apply)
+	}
+	return err
+}
+
+// lastSpace matches the end of a JSON string whose last character is whitespace.
+var lastSpace = regexp.MustCompile(`( |\\[tnfr]|\\u000[bB])"`)
+
+// tryUncut returns an error if a text is too long only by its trailing whitespace. The databases silently cut that off,
+// so a key would become another one, whose lock the transaction lacks. They do refuse the text if it ends in a letter.
+func (t Tables) tryUncut(ctx context.Context, k *Kind, c waltz.Committed, apply Work) error {
+	if !lastSpace.Match(c.Data) {
+		return nil
+	}
+
+	c.Data = lastSpace.ReplaceAllLiteral(c.Data, []byte(`n"`)) // this letter is also valid after a backslash
+	err := t.Run(ctx, c, apply)
+	if t.Misfit(err) != tooLong && t.Interrupted(ctx, k.Name, err) == nil {
+		return nil
 	}
 	return err
 }

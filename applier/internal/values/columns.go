@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/waltz-log/waltz/applier/internal/rowtype"
@@ -146,6 +147,18 @@ func (t *Table) checkLimits(limits []limit, key string, row rowtype.Row) error {
 			return t.Unfit(fmt.Errorf("column %s: a text is too long", l.name))
 		case v.Int < l.min || v.Int > l.max:
 			return t.Unfit(fmt.Errorf("column %s: a number is out of range", l.name))
+		}
+	}
+	return nil
+}
+
+// checkUncut returns an error if a table would silently cut trailing whitespace off a text. A key would then overwrite
+// another one's row. The database judges all other texts, because the limits may be outdated.
+func (t *Table) checkUncut(limits []limit, cells []schema.Value) error {
+	for _, l := range limits {
+		text := cells[l.column].Text
+		if l.length > 0 && strings.TrimRightFunc(text, unicode.IsSpace) != text && utf8.RuneCountInString(text) > l.length {
+			return t.Unfit(fmt.Errorf("column %s: a text is too long", l.name))
 		}
 	}
 	return nil

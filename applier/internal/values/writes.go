@@ -283,6 +283,11 @@ func (w *Writes) write(t *rows) error {
 	}
 	t.dirty = t.dirty[:0]
 
+	for _, cells := range slices.Concat(updated, put) {
+		if err := t.checkUncut(t.limits, cells); err != nil {
+			return err
+		}
+	}
 	if len(deleted) > 0 {
 		if err := t.sql.Delete(w.ctx, w.conn, deleted); err != nil {
 			return err

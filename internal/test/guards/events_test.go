@@ -93,6 +93,45 @@ func TestAValueThatAColumnRefusesIsNotCommitted(t *testing.T) {
 	})
 }
 
+func TestAConstraintOnTablesThatAreBehindHidesNoUnfitValue(t *testing.T) {
+	onSystems(t, []string{"postgresql", "mariadb"}, func(t *testing.T, s *site) {
+		s.exec(`CREATE TABLE cards (card BIGINT PRIMARY KEY)`, `CREATE TABLE uses (card BIGINT, FOREIGN KEY (card) REFERENCES cards (card))`)
+		issued, used := waltz.NewKind[charge]("issued"), waltz.NewKind[charge]("used")
+		s.handlers = []applier.Handler[any]{
+			s.on(issued, `INSERT INTO cards VALUES (?)`),
+			applier.On(used, func(ctx context.Context, tx any, r waltz.Record[charge]) error {
+				defer s.log.ResumeFeed() // so the tables are behind in the first dry run
+				if _, err := s.execIn(ctx, tx, `INSERT INTO uses VALUES (?)`, r.Value.Card); err != nil {
+					return err
+				}
+				_, err := s.execIn(ctx, tx, `INSERT INTO charges VALUES (0, 0, ?)`, r.Value.Note)
+				return err
+			}),
+		}
+		in := s.start(applier.Options{}).reaches(s.append(charged, "", seven))
+		s.log.SuspendFeed()
+		last := s.append(issued, "", seven)
+
+		_, err := in.run(work{execute: putting(used, charge{Card: 7, Note: "more than ten letters"}), hasty: true})
+
+		require.ErrorIs(t, err, txcontext.ErrUnfit)
+		require.Equal(t, last, s.end())
+	})
+}
+
+// The databases cut such a text without an error, so that it would meet a row whose lock it lacks.
+func TestATextThatIsTooLongByItsTrailingWhitespaceIsNotCommitted(t *testing.T) {
+	onSystems(t, []string{"postgresql", "mariadb"}, func(t *testing.T, s *site) {
+		in := s.start(applier.Options{})
+		in.commit(putting(charged, charge{Note: "012345678 "}))
+
+		for _, excess := range []string{" ", "   ", "\n", "\r\n", "\t", "\v", "\f"} {
+			require.ErrorIs(t, in.try(putting(charged, charge{Note: "0123456789" + excess})), txcontext.ErrUnfit, "%q", excess)
+		}
+		require.EqualValues(t, 0, s.end())
+	})
+}
+
 // MySQL's catalog is slow, and an instance that joins a busy service gets many requests at once.
 func TestTheFirstDecisionsShareOneReadOfTheCatalog(t *testing.T) {
 	onSystems(t, []string{"mariadb"}, func(t *testing.T, s *site) {

@@ -465,3 +465,28 @@ func TestAValueThatItsColumnCantHoldIsRefused(t *testing.T) {
 		require.EqualValues(t, 0, s.end())
 	})
 }
+
+func TestAKeyThatItsColumnWouldCutOverwritesNoRow(t *testing.T) {
+	wallets := applier.NewValue[any, string, int64]("wallets", "dollars")
+	topUp := func(c *applier.Changes[string, int64], ch charge) {
+		c.Update(ch.Note, func(old int64) int64 { return old + ch.Dollars })
+	}
+
+	onSystems(t, []string{"postgresql", "mariadb"}, func(t *testing.T, s *site) {
+		key := "VARCHAR(4)"
+		if s.system == "mariadb" {
+			key += " CHARACTER SET utf8mb4 /*M! COLLATE utf8mb4_nopad_bin */ /*!80017 COLLATE utf8mb4_0900_bin */"
+		}
+		s.exec(`CREATE TABLE wallets (id ` + key + ` PRIMARY KEY, dollars BIGINT NOT NULL)`)
+		s.handlers = []applier.Handler[any]{wallets.On(charged, topUp)}
+		in := s.start(applier.Options{})
+		in.commit(putting(charged, charge{Note: "abcd", Dollars: 1000}))
+		padded := charge{Note: "abcd ", Dollars: 1}
+
+		require.ErrorIs(t, in.try(putting(charged, padded)), txcontext.ErrUnfit)
+
+		s.append(charged, "", padded)
+		require.ErrorContains(t, <-in.ended, "column id: a text is too long")
+		require.EqualValues(t, 1000, s.number(`SELECT dollars FROM wallets`))
+	})
+}

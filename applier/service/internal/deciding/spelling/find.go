@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -207,9 +208,9 @@ func (c *Column) String() string {
 	return fmt.Sprintf("%s.%s (%s) = %s", c.Table, c.Name, c.definition(), folded(c.folds, "key"))
 }
 
-// Cuts reports whether the column would store a key without some of its trailing spaces, and so as another key.
+// Cuts reports whether the column would store a key without some of its trailing whitespace, and so as another key.
 func (c *Column) Cuts(key string) bool {
-	if c.Length == 0 || len(key) <= c.Length || !strings.HasSuffix(key, " ") {
+	if c.Length == 0 || len(key) <= c.Length || strings.TrimRightFunc(key, unicode.IsSpace) == key {
 		return false
 	}
 	return len([]rune(key)) > c.Length

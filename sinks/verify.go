@@ -296,7 +296,7 @@ func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 	}
 	for _, d := range v.sink.rules.Derived {
 		if _, err := v.check(ctx, rules.Check{SQL: "SELECT * FROM " + v.layout.Dialect.Quote(d.Name) + " LIMIT 0"}); err != nil {
-			return nil, fmt.Errorf("derived view %s: %w", d.Name, err)
+			return nil, fmt.Errorf("derived view %s: %w; if the sink has not run since its file or Waltz was changed, run it first", d.Name, err)
 		}
 	}
 	compared, err := v.compare(ctx)

@@ -139,13 +139,17 @@ func (s *skippedSearch) judge(ctx context.Context, c *waltz.Committed) error {
 func (s *skippedSearch) report(c *waltz.Committed) {
 	name := s.decoder.KindName(c.Header)
 	ignore := fmt.Sprintf("Ignore(%q)", name)
-	if name == "" {
+	named := name != ""
+	if !named {
 		name = fmt.Sprint(c.Header)
 		ignore = fmt.Sprintf("IgnoreHeader(%d)", c.Header)
 	}
 	text := fmt.Sprintf("the tables have skipped the kind %q, first at %d:%d, and its locks may be those of the service's rows, so a rebuild would not become ready: "+
 		"if the kind does not concern the service, such as an earlier import, add service.%s; otherwise declare the kind with Apply, and set Options.Version to %d",
 		name, c.Partition, c.ID, ignore, s.nextVersion())
+	if !named {
+		text += "; if the kind has a name, waltz log kinds --declare NAME lets Ignore match it"
+	}
 	if s.version.Record.KindsChecked {
 		s.found.Add(findings.Warning, findings.Kind, name, text)
 	} else {

@@ -14,7 +14,7 @@ import (
 )
 
 // last is the last release.
-var last = built(releases[len(releases)-1])
+var last = built(lastRelease())
 
 // built returns the release with programs, each of which is built from Git's history when a test first asks for it.
 func built(r release) release {

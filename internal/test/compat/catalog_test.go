@@ -1,6 +1,9 @@
 package compat
 
-// releases lists the releases in their order. Edition 1 of 0.9.0 stores other data than its edition 2.
+import "slices"
+
+// releases lists the releases in their order. One that is being made comes last, and has no commit yet.
+// Edition 1 of 0.9.0 stores other data than its edition 2.
 var releases = []release{
 	{name: "0.1.0", commit: "0461767", edition: 1},
 	{name: "0.2.0", commit: "ae7903f", edition: 1},
@@ -12,10 +15,11 @@ var releases = []release{
 	{name: "0.8.0", commit: "9f66ba9c", edition: 2},
 	{name: "0.9.0-edition1", commit: "eb11a473", edition: 1},
 	{name: "0.9.0", commit: "eb11a473", edition: 2},
+	{name: "0.10.0", edition: 2},
 }
 
-// scenario is a way to store data, and to continue on it. write serves the last release and later ones. An earlier
-// release has left out the steps that it lacked, so open asks which release the writer was.
+// scenario is a way to store data, and to continue on it. Only the checkout runs write, which is nil if it can't store
+// such data. An earlier release has left out the steps that it lacked, so open asks which release the writer was.
 type scenario struct {
 	systems     []string // each has a fixture of its own
 	write, open func(*fixture)
@@ -37,14 +41,19 @@ var scenarios = map[string]scenario{
 	"many-partitions": {inFolders, nil, openManyPartitions},
 	"backup":          {onSQLite, writeBackup, openBackup},
 	"move":            {onPostgreSQL, writeMove, openMove},
+	"appends":         {inFolders, writeAppends, openAppends},
 
 	"ledger":        {onDatabases, writeLedger, openLedger},
+	"requests":      {onDatabases, writeRequests, openRequests},
+	"alarms":        {onSQLite, writeAlarms, openAlarms},
+	"used-tables":   {onSQLite, writeUsedTables, openUsedTables},
 	"view":          {onDatabases, writeView, openView},
-	"skipped-kind":  {onDatabases, writeSkippedKind, openSkippedKind},
-	"dropped-field": {onDatabases, writeDroppedField, openDroppedField},
+	"skipped-kind":  {onDatabases, nil, openSkippedKind},
+	"dropped-field": {onDatabases, nil, openDroppedField},
 
 	"sinks":       {onDatabases, writeSinks, openSinks},
 	"sink-kinds":  {onDatabases, writeSinkKinds, openSinkKinds},
+	"protobuf":    {onSQLite, writeProtobuf, openProtobuf},
 	"mirror":      {onDatabases, writeMirror, openMirror},
 	"broken-view": {onDatabases, writeBrokenView, openBrokenView},
 	"capture":     {onDatabases, writeCapture, openCapture},
@@ -59,6 +68,8 @@ var scenarios = map[string]scenario{
 	"pglog":         {onPostgreSQL, writePostgreSQLLog, openPostgreSQLLog},
 	"declarations":  {onSQLite, writeDeclarations, openDeclarations},
 	"personal":      {onDatabases, writePersonal, openPersonal},
+	"aside":         {onPostgreSQL, writeAside, openAside},
+	"wrong-table":   {onSQLite, writeWrongTable, openWrongTable},
 }
 
 // entry says that a release has written a scenario, and which formats are new in it.
@@ -151,6 +162,36 @@ var catalog = []entry{
 	{"0.9.0", "pglog", latest},
 	{"0.9.0", "declarations", latest},
 	{"0.9.0", "personal", latest},
+
+	{"0.10.0", "appends", "the locks of a named request, an import that is known by its first row"},
+	{"0.10.0", "requests", "waltz_migrations, waltz_programs, fingerprints of requests, the ledger's second tables and its entries"},
+	{"0.10.0", "alarms", "a view's alarms, and their acceptance"},
+	{"0.10.0", "used-tables", "the tables that a view uses, and those that had rows before it"},
+	{"0.10.0", "sink-kinds", "a sink's skipped kinds in waltz_view_kinds"},
+	{"0.10.0", "protobuf", "the meaning of a sink's descriptors"},
+	{"0.10.0", "subscription", "messages with stable keys"},
+	{"0.10.0", "aside", "service record 101, tables that are aside"},
+	{"0.10.0", "wrong-table", "the wrong tables in a service record"},
+	{"0.10.0", "cluster", latest},
+	{"0.10.0", "holes", latest},
+	{"0.10.0", "trimmed", latest},
+	{"0.10.0", "backup", latest},
+	{"0.10.0", "move", latest},
+	{"0.10.0", "ledger", latest},
+	{"0.10.0", "view", latest},
+	{"0.10.0", "sinks", latest},
+	{"0.10.0", "mirror", latest},
+	{"0.10.0", "broken-view", latest},
+	{"0.10.0", "capture", latest},
+	{"0.10.0", "own-sql", latest},
+	{"0.10.0", "tables", latest},
+	{"0.10.0", "indexes", latest},
+	{"0.10.0", "expiring-keys", latest},
+	{"0.10.0", "reactions", latest},
+	{"0.10.0", "lost-order", latest},
+	{"0.10.0", "pglog", latest},
+	{"0.10.0", "declarations", latest},
+	{"0.10.0", "personal", latest},
 }
 
 func (e entry) writer() release { return releases[releaseIndex(e.release)] }
@@ -165,4 +206,9 @@ func (e entry) systems() []string {
 // file returns the name of the entry's archive for a system.
 func (e entry) file(system string) string {
 	return "testdata/" + e.release + "/" + e.scenario + "." + system + ".tar.gz"
+}
+
+// hasFixture reports whether a release has written a scenario.
+func (r release) hasFixture(scenario string) bool {
+	return slices.ContainsFunc(catalog, func(e entry) bool { return e.release == r.name && e.scenario == scenario })
 }

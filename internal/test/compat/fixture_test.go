@@ -21,6 +21,7 @@ type fixture struct {
 	runs   release // its programs run now
 	system string
 	dir    string
+	loaded bool // its data comes from an archive
 
 	creator *release // if set, it creates Waltz's tables in each new database
 
@@ -63,10 +64,11 @@ func (f *fixture) save(archive string) {
 	pack(f.t, f.dir, archive)
 }
 
-// loadFixture unpacks an archive, for the programs of another release than its writer.
+// loadFixture unpacks an archive, for the programs of a release.
 func loadFixture(t *testing.T, archive, system string, writer, runs release) *fixture {
 	f := newFixture(t, system, writer)
 	f.runs = runs
+	f.loaded = true
 	unpack(t, archive, f.dir)
 	require.NoError(t, json.Unmarshal(readFile(t, f.path(notesFile)), &f.notes))
 	return f
@@ -116,7 +118,7 @@ func (f *fixture) provideDatabase(system, name string) string {
 
 	file := f.path(name + ".dump")
 	f.dumps[file] = func() []byte { return server.Dump(f.t, database) }
-	if f.runs.name != f.writer.name {
+	if f.loaded {
 		require.NoError(f.t, server.Load(database, readFile(f.t, file)))
 	}
 	return address

@@ -10,8 +10,8 @@ import (
 // release is a version of Waltz, with the edition in which its programs run.
 type release struct {
 	name    string
-	commit  string
-	edition int // of releases up to 0.9.0; later ones behave like the second
+	commit  string // empty for the release that is being made
+	edition int    // of releases up to 0.9.0; later ones behave like the second
 
 	// build returns the file of a program, given its folder. Only the build tag compat gives one to an earlier release.
 	build func(folder string) (string, error)
@@ -30,6 +30,16 @@ func (r release) program(t *testing.T, folder string) string {
 	file, err := r.build(folder)
 	require.NoError(t, err)
 	return file
+}
+
+// lastRelease returns the last release that has a commit.
+func lastRelease() (last release) {
+	for _, r := range releases {
+		if r.commit != "" {
+			last = r
+		}
+	}
+	return last
 }
 
 // since reports whether the release is the one with a name, or a later one.

@@ -41,14 +41,14 @@ func TestRollingUpgrade(t *testing.T) {
 
 	// The last release continues on what the checkout has stored.
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
-		if slices.ContainsFunc(catalog, func(e entry) bool { return e.release == last.name && e.scenario == name }) {
+		if last.hasFixture(name) {
 			t.Run("rollback/"+name, func(t *testing.T) {
 				t.Parallel()
 				system := scenarios[name].systems[0]
 				if name == "cluster" { // only ZooKeeper has preferred servers
 					system = "zookeeper"
 				}
-				handOver(t, name, system, checkout, last)
+				handOver(t, name, system, last)
 			})
 		}
 	}

@@ -155,7 +155,7 @@ func openSubscription(f *fixture) {
 	p.keyOf(feeder, "after")
 
 	require.Equal(f.t, []string{"blocking", "behind", "after"}, p.called())
-	if f.runs.name == checkout.name { // after a rollback, 0.9.0 makes keys from positions again
+	if f.runs.since("0.10.0") { // after a rollback, 0.9.0 makes keys from positions again
 		requireNoted(f, "message", p.keyOf(feeder, "blocking"))
 	}
 }

@@ -198,3 +198,67 @@ func openExpiringKeys(f *fixture) {
 
 	members.with("KEYS_FOR=1s").serve(f.runs).awaitExpiry("live", live)
 }
+
+// Version 2 of a service has moved the table of version 1 aside, and has taken its name for SQL readers.
+func writeAside(f *fixture) {
+	f.serveLog()
+	db := f.database("tables")
+	deployed := newWallet(f, "wallet", db)
+	wallet := deployed.serve(f.runs)
+	wallet.post(http.StatusOK, "/deposits", "", oneCent)
+	awaitRows(f.t, wallet.daemon, db, balance, "1")
+	wallet.stop(f.t)
+
+	wallet = deployed.with("VERSION=2").serve(f.runs)
+	wallet.post(http.StatusOK, "/deposits", "", oneCent)
+	awaitRows(f.t, wallet.daemon, db, "SELECT schemaname FROM pg_views WHERE viewname = 'accounts'", "public")
+	awaitRows(f.t, wallet.daemon, db, balance, "2")
+	wallet.stop(f.t)
+}
+
+func openAside(f *fixture) {
+	f.serveLog()
+	db := f.database("tables")
+	deployed := newWallet(f, "wallet", db)
+	wallet := deployed.with("VERSION=2").serve(f.runs)
+	wallet.post(http.StatusOK, "/deposits", "", oneCent)
+	awaitRows(f.t, wallet.daemon, db, balance, "3")
+	requireRows(f.t, db, "SELECT balance FROM waltz_aside_accounts", "1")
+	wallet.stop(f.t)
+
+	// Version 1 moves its table back, and continues in it.
+	wallet = deployed.serve(f.runs)
+	wallet.post(http.StatusOK, "/deposits", "", oneCent)
+	awaitRows(f.t, wallet.daemon, db, balance, "4")
+	requireRows(f.t, db, "SELECT balance FROM public_v2.accounts", "3")
+}
+
+// A verification has found a wrong row in a service's table.
+func writeWrongTable(f *fixture) {
+	f.serveLog()
+	db := f.database("tables")
+	deployed := newWallet(f, "wallet", db)
+	wallet := deployed.serve(f.runs)
+	wallet.post(http.StatusOK, "/deposits", "", oneCent)
+	awaitRows(f.t, wallet.daemon, db, balance, "1")
+	wallet.stop(f.t)
+
+	execute(f.t, db, "UPDATE accounts SET balance = 5")
+	_, err := deployed.try(f.runs, "verify")
+	require.Error(f.t, err)
+}
+
+func openWrongTable(f *fixture) {
+	f.serveLog()
+	db := f.database("tables")
+	deployed := newWallet(f, "wallet", db)
+	wallet := deployed.serve(f.runs)
+	require.Contains(f.t, wallet.post(http.StatusServiceUnavailable, "/doublings", "", "{}"), "repaired the service's tables")
+	wallet.stop(f.t)
+
+	execute(f.t, db, "UPDATE accounts SET balance = 1")
+	deployed.run(f.runs, "verify")
+	wallet = deployed.serve(f.runs)
+	wallet.post(http.StatusOK, "/doublings", "", "{}")
+	awaitRows(f.t, wallet.daemon, db, balance, "2")
+}

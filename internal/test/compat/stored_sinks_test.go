@@ -10,15 +10,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
-	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
-// sinkFile writes a sink file in the edition of the release that runs. The format takes the log, the target, and more.
+// sinkFile writes a sink file for the release that runs. The format takes the log, the target, and more.
 func (f *fixture) sinkFile(format, db string, more ...any) string {
 	text := fmt.Sprintf(format, append([]any{f.log, db}, more...)...)
-	if f.runs.edition == 2 && f.runs.name != checkout.name {
+	if !f.runs.since("0.10.0") {
 		text = "edition: 2\n" + text
 	}
 
@@ -135,28 +133,20 @@ func writeSinkKinds(f *fixture) {
 	f.declareVoid(f.append("paid", amount(9)))
 	f.waltz("sink", "rebuild", file)
 	f.waltz("dead", "discard", "--db", db, "--view", "payments", "--partition", "0", "--id", poison, "--reason", "test")
-	if f.writer.edition == 2 && !f.writer.since(checkout.name) {
-		f.storeCheckpoint(file, db)
-	}
-}
-
-// storeCheckpoint runs the sink payments until it has stored a checkpoint. One of 0.8.0 or 0.9.0 does that at its start.
-func (f *fixture) storeCheckpoint(file, db string) {
-	sink := start(f.t, f.runs.waltz(f.t), "sink", "run", file)
-	checkpoints := "SELECT state FROM " + viewstate.CheckpointsTable("payments")
-	sink.until(f.t, func(ctx context.Context) error {
-		if err := sqldb.Exec(ctx, db, checkpoints); err != nil || len(selectRows(f.t, db, checkpoints)) == 0 {
-			return errors.Join(errors.New("the sink has stored no checkpoint"), err)
-		}
-		return nil
-	})
-	sink.stop(f.t)
 }
 
 func openSinkKinds(f *fixture) {
 	f.serveLog()
 	db := f.database("tables")
 	file := f.sinkFile(kindsSink, db)
+
+	// A running sink would find the skipped kind in the log again, so its record is read before the start.
+	if f.writer.since("0.10.0") && f.runs.since("0.10.0") {
+		status, _ := f.tryWaltz("sink", "status", file)
+		require.Contains(f.t, status, "refunded")
+		require.NotContains(f.t, status, "unknown")
+	}
+
 	f.append("paid", amount(2))
 	sink := start(f.t, f.runs.waltz(f.t), "sink", "run", file)
 	awaitRows(f.t, sink, db, "SELECT amount, times FROM amounts", "1|1", "2|2", "7|1")

@@ -3,10 +3,12 @@ package compat
 import (
 	"path"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
@@ -49,5 +51,10 @@ func TestTheCatalogListsExactlyTheFixtures(t *testing.T) {
 	require.NoError(t, err)
 	require.ElementsMatch(t, listed, stored)
 	require.Empty(t, unused, "scenarios without a fixture")
-	require.Equal(t, testrun.LastRelease, releases[len(releases)-1].commit, "the last release needs its fixtures")
+	require.Equal(t, testrun.LastRelease, lastRelease().commit, "the last release needs its commit in the list")
+
+	number, isDev := strings.CutSuffix(version.Number, "-dev")
+	if newest := releases[len(releases)-1]; !isDev || newest.commit == "" {
+		require.Equal(t, number, newest.name, "a release needs its fixtures, and then its commit: see docs/internals/releasing.md")
+	}
 }

@@ -14,7 +14,7 @@ const firstRows, allRows = 150, 200
 // ledgerArgs returns the arguments of a command of the ledger that uses the log and the tables.
 func ledgerArgs(r release, command, log, db string, more ...string) []string {
 	args := []string{command, "--log", log, "--db", db}
-	if r.edition == 2 && r.name != checkout.name {
+	if !r.since("0.10.0") {
 		args = append(args, "--edition", "2")
 	}
 	return append(args, more...)
@@ -53,10 +53,7 @@ func writeLedger(f *fixture) {
 	require.NoError(f.t, os.WriteFile(f.path("first.asc"), []byte(strings.Join(rows[:1+firstRows], "")), 0o600))
 	require.Equal(f.t, firstRows, f.imports(db, "first.asc"))
 
-	damage := "UPDATE account SET transactions = transactions "
-	if f.runs.since(checkout.name) {
-		damage = "UPDATE credits SET postings = postings "
-	}
+	const damage = "UPDATE credits SET postings = postings "
 	execute(f.t, db, damage+"+ 1")
 	_, err := f.tryLedger("check", db, "--record")
 	require.ErrorContains(f.t, err, "check failed")
@@ -73,7 +70,7 @@ func openLedger(f *fixture) {
 	db := f.database("tables")
 	requireNoted(f, "records", digests(f.read(f.log, "--partition", "0")))
 
-	rolledBack := !f.runs.since(f.writer.name)
+	rolledBack := !f.runs.since("0.10.0")
 	if !rolledBack {
 		_, _ = f.tryImport(db, "first.asc") // it migrates the tables, and may then refuse to decide because of the letter
 	}
@@ -160,14 +157,6 @@ func openView(f *fixture) {
 }
 
 // A view of edition 1 has skipped another program's kind with a lock.
-func writeSkippedKind(f *fixture) {
-	f.serveLog()
-	f.append("paid", amount(1))
-	f.append("support.opened", "{}", "--write", "ticket:1")
-	f.append("paid", amount(2))
-	newTill(f, f.database("tables")).run(f.runs, "paid")
-}
-
 func openSkippedKind(f *fixture) {
 	f.serveLog()
 	db := f.database("tables")
@@ -181,12 +170,6 @@ func openSkippedKind(f *fixture) {
 }
 
 // A view of edition 1 has applied an event without a field that it does not know.
-func writeDroppedField(f *fixture) {
-	f.serveLog()
-	f.append("paid", `{"amount":1,"refunded":true}`, "--write", "card:7")
-	newTill(f, f.database("tables")).run(f.runs, "paid")
-}
-
 func openDroppedField(f *fixture) {
 	f.serveLog()
 	db := f.database("tables")
@@ -200,4 +183,32 @@ func openDroppedField(f *fixture) {
 
 	f.waltz("view", "accept", "till", "--reason", "no handler needs the field", "--db", db)
 	require.Contains(f.t, f.waltz("status", "--log", f.log, "--db", db), "no handler needs the field")
+}
+
+// A view has written one table. Another one had a row before the view.
+func writeUsedTables(f *fixture) {
+	f.serveLog()
+	db := f.database("tables")
+	execute(f.t, db, "CREATE TABLE prices (amount INTEGER); INSERT INTO prices VALUES (1)")
+	f.append("paid", amount(1))
+	newTill(f, db).run(f.runs, "paid")
+}
+
+// A view without a record of its tables would refuse both flaws.
+func openUsedTables(f *fixture) {
+	f.serveLog()
+	db := f.database("tables")
+	till := deploy(f.t, "till", f.log, db)
+	for _, table := range []string{"payments", "prices"} {
+		execute(f.t, db, fmt.Sprintf("ALTER TABLE %s ADD code TEXT; CREATE UNIQUE INDEX loose_%[1]s ON %[1]s (code COLLATE NOCASE)", table))
+	}
+	_, err := till.try(f.runs, "paid")
+	require.ErrorContains(f.t, err, "the table payments is not safe")
+	require.NotContains(f.t, err.Error(), "prices")
+
+	execute(f.t, db, "DROP INDEX loose_payments; ALTER TABLE payments DROP code")
+	f.append("paid", amount(2))
+	till.run(f.runs, "paid")
+	requireRows(f.t, db, amounts, "1", "2")
+	requireRows(f.t, db, "SELECT detail FROM waltz_view_kinds WHERE fact = 'filled'", `["prices"]`)
 }

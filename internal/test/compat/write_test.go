@@ -6,33 +6,34 @@ import (
 	"flag"
 	"path"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-var writeFlag = flag.String("write", "", "the number of the last release, whose fixtures TestWriteFixtures then puts into testdata")
+var writeFlag = flag.String("write", "", "the number of the release that is being made, whose fixtures TestWriteFixtures then puts into testdata")
 
-// With the flag -write, the last release writes its fixtures. Without it, that release writes one into a temporary
-// folder, which shows that the writer still works.
+// With the flag -write, the checkout writes the fixtures of the release that is being made. Without it, the checkout
+// writes and opens those scenarios that no rollback writes, which shows that their writers still work.
 func TestWriteFixtures(t *testing.T) {
 	if *writeFlag == "" {
-		handOver(t, "backup", "sqlite", last, checkout)
+		for name, s := range scenarios {
+			if s.write != nil && !last.hasFixture(name) {
+				t.Run(name, func(t *testing.T) {
+					t.Parallel()
+					handOver(t, name, s.systems[0], checkout)
+				})
+			}
+		}
 		return
 	}
 
-	writers := map[string]release{}
-	for _, r := range releases {
-		if strings.HasPrefix(r.name, *writeFlag) && r.commit == last.commit {
-			writers[r.name] = built(r)
-		}
-	}
-	require.NotEmpty(t, writers, "-write must name the last release")
+	writer := releases[len(releases)-1]
+	require.True(t, writer.name == *writeFlag && writer.commit == "", "-write must name the release that catalog_test.go lists without a commit")
+	writer.build = checkout.build
 
 	for _, e := range catalog {
-		writer, selected := writers[e.release]
-		if !selected {
+		if e.release != writer.name {
 			continue
 		}
 		for _, system := range e.systems() {
@@ -46,19 +47,17 @@ func TestWriteFixtures(t *testing.T) {
 	}
 }
 
-// handOver lets one release write a scenario, and another one open it.
-func handOver(t *testing.T, name, system string, writer, opener release) {
+// handOver lets the checkout write a scenario, and a release open it.
+func handOver(t *testing.T, name, system string, opener release) {
 	archive := filepath.Join(t.TempDir(), "fixture.tar.gz")
 
 	// The subtest drops the writer's databases when it ends, and with them their replication slots.
 	require.True(t, t.Run("write", func(t *testing.T) {
-		f := newFixture(t, system, writer)
-		if writer.name == checkout.name { // only a database that was upgraded can be rolled back
-			f.creator = &opener
-		}
+		f := newFixture(t, system, checkout)
+		f.creator = &opener // only a database that was upgraded can be rolled back
 		scenarios[name].write(f)
 		f.save(archive)
 	}))
 
-	scenarios[name].open(loadFixture(t, archive, system, writer, opener))
+	scenarios[name].open(loadFixture(t, archive, system, checkout, opener))
 }

@@ -19,10 +19,19 @@ type (
 
 // runWallet serves a program on app.Main with one account. Several services can run it on one log, and then share
 // that account. The variable SERVICE is its name. With the variable REFUNDS, it declares a second kind.
+// The variable VERSION is the version of its tables.
 func runWallet(context.Context) error {
 	accounts := service.NewTable[string, account]("accounts")
 	add := func(w *service.Writes, amount int64) {
 		accounts.Upsert(w, "a1", func(a *account) { a.Balance += amount })
+	}
+
+	double := func(d *service.Decision, _ struct{}) error {
+		a, err := accounts.Read(d, "a1")
+		if err != nil {
+			return err
+		}
+		return d.Put(deposited{Amount: a.Balance})
 	}
 
 	events := []service.Event{service.Apply("deposited", func(w *service.Writes, e deposited) { add(w, e.Amount) }, accounts)}
@@ -30,9 +39,10 @@ func runWallet(context.Context) error {
 		events = append(events, service.Apply("refunded", func(w *service.Writes, e refunded) { add(w, -e.Amount) }, accounts))
 	}
 
-	app.Main(service.Options{Name: os.Getenv("SERVICE"), RequestMax: time.Minute}, func(s *service.Service, mux *http.ServeMux) {
+	app.Main(service.Options{Name: os.Getenv("SERVICE"), Version: number("VERSION"), RequestMax: time.Minute}, func(s *service.Service, mux *http.ServeMux) {
 		mux.Handle("POST /deposits", service.Handle(s, put[deposited]))
 		mux.Handle("POST /refunds", service.Handle(s, put[refunded]))
+		mux.Handle("POST /doublings", service.Handle(s, double))
 	}, events...)
 	return nil
 }

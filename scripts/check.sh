@@ -16,7 +16,7 @@ set +m
 trap 'kill -- "-$drills_job" 2>/dev/null || true; rm -f "$drills_log"' EXIT
 
 code=0
-scripts/parts.sh upgrade package databases || code=$?
+scripts/parts.sh package databases upgrade || code=$?
 echo "== waiting for the drills, whose output so far is in $drills_log"
 wait "$drills_job" || code=$?
 cat "$drills_log"

@@ -76,7 +76,7 @@ func (g *guards) checkApplies(ctx context.Context, kind string, c waltz.Committe
 
 // try makes the dry runs that a transaction needs.
 func (g *guards) try(ctx context.Context, k *triedKind, c waltz.Committed, buckets []bucket) error {
-	err := g.dry.Try(ctx, k.Kind, c, storable(c.Key, buckets), g.applyAside)
+	err := g.dry.Try(ctx, k.Kind, c, storable(c.Key, buckets), g.dry.Uncut(k.Name, g.applyAside))
 	if err == nil && (g.tables.HasProblems() || g.a.values != nil) && !k.tablesChecked.Load() {
 		return g.checkTables(ctx, k, c)
 	}

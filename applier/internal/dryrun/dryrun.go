@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
@@ -74,9 +73,6 @@ func (t Tables) Try(ctx context.Context, k *Kind, c waltz.Committed, value any, 
 	}
 
 	err := t.runOrRepeat(ctx, k, c, apply)
-	if t.Misfit(err) == "" && t.Interrupted(ctx, k.Name, err) == nil {
-		err = cmp.Or(t.tryUncut(ctx, k, c, apply), err)
-	}
 	if err == nil {
 		k.Fitted.Widen(value)
 	}
@@ -97,25 +93,12 @@ func (t Tables) runOrRepeat(ctx context.Context, k *Kind, c waltz.Committed, app
 			return again
 		}
 	case why == "" && known && fault.Class == driver.ClassData: // a constraint has hidden the later statements
-		return t.runAtEnd(ctx, c, apply)
-	}
-	return err
-}
-
-// lastSpace matches the end of a JSON string whose last character is whitespace.
-var lastSpace = regexp.MustCompile(`( |\\[tnfr]|\\u000[bB])"`)
-
-// tryUncut returns an error if a text is too long only by its trailing whitespace. The databases silently cut that off,
-// so a key would become another one, whose lock the transaction lacks. They do refuse the text if it ends in a letter.
-func (t Tables) tryUncut(ctx context.Context, k *Kind, c waltz.Committed, apply Work) error {
-	if !lastSpace.Match(c.Data) {
-		return nil
-	}
-
-	c.Data = lastSpace.ReplaceAllLiteral(c.Data, []byte(`n"`)) // this letter is also valid after a backslash
-	err := t.Run(ctx, c, apply)
-	if t.Misfit(err) != tooLong && t.Interrupted(ctx, k.Name, err) == nil {
-		return nil
+		waiting, stop := context.WithTimeout(ctx, runMax)
+		defer stop()
+		if end, waitErr := t.catchUp(waiting, c.Partition); waitErr == nil {
+			return t.runAs(ctx, c, end+1, apply)
+		}
+		return cmp.Or(waiting.Err(), err) // a view that has stopped can tell no more
 	}
 	return err
 }

@@ -19,6 +19,7 @@ func TestWhatAValueProves(t *testing.T) {
 		{-128, -127, -129},
 		{99.4, 99.0, 99.999},
 		{"abcde   ", "edcba", "abcdef"},
+		{"abcde\r\n", "edcba", "abcdef"},
 		{"€", "Œ", "Ł"},
 		{"\x01", "\x02", "\x00"},
 		{pair{A: "abcde"}, pair{A: "edcba"}, pair{B: "abcde"}},

@@ -66,7 +66,7 @@ func (l *limits) text(s string, picky, widen bool) bool {
 	if !known {
 		l.labels = append(l.labels, s)
 	}
-	spaces := len(s) - len(strings.TrimRight(s, " ")) // databases cut them off if there is no room
+	spaces := len(s) - len(strings.TrimRight(s, " \t\n\v\f\r")) // databases cut them off if there is no room
 	l.runes, l.bytes = max(l.runes, runes-spaces), max(l.bytes, len(s)-spaces)
 	return l.has(traits, true)
 }

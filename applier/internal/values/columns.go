@@ -152,12 +152,13 @@ func (t *Table) checkLimits(limits []limit, key string, row rowtype.Row) error {
 	return nil
 }
 
-// checkUncut returns an error if a table would silently cut trailing whitespace off a text. A key would then overwrite
-// another one's row. The database judges all other texts, because the limits may be outdated.
+// checkUncut returns an error if a table would silently cut trailing whitespace off a key, and so overwrite another
+// key's row. The database judges all other texts, because the limits may be outdated.
 func (t *Table) checkUncut(limits []limit, cells []schema.Value) error {
 	for _, l := range limits {
 		text := cells[l.column].Text
-		if l.length > 0 && strings.TrimRightFunc(text, unicode.IsSpace) != text && utf8.RuneCountInString(text) > l.length {
+		padded := strings.TrimRightFunc(text, unicode.IsSpace) != text
+		if padded && l.column < t.Type.Keys && l.length > 0 && utf8.RuneCountInString(text) > l.length {
 			return t.Unfit(fmt.Errorf("column %s: a text is too long", l.name))
 		}
 	}

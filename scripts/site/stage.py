@@ -14,7 +14,8 @@ from pathlib import Path
 
 INDEX = Path("docs/README.md")
 ENTRY = re.compile(r"( *)(?:-|\d+\.) \[(.+?)\]\(([^)#]+\.md)\)")
-CODE_OR_LINK = re.compile(r"```.*?```|`[^`\n]*`|\]\((?P<path>[^)#:\s]+)(?P<anchor>#[^)\s]*)?\)", re.DOTALL)
+CODE = r"```.*?```|`[^`\n]*`|^ {4,}[^-\d\s][^\n]*"  # an indented line is code, unless it is an item of a list
+CODE_OR_LINK = re.compile(CODE + r"|\]\((?P<path>[^)#:\s]+)(?P<anchor>#[^)\s]*)?\)", re.DOTALL | re.MULTILINE)
 COPIED_FOLDERS = {"docs", "examples", "packaging"}
 REPOSITORY = "https://github.com/waltz-log/waltz/tree/main"
 PICTURES = {".png", ".jpg", ".svg"}

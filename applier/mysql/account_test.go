@@ -144,12 +144,16 @@ func TestAViewOutlivesItsPassword(t *testing.T) {
 	v.wait(0, 9)
 
 	g.exec("ALTER USER " + g.user + " IDENTIFIED BY 'renewed'")
-	g.endSessions()
-	killtest.AppendHits(log, 0, 10, 20)
-	require.Eventually(t, func() bool { return strings.Contains(fmt.Sprintf("%+v", v.Status()[0].Fault), "Access denied") }, patience, 10*time.Millisecond)
+	hits := 10
+	require.Eventually(t, func() bool {
+		g.endSessions() // a login that was under way becomes a session only now, and the view may use it
+		killtest.AppendHits(log, 0, hits, hits+1)
+		hits++
+		return strings.Contains(fmt.Sprintf("%+v", v.Status()[0].Fault), "Access denied")
+	}, patience, 50*time.Millisecond)
 	require.NoError(t, os.WriteFile(g.passwordFile, []byte("renewed\n"), 0o600))
 
-	v.wait(0, 19)
+	v.wait(0, hits-1)
 }
 
 func TestAServiceAndItsNextVersionGetThePasswordFromAHook(t *testing.T) {

@@ -193,7 +193,7 @@ func (o Options) sinkOf(file string, m *sinks.Meter) writer {
 func (o Options) onView(ctx context.Context, w writer, do func(log applier.Log, v bench.View, address string) error) error {
 	return bench.WithTables(ctx, o.Database, w.tables, func(address string) error {
 		log := applier.FromClient(o.Client)
-		unchecked := []string{"hand_daily"} // its types differ in any collation
+		unchecked := []string{"hand_daily"} // no collation takes two of its keys for equal
 		v, err := w.open(ctx, log, address, applier.Options{Name: "hand", NoKeys: true, Hooks: w.hooks, UncheckedTables: unchecked})
 		if err != nil {
 			return err
